@@ -23,14 +23,14 @@ from typing import Any
 import psycopg
 
 from client import Quorate
-from quickstart.processes import ROOT, Processes, python
+from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from tests.live.stack import with_path
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
 
 SMALL = 1000
 BAR = 1.5
-_PATIENCE_S = 60.0
+_STARTUP_TIMEOUT_S = 60.0
 
 # A script that seeds the database with copies of one request, and creates an API key to read them. Its
 # argument is a JSON object with the arguments of `seed`.
@@ -38,10 +38,10 @@ PREPARE = """
 import dataclasses, django, json, sys
 django.setup()
 from benchmarks.seeding import seed
-from tests.tss.simulation import Site, SYSTEM
+from tests.tss.simulation import SimulatedCoordinator, SYSTEM
 from vaults import services
 from vaults.scopes import READ_SCOPES
-site = Site.make()
+site = SimulatedCoordinator.make()
 request = site.request()
 site.signers[0].decide(request)
 key = services.generate_api_key(
@@ -53,7 +53,7 @@ print(json.dumps({"secret": key.secret, "made": dataclasses.asdict(made)}))
 
 
 @dataclass
-class Site:
+class BenchmarkCoordinator:
     """A running coordinator: its API client, and the IDs that the measured requests use."""
 
     api: Quorate
@@ -75,11 +75,11 @@ def main() -> None:
         provide_redis() as redis,
         tempfile.TemporaryDirectory() as folder,
     ):
-        processes = Processes(Path(folder))
+        processes = ProcessSupervisor(Path(folder))
         try:
             sizes = {"small": (SMALL, 5 * SMALL), "large": (options.requests, options.events)}
             sites = {
-                name: _site(name, size, options.per_group, postgres.url, redis.url, processes)
+                name: _start_coordinator(name, size, options.per_group, postgres.url, redis.url, processes)
                 for name, size in sizes.items()
             }
             _measure(sites["small"], sites["large"], options.rounds)
@@ -87,9 +87,9 @@ def main() -> None:
             processes.stop()
 
 
-def _site(
-    name: str, size: tuple[int, int], per_group: int, postgres: str, redis: str, processes: Processes
-) -> Site:
+def _start_coordinator(
+    name: str, size: tuple[int, int], per_group: int, postgres: str, redis: str, processes: ProcessSupervisor
+) -> BenchmarkCoordinator:
     with psycopg.connect(postgres, autocommit=True) as connection:
         connection.execute(f'CREATE DATABASE "{name}"')
     environment = {
@@ -109,16 +109,20 @@ def _site(
     prepared = json.loads(_run(environment, "-c", PREPARE, wanted).splitlines()[-1])
     print(f"{name}: {prepared['made']} in {time.monotonic() - began:.0f} s", flush=True)
     port = free_port()
-    command = python("-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port))
+    command = python_command(
+        "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)
+    )
     processes.start(f"site-{name}", (*command, "--no-access-log"), environment)
     url = f"http://127.0.0.1:{port}"
     key = _response_key(url)
-    return Site(Quorate(f"{url}/v2", prepared["secret"], key), _ids(with_path(postgres, name)))
+    return BenchmarkCoordinator(
+        Quorate(f"{url}/v2", prepared["secret"], key), _ids(with_path(postgres, name))
+    )
 
 
 def _run(environment: dict[str, str], *arguments: str) -> str:
     done = subprocess.run(
-        python(*arguments),
+        python_command(*arguments),
         cwd=ROOT,
         env={**os.environ, **environment},
         capture_output=True,
@@ -131,7 +135,7 @@ def _run(environment: dict[str, str], *arguments: str) -> str:
 
 
 def _response_key(url: str) -> str:
-    end = time.monotonic() + _PATIENCE_S
+    end = time.monotonic() + _STARTUP_TIMEOUT_S
     while True:
         try:
             with urllib.request.urlopen(f"{url}/.well-known/quorate-response-key", timeout=2) as answer:  # noqa: S310
@@ -156,7 +160,7 @@ def _ids(url: str) -> dict[str, str]:
     return {"request": request_id, "group": group_id, "vault": vault_id, "text": description.split()[1]}
 
 
-CALLS: dict[str, Callable[[Site], Any]] = {
+CALLS: dict[str, Callable[[BenchmarkCoordinator], Any]] = {
     "list": lambda site: site.api.get("/requests"),
     "list, 50": lambda site: site.api.get("/requests", limit="50"),
     "list by update": lambda site: site.api.get("/requests", sort_by="updated_timestamp"),
@@ -181,7 +185,7 @@ CALLS: dict[str, Callable[[Site], Any]] = {
 }
 
 
-def _measure(small: Site, large: Site, rounds: int) -> None:
+def _measure(small: BenchmarkCoordinator, large: BenchmarkCoordinator, rounds: int) -> None:
     for site in (small, large):
         site.ids["cursor"] = site.api.get("/requests", limit="50")["pagination"]["after"]
     print(f"\n{rounds} calls each after 5, milliseconds{'at 1,000':>22}{'at the larger':>20}")

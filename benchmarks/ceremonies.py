@@ -15,7 +15,7 @@ from mpc.session import KEYGEN, RESHARE, Dealer, PairSetup, Participant, Session
 
 
 @dataclass(frozen=True)
-class Run:
+class CeremonyRun:
     """The results and cost of a finished ceremony.
 
     `shares` and `pairs` are keyed by participant index. `seconds` is the CPU time and `traffic` the bytes
@@ -31,12 +31,12 @@ class Run:
     afterwards: float
 
 
-def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> Run:
+def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> CeremonyRun:
     """Run a key generation. Raises RuntimeError unless all participants get the same valid certificate."""
     return _run(_context(KEYGEN, threshold, size, pair_setup=pair_setup))
 
 
-def reshare(base: Run, threshold: int, size: int) -> Run:
+def reshare(base: CeremonyRun, threshold: int, size: int) -> CeremonyRun:
     """Reshare the key of `base` to `size` members, with its first t members as dealers.
 
     Raises RuntimeError like `key_gen`.
@@ -53,7 +53,7 @@ def reshare(base: Run, threshold: int, size: int) -> Run:
     return _run(context, source, {index: base.shares[index] for index in dealers})
 
 
-def print_table(title: str, rows: Sequence[tuple[str, Sequence[Run]]]) -> None:
+def print_table(title: str, rows: Sequence[tuple[str, Sequence[CeremonyRun]]]) -> None:
     """Print milliseconds and bytes sent per participant. Each of `rows` is a group's name and its runs."""
     width = max(len(group) for group, _ in rows)
     print(title)
@@ -69,7 +69,7 @@ def _key(index: int) -> SigningKey:
     return SigningKey(index.to_bytes(32, "big"))
 
 
-def signer_of(index: int) -> Callable[[bytes], bytes]:
+def signing_function(index: int) -> Callable[[bytes], bytes]:
     """Return the function with which participant `index` signs its messages."""
     key = _key(index)
     return lambda message: key.sign(message).signature
@@ -103,8 +103,8 @@ def _context(
 
 def _run(
     context: SessionContext, source: Statement | None = None, held: Mapping[int, KeyShare] | None = None
-) -> Run:
-    signers = {index: signer_of(index) for index in context.indices}
+) -> CeremonyRun:
+    signers = {index: signing_function(index) for index in context.indices}
     shares: dict[int, KeyShare] = {}
     pending: dict[int, PendingPairs] = {}
     began = time.process_time()
@@ -130,6 +130,6 @@ def _run(
     if first is None or any(certificate != first for certificate in certificates):
         raise RuntimeError("participants disagree")
     first.verify()
-    return Run(
+    return CeremonyRun(
         first, shares, pairs, elapsed / context.size, traffic // context.size, afterwards / context.size
     )

@@ -37,7 +37,7 @@ class NotMeasured(Exception):
 
 
 @dataclass(frozen=True)
-class Line:
+class EngineResult:
     """The JSON result that an engine prints."""
 
     engine: str
@@ -105,19 +105,21 @@ def libraries(seconds: float, runs: int) -> Iterator[Row]:
 def engine(command: Sequence[str], seconds: float, runs: int) -> Iterator[Row]:
     """Run the engine `command` for each scheme, and yield one row per scheme."""
 
-    def run(scheme: str, copies: int) -> list[Line]:
+    def run(scheme: str, copies: int) -> list[EngineResult]:
         with ThreadPoolExecutor(copies) as pool:
             printed = pool.map(lambda _: output_of(*command, scheme, str(seconds)), range(copies))
-            return [Line(**json.loads(text)) for text in printed]
+            return [EngineResult(**json.loads(text)) for text in printed]
 
     for scheme in SCHEMES:
-        yield figures([run(scheme, 1) for _ in range(runs)], [run(scheme, CORES) for _ in range(runs)])
+        yield summarize_runs([run(scheme, 1) for _ in range(runs)], [run(scheme, CORES) for _ in range(runs)])
 
 
-def figures(alone: Sequence[Sequence[Line]], together: Sequence[Sequence[Line]]) -> Row:
+def summarize_runs(
+    alone: Sequence[Sequence[EngineResult]], together: Sequence[Sequence[EngineResult]]
+) -> Row:
     """Return a table row from the single-process runs `alone` and the one-per-core runs `together`."""
 
-    def a_minute(runs: Sequence[Sequence[Line]]) -> float:
+    def a_minute(runs: Sequence[Sequence[EngineResult]]) -> float:
         return statistics.median(sum(60 * line.signatures / line.seconds for line in run) for run in runs)
 
     first = alone[0][0]
@@ -138,7 +140,7 @@ def wasm(runs: int) -> Iterator[Row]:
 
 def service(runs: int) -> Iterator[Row]:
     """Run the throughput benchmark of the whole service, and yield its rows."""
-    yield from service_figures(
+    yield from parse_service_results(
         output_of(
             sys.executable, "-m", "benchmarks.sign_throughput",
             "--seconds", str(_SERVICE_S), "--sizes", "1", "--schemes", *SCHEMES, "--runs", str(runs),
@@ -146,7 +148,7 @@ def service(runs: int) -> Iterator[Row]:
     )  # fmt: skip
 
 
-def service_figures(printed: str) -> Iterator[Row]:
+def parse_service_results(printed: str) -> Iterator[Row]:
     """Yield table rows from the output of the throughput benchmark.
 
     The CPU time is an upper bound: the service and its load generator cannot use more than all cores.

@@ -18,7 +18,7 @@ from typing import Any
 
 import psycopg
 
-from benchmarks.coordinator import measured
+from benchmarks.coordinator import benchmark_stack
 from tests.live.stack import Stack
 
 QUERY = """
@@ -30,7 +30,7 @@ JOIN tss_ceremony c ON c.request_id = r.id
 WHERE r.id = %s GROUP BY c.started_at, c.progress_at, r.updated_at
 """
 STATE = "SELECT state FROM tss_tssrequest WHERE id = %s"
-GOES_ON = ("AwaitingApproval", "Approved", "Running")
+OPEN_STATES = ("AwaitingApproval", "Approved", "Running")
 
 
 def main() -> None:
@@ -42,7 +42,7 @@ def main() -> None:
     parser.add_argument("--threshold", type=int, default=2)
     parser.add_argument("--participants", type=int, default=3, choices=(2, 3, 4, 5))
     options = parser.parse_args()
-    with measured() as stack, psycopg.connect(stack.database_url, autocommit=True) as connection:
+    with benchmark_stack() as stack, psycopg.connect(stack.database_url, autocommit=True) as connection:
         samples = [_sample(stack, connection, run, options) for run in range(options.runs + 2)][2:]
     scheme = f"{options.threshold} of {options.participants}"
     print(f"KeyGen {scheme}, {options.runs} runs after 2 warm-ups, milliseconds")
@@ -63,7 +63,7 @@ def _sample(
     vault_id = stack.vault(f"run {run}")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, names, options.threshold))
     # Poll the database, because frequent API requests would slow down the coordinator.
-    while (state := _row(connection, STATE, request_id)[0]) in GOES_ON:
+    while (state := _row(connection, STATE, request_id)[0]) in OPEN_STATES:
         time.sleep(0.02)
     if state != "Succeeded":
         raise SystemExit(f"the request ended as {state}")

@@ -65,7 +65,7 @@ WHERE indrelid = ANY(%(tables)s::regclass[]) AND indexrelid NOT IN (SELECT conin
 
 
 @dataclass(frozen=True)
-class Seeded:
+class SeedCounts:
     """The numbers of rows that `seed` created."""
 
     vaults: int
@@ -75,7 +75,7 @@ class Seeded:
     outbox: int
 
 
-def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> Seeded:
+def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> SeedCounts:
     """Add copies of the request `like`, with its voters and decisions, in new vaults of its organisation.
 
     Each group has at most one open request, and the states have realistic proportions. `events` is the number
@@ -90,7 +90,7 @@ def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> See
     outbox = OutboxEvent.objects.filter(organisation_id=like.organisation_id, data__tss_request_id=like.pk)[
         :1
     ]
-    with _filling(like, requests, (TssRequest, Voter, Approval, RequestEvent, OutboxEvent), (Group, Vault)):
+    with _bulk_load(like, requests, (TssRequest, Voter, Approval, RequestEvent, OutboxEvent), (Group, Vault)):
         _copy(
             [like.vault],
             _numbers(vaults),
@@ -114,7 +114,7 @@ def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> See
         for rows in (like.voters.all(), like.approvals.all(), lines):
             _copy(list(rows), request_id="request")
         _copy(list(outbox), _numbers(events), event_id="gen_random_uuid()")
-    return Seeded(vaults, groups, requests, requests * len(lines), events * len(outbox))
+    return SeedCounts(vaults, groups, requests, requests * len(lines), events * len(outbox))
 
 
 def seed_signs(*, like: TssRequest, requests: int) -> None:
@@ -127,7 +127,7 @@ def seed_signs(*, like: TssRequest, requests: int) -> None:
     ceremony = like.ceremonies.get()
     kept = requests * settings.QUORATE["MAILBOX_RETENTION_S"] // _YEAR_S
     models = (TssRequest, Voter, Approval, RequestEvent, SigningResult, Ceremony, Participant, Message)
-    with _filling(like, requests, models):
+    with _bulk_load(like, requests, models):
         described = f"CASE WHEN mod(n, 11) = 0 THEN {_DESCRIPTION} ELSE '' END"
         _copy_request(like, description=described, manifest="''", source_manifest="''")
         for rows in (like.voters.all(), like.approvals.all(), like.events.all(), [like.signing_result]):
@@ -170,7 +170,7 @@ def _copy(rows: Sequence[Model], copies: str = "copies", **changes: str) -> None
 
 
 @contextmanager
-def _filling(
+def _bulk_load(
     like: TssRequest, requests: int, large: Sequence[type[Model]], small: Sequence[type[Model]] = ()
 ) -> Iterator[None]:
     """Create the table `copies`, and drop the indexes and keys of the `large` tables during the block.

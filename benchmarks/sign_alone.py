@@ -13,7 +13,7 @@ import time
 from benchmarks.ceremonies import key_gen
 from benchmarks.sign_compute import sign
 from mpc.session import PairSetup
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, Item
+from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, SigningItem
 from product import VERSION
 
 PROTOCOLS = {"ecdsa": SIGN_ECDSA, "bip340": SIGN_BIP340, "ed25519": SIGN_ED25519}
@@ -22,11 +22,11 @@ PROTOCOLS = {"ecdsa": SIGN_ECDSA, "bip340": SIGN_BIP340, "ed25519": SIGN_ED25519
 def main(scheme: str, limit: float) -> None:
     key = key_gen(2, 3, PairSetup.BASE_OT if scheme == "ecdsa" else PairSetup.NONE)
     # Warm up, because the first signature imports numpy.
-    sign(key, PROTOCOLS[scheme], (Item(bytes([1] * 32)),))
+    sign(key, PROTOCOLS[scheme], (SigningItem(bytes([1] * 32)),))
     signatures, began, spent = 0, time.monotonic(), time.process_time()
     while time.monotonic() - began < limit:
         signatures += 1
-        sign(key, PROTOCOLS[scheme], (Item(signatures.to_bytes(32, "big")),))
+        sign(key, PROTOCOLS[scheme], (SigningItem(signatures.to_bytes(32, "big")),))
     line = {
         "engine": "Quorate's protocol",
         "version": VERSION,

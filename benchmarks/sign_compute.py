@@ -11,18 +11,18 @@ import argparse
 import statistics
 import time
 
-from benchmarks.ceremonies import Run, key_gen, signer_of
+from benchmarks.ceremonies import CeremonyRun, key_gen, signing_function
 from mpc.protocol import BROADCAST
 from mpc.schemes import start
 from mpc.session import PairSetup
-from mpc.signing import SCHEMES, SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, Item, SigningContext
+from mpc.signing import SCHEMES, SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, SigningContext, SigningItem
 from mpc.xpub import parse_path
 
 GROUPS = "2-of-3,3-of-5,5-of-9,14-of-20"
 PROTOCOLS = (SIGN_ECDSA, SIGN_BIP340, SIGN_ED25519)
 
 
-def sign(base: Run, protocol: str, items: tuple[Item, ...]) -> tuple[list[list[float]], int]:
+def sign(base: CeremonyRun, protocol: str, items: tuple[SigningItem, ...]) -> tuple[list[list[float]], int]:
     """Run one signing session, and return the seconds of each signer's steps and the bytes sent per signer.
 
     Raises RuntimeError unless all signers end with the same signatures.
@@ -41,7 +41,7 @@ def sign(base: Run, protocol: str, items: tuple[Item, ...]) -> tuple[list[list[f
     for index in context.indices:
         began = time.process_time()
         machines[index], steps[index] = start(
-            context, index, base.shares[index], signer_of(index), pairs=base.pairs.get(index)
+            context, index, base.shares[index], signing_function(index), pairs=base.pairs.get(index)
         )
         spent.append([time.process_time() - began])
     for _ in SCHEMES[protocol].rounds:
@@ -71,7 +71,7 @@ def main() -> None:
     parser.add_argument("--path", default="m", help="sign with this child key (default m, the root)")
     options = parser.parse_args()
     path = parse_path(options.path)
-    items = tuple(Item(number.to_bytes(32, "big"), path) for number in range(1, options.items + 1))
+    items = tuple(SigningItem(number.to_bytes(32, "big"), path) for number in range(1, options.items + 1))
     groups = {}
     for group in options.groups.split(","):
         threshold, size = map(int, group.split("-of-"))

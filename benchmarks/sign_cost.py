@@ -22,7 +22,7 @@ from pathlib import Path
 
 from nacl.signing import SigningKey
 
-from benchmarks.coordinator import measured
+from benchmarks.coordinator import benchmark_stack
 from benchmarks.sign_throughput import HOLDERS, run
 from tests.live.stack import Stack
 from wire.node_request_signature import sign_request
@@ -36,9 +36,9 @@ _TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
 ENROL = """
 import django, json, sys
 django.setup()
-from tests.tss.simulation import Signer
+from tests.tss.simulation import SimulatedSigner
 from vaults.models import Organisation
-made = [Signer(f"listener {number}") for number in range(int(sys.argv[1]))]
+made = [SimulatedSigner(f"listener {number}") for number in range(int(sys.argv[1]))]
 for each in made:
     each.enrol(Organisation.objects.get())
 print(json.dumps({each.node_id: bytes(each.signing).hex() for each in made}))
@@ -63,7 +63,7 @@ def main() -> None:
     parser.add_argument("--growth", action="store_true")
     parser.add_argument("--requests", type=int, default=REQUESTS)
     options = parser.parse_args()
-    with measured(API_RATE="100000", API_BURST="100000") as stack:
+    with benchmark_stack(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Cost", HOLDERS)
 
         def measure(name: str, callers: int = CALLERS) -> None:

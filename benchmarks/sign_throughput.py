@@ -24,7 +24,7 @@ from coincurve import PublicKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
-from benchmarks.coordinator import measured
+from benchmarks.coordinator import benchmark_stack
 from client import steps
 from tests.live.stack import Stack
 
@@ -64,7 +64,7 @@ def main() -> None:
     parser.add_argument("--web-processes", type=int, default=2)
     options = parser.parse_args()
     figures = defaultdict[str, list[float]](list)
-    with measured(options.web_processes, API_RATE="100000", API_BURST="100000") as stack:
+    with benchmark_stack(options.web_processes, API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Throughput", HOLDERS)
         print(f"{'':24}{'signatures/min':>16}{'last approval -> Success, ms':>32}")
         for _, scheme, size in product(range(options.runs), options.schemes, options.sizes):
@@ -116,7 +116,9 @@ def hash_of(scheme: str) -> str:
 
 def _signatures(stack: Stack, request: dict[str, Any]) -> list[dict[str, Any]]:
     while request["state"] in _OPEN:
-        request = stack.api.run(steps.ask("GET", f"/requests/{request['tss_request_id']}", wait_s=_WAIT_S))
+        request = stack.api.run(
+            steps.request_json("GET", f"/requests/{request['tss_request_id']}", wait_s=_WAIT_S)
+        )
     if request["state"] != "Succeeded":
         raise SystemExit(f"the request ended as {request['state']}: {request['state_reason']}")
     return list(request["signatures"])

@@ -18,7 +18,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from quickstart.processes import Processes, python
+from quickstart.processes import ProcessSupervisor, python_command
 from tests.services import provide_postgres, provide_redis
 
 TYPE = "mpc_vaults.created"
@@ -62,9 +62,9 @@ def _run(seconds: int, endpoints: int) -> float:
         setup.join()
         if setup.exitcode != 0:
             raise SystemExit("the events could not be stored")
-        processes = Processes(Path(folder))
+        processes = ProcessSupervisor(Path(folder))
         try:
-            worker = python(
+            worker = python_command(
                 "-m", "celery", "-A", "config", "worker", "--queues", "coordinator", "-l", "WARNING"
             )
             processes.start("worker", worker, environment)
@@ -124,7 +124,7 @@ def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: i
         # Drop the thousands of queued notifications, because one per endpoint is enough.
         transaction.get_connection().run_on_commit.clear()
         for row in rows:
-            outbox.ring(row)
+            outbox.notify_worker(row)
 
 
 def _receive(port: Any, arrived: Any, done: Event) -> None:

@@ -47,9 +47,14 @@ ENVIRONMENTS = {
 
 # The groups are installed in parallel, because pip spends half of its time waiting. Locks within a group are
 # installed in order, because the last group depends on `node`.
-_ROWS = (("run",), ("dev",), ("cobo-waas2", "cobo-waas2-140", "package"), ("node", "chains", "differential"))
+_INSTALL_GROUPS = (
+    ("run",),
+    ("dev",),
+    ("cobo-waas2", "cobo-waas2-140", "package"),
+    ("node", "chains", "differential"),
+)
 # Only one thread at a time may install what the machine lacks.
-_machine = Lock()
+_system_install_lock = Lock()
 
 
 class BootstrapError(RuntimeError):
@@ -63,17 +68,21 @@ def main(names: list[str]) -> int:
             raise BootstrapError(f"no such lock: {', '.join(sorted(unknown))}")
         if not OLDEST <= sys.version_info[:2] <= NEWEST:
             raise BootstrapError(f"Python 3.11 to 3.14 is needed, this is {sys.version.split()[0]}")
-        if all(_ready(name) for name in names):
+        if all(_is_ready(name) for name in names):
             return 0
-        with exclusive("bootstrap.lock"), ThreadPoolExecutor() as pool:
-            list(pool.map(_make_missing, ([lock for lock in group if lock in names] for group in _ROWS)))
-    except (BootstrapError, _debian.DebianError, _coincurve.CoincurveError, _node.NodeError) as error:
+        with file_lock("bootstrap.lock"), ThreadPoolExecutor() as pool:
+            list(
+                pool.map(
+                    _make_missing, ([lock for lock in group if lock in names] for group in _INSTALL_GROUPS)
+                )
+            )
+    except (BootstrapError, _debian.DebianError, _coincurve.CoincurveError, _node.NpmError) as error:
         print(f"Setting up failed: {error}", file=sys.stderr)
         return 1
     return 0
 
 
-def _digest(lock: str) -> str:
+def _lock_digest(lock: str) -> str:
     """Return a hash of the lock file and of the other lock files that affect its environment."""
     text = hashlib.sha256()
     for name in (lock, "pip", "coincurve-py314", "embit"):
@@ -85,7 +94,7 @@ def _digest(lock: str) -> str:
     return text.hexdigest()
 
 
-def _ready(name: str) -> bool:
+def _is_ready(name: str) -> bool:
     """Return whether the environment was built from the current lock file, and for this checkout."""
     venv = ROOT / ENVIRONMENTS[name]
     try:
@@ -100,23 +109,23 @@ def _stamp(name: str, venv: Path) -> dict[str, str]:
     # The environment of a copied checkout would still run the code of the original checkout.
     find = "import sys; print(sys.version if sys.argv[1] in sys.path else 'of another checkout')"
     version = _output([str(venv / "bin" / "python"), "-I", "-c", find, str(ROOT)])
-    return {"python": version, name: _digest(name)}
+    return {"python": version, name: _lock_digest(name)}
 
 
 def _make_missing(names: list[str]) -> None:
     for name in names:
-        if not _ready(name):
-            _make(name)
+        if not _is_ready(name):
+            _make_environment(name)
 
 
-def _make(name: str) -> None:
+def _make_environment(name: str) -> None:
     folder = ENVIRONMENTS[name]
     venv = ROOT / folder
     # Start from scratch, because packages left by an older lock could hide a missing requirement.
     shutil.rmtree(venv, ignore_errors=True)
-    _debian.say(f"Making {folder} with Python {sys.version.split()[0]} ...")
+    _debian.print_progress(f"Making {folder} with Python {sys.version.split()[0]} ...")
     _make_venv(venv)
-    _debian.say(f"Installing requirements/{name}.txt into {folder} ...")
+    _debian.print_progress(f"Installing requirements/{name}.txt into {folder} ...")
     python = venv / "bin" / "python"
     _pip([str(python), "-m", "pip"], "install", "--requirement", str(REQUIREMENTS / f"{name}.txt"))
     if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
@@ -131,10 +140,10 @@ def _make(name: str) -> None:
     if name == "node":
         _node.install(venv, JAVASCRIPT[name])
     elif name in JAVASCRIPT:
-        if not _ready("node"):
-            _make("node")
+        if not _is_ready("node"):
+            _make_environment("node")
         # The tests use only the contracts in these packages, and not their peer dependencies.
-        _node.packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
+        _node.install_packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
     # Make the checkout importable from any working directory.
     (_site_packages(venv) / "quorate.pth").write_text(f"{ROOT}\n")
     partial = venv / "quorate.json.new"
@@ -155,7 +164,7 @@ def _make_venv(venv: Path) -> None:
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise BootstrapError(f"{' '.join(command)}: {result.stdout}{result.stderr}")
-    with _machine:
+    with _system_install_lock:
         packages = _locked_pip(venv)
     shutil.copytree(packages, _site_packages(venv), dirs_exist_ok=True)
     program = venv / "bin" / "pip"
@@ -191,9 +200,9 @@ def _pip_wheel() -> Path:
         return [wheel for folder in folders for wheel in folder.glob("pip-*.whl")]
 
     if not found():
-        if not _debian.available():
+        if not _debian.is_available():
             raise BootstrapError(f"{sys.executable} has no ensurepip module: install it (python3-venv)")
-        _debian.say("Python's venv module is incomplete: downloading pip as a Debian package ...")
+        _debian.print_progress("Python's venv module is incomplete: downloading pip as a Debian package ...")
         _debian.unpack(["python3-pip-whl"], unpacked, dependencies=False)
     if not found():
         raise BootstrapError("the Debian package python3-pip-whl holds no pip wheel; install python3-venv")
@@ -223,7 +232,7 @@ def _output(command: list[str]) -> str:
 
 
 @contextmanager
-def exclusive(name: str) -> Iterator[None]:
+def file_lock(name: str) -> Iterator[None]:
     """Hold the lock file `name` in the cache folder, so that one process at a time runs the block."""
     CACHE.mkdir(exist_ok=True)
     # The kernel releases the lock when its holder exits, for whatever reason.
@@ -231,7 +240,7 @@ def exclusive(name: str) -> Iterator[None]:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            _debian.say("Another bin/ command is setting up; waiting for it ...")
+            _debian.print_progress("Another bin/ command is setting up; waiting for it ...")
             fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 

@@ -19,7 +19,7 @@ class DebianError(RuntimeError):
     """A failure of apt or dpkg. The message ends with the last lines of the program's output."""
 
 
-def available() -> bool:
+def is_available() -> bool:
     """Return whether this machine has apt-get and dpkg-deb."""
     return shutil.which("apt-get") is not None and shutil.which("dpkg-deb") is not None
 
@@ -92,6 +92,6 @@ def _no_services() -> Iterator[None]:
         POLICY_RC_D.unlink(missing_ok=True)
 
 
-def say(text: str) -> None:
+def print_progress(text: str) -> None:
     """Print one line of progress to stderr."""
     print(text, file=sys.stderr, flush=True)

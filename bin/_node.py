@@ -12,7 +12,7 @@ from pathlib import Path
 QUIET = ("--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error")
 
 
-class NodeError(RuntimeError):
+class NpmError(RuntimeError):
     """A failure of `npm ci`. The message ends with the first lines of npm's output."""
 
 
@@ -23,10 +23,10 @@ def install(venv: Path, project: Path) -> None:
         link = venv / "bin" / name
         link.unlink(missing_ok=True)
         link.symlink_to(wheel / target)
-    packages(venv, project, venv)
+    install_packages(venv, project, venv)
 
 
-def packages(node: Path, project: Path, venv: Path, *options: str) -> None:
+def install_packages(node: Path, project: Path, venv: Path, *options: str) -> None:
     """Install the locked npm packages of `project` into `venv`/javascript/node_modules.
 
     `node` is the environment that has npm, and `options` are passed to `npm ci`.
@@ -49,4 +49,4 @@ def packages(node: Path, project: Path, venv: Path, *options: str) -> None:
     )
     if result.returncode != 0:
         head = "\n".join(result.stdout.strip().splitlines()[:12])
-        raise NodeError(f"npm ci failed ({result.returncode}):\n{head}")
+        raise NpmError(f"npm ci failed ({result.returncode}):\n{head}")

@@ -13,7 +13,7 @@ COSMOS_PREFIX = "cosmos"
 
 
 @dataclass(frozen=True)
-class Kind:
+class AddressType:
     """One type of address on a chain, such as P2WPKH on Bitcoin.
 
     `path` is the derivation path of the addresses' parent key. On Bitcoin one more step follows it: 0 for
@@ -26,14 +26,16 @@ class Kind:
     address: Callable[[bytes], str]
     curve: str = SECP256K1.name
     rule: str = ""
-    network: addresses.Bitcoin | None = None
+    network: addresses.BitcoinNetwork | None = None
     script: str = ""
 
 
-def _bitcoin(network: addresses.Bitcoin) -> dict[str, Kind]:
-    def kind(purpose: int, address: Callable[[bytes, addresses.Bitcoin], str], script: str) -> Kind:
+def _bitcoin_address_types(network: addresses.BitcoinNetwork) -> dict[str, AddressType]:
+    def kind(
+        purpose: int, address: Callable[[bytes, addresses.BitcoinNetwork], str], script: str
+    ) -> AddressType:
         path = (purpose, network.coin, 0)
-        return Kind(path, lambda key: address(key, network), network=network, script=script)
+        return AddressType(path, lambda key: address(key, network), network=network, script=script)
 
     return {
         "p2wpkh": kind(84, addresses.p2wpkh, "wpkh({})"),
@@ -43,15 +45,17 @@ def _bitcoin(network: addresses.Bitcoin) -> dict[str, Kind]:
     }
 
 
-_SOLANA = Kind((44, 501), b58encode, ED25519.name)
+_SOLANA = AddressType((44, 501), b58encode, ED25519.name)
 # The address types of each chain, by name. The first type is the default. On chains without script types, a
 # type is named after its signature scheme.
-KINDS: Mapping[str, Mapping[str, Kind]] = {
-    "btc": _bitcoin(addresses.MAIN),
-    "btc-test": _bitcoin(addresses.TEST),
-    "btc-regtest": _bitcoin(addresses.REGTEST),
-    "eth": {schemes.ECDSA: Kind((44, 60, 0, 0), addresses.ethereum)},
+ADDRESS_TYPES: Mapping[str, Mapping[str, AddressType]] = {
+    "btc": _bitcoin_address_types(addresses.MAINNET),
+    "btc-test": _bitcoin_address_types(addresses.TESTNET),
+    "btc-regtest": _bitcoin_address_types(addresses.REGTEST),
+    "eth": {schemes.ECDSA: AddressType((44, 60, 0, 0), addresses.ethereum_address)},
     "sol": {schemes.ED25519: _SOLANA, schemes.ED25519_COBO: replace(_SOLANA, rule=COBO)},
-    "tron": {schemes.ECDSA: Kind((44, 195, 0, 0), addresses.tron)},
-    "cosmos": {schemes.ECDSA: Kind((44, 118, 0, 0), partial(addresses.cosmos, prefix=COSMOS_PREFIX))},
+    "tron": {schemes.ECDSA: AddressType((44, 195, 0, 0), addresses.tron_address)},
+    "cosmos": {
+        schemes.ECDSA: AddressType((44, 118, 0, 0), partial(addresses.cosmos_address, prefix=COSMOS_PREFIX))
+    },
 }

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
-from chains.addresses import MAIN, REGTEST, TEST, Bitcoin
+from chains.addresses import MAINNET, REGTEST, TESTNET, BitcoinNetwork
 from mpc.base58 import b58decode, b58decode_check
 from mpc.bech32 import is_segwit_address
 from mpc.errors import EncodingError
@@ -23,7 +23,7 @@ def _is_tron(address: str) -> bool:
     return len(payload) == 21 and payload.startswith(b"\x41")
 
 
-def _bitcoin_validator(*networks: Bitcoin) -> Callable[[str], bool]:
+def _bitcoin_validator(*networks: BitcoinNetwork) -> Callable[[str], bool]:
     versions = {version for each in networks for version in (each.key_hash, each.script_hash)}
 
     def check(address: str) -> bool:
@@ -38,8 +38,8 @@ def _bitcoin_validator(*networks: Bitcoin) -> Callable[[str], bool]:
 
 # The validator of each chain that is neither an EVM chain nor a Cosmos chain, by its name in effects.
 ADDRESS_VALIDATORS: Mapping[str, Callable[[str], bool]] = {
-    "Bitcoin": _bitcoin_validator(MAIN),
-    "Bitcoin's test networks": _bitcoin_validator(TEST, REGTEST),
+    "Bitcoin": _bitcoin_validator(MAINNET),
+    "Bitcoin's test networks": _bitcoin_validator(TESTNET, REGTEST),
     "Solana": _is_solana,
     "Tron": _is_tron,
 }

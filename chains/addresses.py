@@ -11,11 +11,11 @@ from mpc.hash160 import hash160
 from mpc.message_hash import hash_message
 from mpc.xpub import VERSION
 
-_HASH160 = 20
+_HASH160_SIZE = 20
 
 
 @dataclass(frozen=True)
-class Bitcoin:
+class BitcoinNetwork:
     """The address parameters of one Bitcoin network.
 
     `coin` is the SLIP-0044 coin type, and `segwit` is the human-readable part of BIP 173. `key_hash`,
@@ -29,36 +29,36 @@ class Bitcoin:
     xpub: bytes
 
 
-MAIN = Bitcoin(0, "bc", b"\x00", b"\x05", VERSION)
-TEST = Bitcoin(1, "tb", b"\x6f", b"\xc4", bytes.fromhex("043587cf"))
-REGTEST = replace(TEST, segwit="bcrt")
+MAINNET = BitcoinNetwork(0, "bc", b"\x00", b"\x05", VERSION)
+TESTNET = BitcoinNetwork(1, "tb", b"\x6f", b"\xc4", bytes.fromhex("043587cf"))
+REGTEST = replace(TESTNET, segwit="bcrt")
 
 
-def p2pkh(key: bytes, network: Bitcoin = MAIN) -> str:
-    return bitcoin(script.p2pkh(key), network)
+def p2pkh(key: bytes, network: BitcoinNetwork = MAINNET) -> str:
+    return bitcoin_script_address(script.p2pkh(key), network)
 
 
-def p2sh_p2wpkh(key: bytes, network: Bitcoin = MAIN) -> str:
-    return bitcoin(script.p2sh_p2wpkh(key), network)
+def p2sh_p2wpkh(key: bytes, network: BitcoinNetwork = MAINNET) -> str:
+    return bitcoin_script_address(script.p2sh_p2wpkh(key), network)
 
 
-def p2wpkh(key: bytes, network: Bitcoin = MAIN) -> str:
-    return bitcoin(script.p2wpkh(key), network)
+def p2wpkh(key: bytes, network: BitcoinNetwork = MAINNET) -> str:
+    return bitcoin_script_address(script.p2wpkh(key), network)
 
 
-def p2tr(key: bytes, network: Bitcoin = MAIN) -> str:
+def p2tr(key: bytes, network: BitcoinNetwork = MAINNET) -> str:
     """Return the Taproot address of a key that has no script tree (BIP 86)."""
-    return bitcoin(script.p2tr(key), network)
+    return bitcoin_script_address(script.p2tr(key), network)
 
 
-def bitcoin(output: bytes, network: Bitcoin) -> str:
+def bitcoin_script_address(output: bytes, network: BitcoinNetwork) -> str:
     """Return the address of an output script, or "" if the script has no address."""
     for version, frame in (
-        (network.key_hash, script.TO_KEY_HASH),
-        (network.script_hash, script.TO_SCRIPT_HASH),
+        (network.key_hash, script.P2PKH_FRAME),
+        (network.script_hash, script.P2SH_FRAME),
     ):
         hash = output.removeprefix(frame[0]).removesuffix(frame[1])
-        if len(hash) == _HASH160 and hash.join(frame) == output:
+        if len(hash) == _HASH160_SIZE and hash.join(frame) == output:
             return b58encode_check(version + hash)
     # Outputs with a later witness version or another size get no address: anyone can spend them until Bitcoin
     # defines their meaning.
@@ -67,11 +67,11 @@ def bitcoin(output: bytes, network: Bitcoin) -> str:
     return ""
 
 
-def ethereum(key: bytes) -> str:
-    return evm_address(evm_account(key))
+def ethereum_address(key: bytes) -> str:
+    return evm_checksum_address(evm_account(key))
 
 
-def evm_address(account: bytes) -> str:
+def evm_checksum_address(account: bytes) -> str:
     """Format a 20-byte account as an address with the mixed-case checksum of EIP-55."""
     text = account.hex()
     digits = hash_message("keccak256", text.encode()).hex()
@@ -81,11 +81,11 @@ def evm_address(account: bytes) -> str:
     )
 
 
-def tron(key: bytes) -> str:
+def tron_address(key: bytes) -> str:
     return b58encode_check(b"\x41" + evm_account(key))
 
 
-def cosmos(key: bytes, prefix: str) -> str:
+def cosmos_address(key: bytes, prefix: str) -> str:
     return bech32(prefix, hash160(key))
 
 

@@ -1,26 +1,26 @@
 """A sequential reader for binary formats."""
 
-from chains.decoders.effects import Unreadable
+from chains.decoders.effects import DecodeError
 
 
-class Cursor:
-    """A reader that consumes bytes from the front, and raises `Unreadable` if too few remain."""
+class ByteReader:
+    """A reader that consumes bytes from the front, and raises `DecodeError` if too few remain."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
-        self._at = 0
+        self._position = 0
 
     def take(self, size: int) -> bytes:
-        taken = self._data[self._at : self._at + size]
+        taken = self._data[self._position : self._position + size]
         if len(taken) < size:
-            raise Unreadable("something that is cut off")
-        self._at += size
+            raise DecodeError("something that is cut off")
+        self._position += size
         return taken
 
     @property
-    def left(self) -> int:
+    def remaining(self) -> int:
         """Return the number of unread bytes."""
-        return len(self._data) - self._at
+        return len(self._data) - self._position
 
-    def rest(self) -> bytes:
-        return self.take(self.left)
+    def take_rest(self) -> bytes:
+        return self.take(self.remaining)

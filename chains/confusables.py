@@ -21,7 +21,7 @@ def is_visible(character: str) -> bool:
     return character.isprintable() and not is_blank(character)
 
 
-def script(character: str) -> str:
+def alphabet_of(character: str) -> str:
     """Return a letter's alphabet, such as LATIN or CYRILLIC, or "" if the character is not a letter.
 
     The alphabet is the first word of the letter's Unicode name.
@@ -29,9 +29,9 @@ def script(character: str) -> str:
     return unicodedata.name(character, "UNNAMED").split()[0] if character.isalpha() else ""
 
 
-def scripts(word: str) -> set[str]:
+def alphabets_in(word: str) -> set[str]:
     """Return the alphabets of all letters in `word`."""
-    return {script(character) for character in word} - {""}
+    return {alphabet_of(character) for character in word} - {""}
 
 
 def visible_text(data: bytes) -> str | None:

@@ -7,7 +7,7 @@ worthless but have the same symbols as real coins.
 from collections.abc import Mapping
 
 # Maps a chain id to the chain's name and the symbol of its coin. All these coins have 18 decimals.
-_KNOWN: Mapping[int, tuple[str, str]] = {
+_NETWORKS: Mapping[int, tuple[str, str]] = {
     1: ("Ethereum", "ETH"),
     10: ("OP Mainnet", "ETH"),
     56: ("BNB Smart Chain", "BNB"),
@@ -17,11 +17,11 @@ _KNOWN: Mapping[int, tuple[str, str]] = {
     42161: ("Arbitrum One", "ETH"),
     43114: ("Avalanche", "AVAX"),
 }
-_NAMES = {f"chain {number}": name for number, (name, _) in _KNOWN.items()}
-_COINS = {f"chain {number}": coin for number, (_, coin) in _KNOWN.items()}
+_NAMES = {f"chain {number}": name for number, (name, _) in _NETWORKS.items()}
+_COINS = {f"chain {number}": coin for number, (_, coin) in _NETWORKS.items()}
 
 
-def spoken(chain: str) -> str:
+def display_name(chain: str) -> str:
     """Return the display name of an effect's chain, such as "Ethereum" for "chain 1".
 
     Other chains are returned unchanged.
@@ -29,7 +29,7 @@ def spoken(chain: str) -> str:
     return _NAMES.get(chain, chain)
 
 
-def written(name: str) -> str:
+def canonical_name(name: str) -> str:
     """Return the name that effects use for a display name, such as "chain 1" for "Ethereum".
 
     Other names are returned unchanged.
@@ -37,12 +37,12 @@ def written(name: str) -> str:
     return next((chain for chain, display in _NAMES.items() if display.lower() == name.lower()), name)
 
 
-def symbol(chain: str) -> str:
+def native_symbol(chain: str) -> str:
     """Return the symbol of the chain's native coin, or "" if the chain is not listed."""
     return _COINS.get(chain, "")
 
 
 # The listed chains, in the order in which forms offer them.
-KNOWN = tuple(_NAMES)
+KNOWN_CHAINS = tuple(_NAMES)
 # No token may use these symbols. Otherwise the token and the coin would share a spending limit.
-COINS = frozenset({*_COINS.values(), "SOL", "TRX", "BTC", "test BTC"})
+NATIVE_SYMBOLS = frozenset({*_COINS.values(), "SOL", "TRX", "BTC", "test BTC"})

@@ -5,11 +5,11 @@ from hashlib import sha256
 
 from mpc.base58 import b58decode
 
-PROGRAM = b58decode("ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL")
-TOKENS = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
-TOKENS_2022 = b58decode("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb")
+ASSOCIATED_TOKEN_PROGRAM = b58decode("ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL")
+TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
+TOKEN_2022_PROGRAM = b58decode("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb")
 # The label before the address of a token account whose owner the message does not show.
-ACCOUNT = "token account "
+TOKEN_ACCOUNT_LABEL = "token account "  # noqa: S105 - a label, not a secret
 _TAG = b"ProgramDerivedAddress"
 # The field prime and the curve constant d of Ed25519.
 _PRIME = 2**255 - 19
@@ -17,32 +17,32 @@ _D = -121665 * pow(121666, -1, _PRIME) % _PRIME
 
 
 @lru_cache(maxsize=4096)
-def token_account(owner: bytes, token: bytes, program: bytes = TOKENS) -> bytes:
+def derive_token_account(owner: bytes, token: bytes, program: bytes = TOKEN_PROGRAM) -> bytes:
     """Return the associated token account of `owner` for the mint `token`.
 
     It is the first hash that is not a public key, counting the bump seed down from 255, so nobody can sign
     for it.
     """
     hashes = (
-        sha256(owner + program + token + bytes([bump]) + PROGRAM + _TAG).digest()
+        sha256(owner + program + token + bytes([bump]) + ASSOCIATED_TOKEN_PROGRAM + _TAG).digest()
         for bump in range(255, -1, -1)
     )
-    return next(candidate for candidate in hashes if not _is_key(candidate))
+    return next(candidate for candidate in hashes if not _is_on_curve(candidate))
 
 
-def is_account_of(account: str, owner: str, token: str) -> bool:
+def is_token_account_of(account: str, owner: str, token: str) -> bool:
     """Return whether `account` is the associated token account of `owner` for the mint `token`.
 
     All three are Base58 addresses. Both token programs are tried.
     """
     key, mint = b58decode(owner), b58decode(token)
-    return b58decode(account.removeprefix(ACCOUNT)) in (
-        token_account(key, mint),
-        token_account(key, mint, TOKENS_2022),
+    return b58decode(account.removeprefix(TOKEN_ACCOUNT_LABEL)) in (
+        derive_token_account(key, mint),
+        derive_token_account(key, mint, TOKEN_2022_PROGRAM),
     )
 
 
-def _is_key(data: bytes) -> bool:
+def _is_on_curve(data: bytes) -> bool:
     """Return whether the bytes are the y coordinate of an Ed25519 point.
 
     This is the case if x^2 = (y^2 - 1) / (d y^2 + 1) has a root (RFC 8032, 5.1.3).

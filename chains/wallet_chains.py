@@ -7,23 +7,23 @@ user's message. None of them signs or displays a value that another party suppli
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from chains.addresses import ethereum, p2tr, p2wpkh
+from chains.addresses import ethereum_address, p2tr, p2wpkh
 from chains.bitcoin.script import tap_tweak
 from mpc.base58 import b58encode
 from mpc.curves import ED25519, SECP256K1
 from mpc.message_hash import hash_message
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, Item, Tweak
+from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519, SigningItem, Tweak
 from mpc.xpub import ExtendedPublicKey
 
 TAPROOT, NATIVE_SEGWIT = "taproot", "native_segwit"
 # The prefix that precedes the length of a signed text (EIP-191, version 0x45).
-EVM_TEXT = b"\x19Ethereum Signed Message:\n"
+EIP191_PREFIX = b"\x19Ethereum Signed Message:\n"
 _DIGEST_SIZE = 32
 
 
-def evm_text(text: bytes) -> bytes:
+def personal_sign_message(text: bytes) -> bytes:
     """Return the bytes that `personal_sign` hashes and signs for `text` (EIP-191)."""
-    return EVM_TEXT + str(len(text)).encode() + text
+    return EIP191_PREFIX + str(len(text)).encode() + text
 
 
 class ChainError(ValueError):
@@ -35,7 +35,7 @@ class ChainError(ValueError):
 
 
 @dataclass(frozen=True)
-class Chain:
+class WalletChain:
     """The way in which one chain uses a wallet's root key.
 
     `protocol` is a protocol of `mpc.signing`, and `path` holds the non-hardened steps from the root key.
@@ -52,18 +52,18 @@ class Chain:
     def curve(self) -> str:
         return ED25519.name if self.protocol == SIGN_ED25519 else SECP256K1.name
 
-    def address_of(self, root: ExtendedPublicKey) -> str:
+    def derive_address(self, root: ExtendedPublicKey) -> str:
         """Return the address of the wallet with this root key."""
         return self.address(root.derive(self.path).key)
 
-    def item(self, message: str, *, formatted: bool, root: ExtendedPublicKey) -> Item:
+    def signing_item(self, message: str, *, formatted: bool, root: ExtendedPublicKey) -> SigningItem:
         """Convert a user's message to the input of the signing protocol.
 
         With `formatted`, the message is the hex of the bytes to sign, with or without 0x. Raises `ChainError`
         with the code invalid_message.
         """
         if formatted:
-            content = _hex(message)
+            content = _parse_hex(message)
             if self.protocol != SIGN_ED25519 and len(content) != _DIGEST_SIZE:
                 raise ChainError("invalid_message", "a formatted message is a digest of 32 bytes in hex")
         elif self.prefix is None:
@@ -73,10 +73,10 @@ class Chain:
             if self.prefix:
                 content = hash_message("keccak256", self.prefix + str(len(content)).encode() + content)
         tweaks = (Tweak(tap_tweak(root.derive(self.path).key), x_only=True),)
-        return Item(content, self.path, tweaks if self.protocol == SIGN_BIP340 else ())
+        return SigningItem(content, self.path, tweaks if self.protocol == SIGN_BIP340 else ())
 
 
-def chain_named(name: str, address_type: str = "", *, imported: bool = False) -> Chain:
+def get_wallet_chain(name: str, address_type: str = "", *, imported: bool = False) -> WalletChain:
     """Return the chain with this name and address type.
 
     With `imported`, the root key is the user's own imported key and is used without derivation. Raises
@@ -89,21 +89,21 @@ def chain_named(name: str, address_type: str = "", *, imported: bool = False) ->
     return replace(chain, path=()) if imported else chain
 
 
-def _hex(text: str) -> bytes:
+def _parse_hex(text: str) -> bytes:
     try:
         return bytes.fromhex(text.removeprefix("0x"))
     except ValueError:
         raise ChainError("invalid_message", "a formatted message is hex") from None
 
 
-_EVM = Chain(SIGN_ECDSA, (44, 60, 0, 0, 0), EVM_TEXT, ethereum)
-_SEGWIT = Chain(SIGN_ECDSA, (84, 0, 0, 0, 0), None, p2wpkh)
-_TAPROOT = Chain(SIGN_BIP340, (86, 0, 0, 0, 0), None, p2tr)
+_EVM = WalletChain(SIGN_ECDSA, (44, 60, 0, 0, 0), EIP191_PREFIX, ethereum_address)
+_SEGWIT = WalletChain(SIGN_ECDSA, (84, 0, 0, 0, 0), None, p2wpkh)
+_TAPROOT = WalletChain(SIGN_BIP340, (86, 0, 0, 0, 0), None, p2tr)
 _BTC_TYPES = f"as {TAPROOT} (the default) or {NATIVE_SEGWIT}"
 _CHAINS = {
     ("EVM", ""): _EVM,
     ("TEMPO", ""): _EVM,
-    ("SVM", ""): Chain(SIGN_ED25519, (44, 501), b"", b58encode),
+    ("SVM", ""): WalletChain(SIGN_ED25519, (44, 501), b"", b58encode),
     ("BTC", ""): _TAPROOT,
     ("BTC", TAPROOT): _TAPROOT,
     ("BTC", NATIVE_SEGWIT): _SEGWIT,

@@ -7,10 +7,10 @@ from typing import Any, Self, TypeVar, Unpack
 import httpx2
 
 from . import steps
-from .endpoint import Site
-from .payloads import Wanted, erase_request, sign_request
-from .responses import Address, Answer, Descriptors, Explanation, RequestData
-from .steps import HOUR_S, Requests, Steps
+from .endpoint import ApiEndpoint
+from .payloads import SignParams, erase_request, sign_request
+from .responses import Address, Descriptors, Explanation, RequestData, ResponseBody
+from .steps import HOUR_S, RequestSteps, Steps
 
 T = TypeVar("T")
 
@@ -21,9 +21,9 @@ class AsyncQuorate:
     def __init__(
         self, url: str, key: str, response_key: str, *, http: httpx2.AsyncClient | None = None
     ) -> None:
-        self._site = Site(url, key, response_key)
-        self._http = http or httpx2.AsyncClient(**self._site.options())
-        self._requests = Requests(lambda body: AsyncRequest(self, body))
+        self._endpoint = ApiEndpoint(url, key, response_key)
+        self._http = http or httpx2.AsyncClient(**self._endpoint.options())
+        self._requests = RequestSteps(lambda body: AsyncRequest(self, body))
 
     async def __aenter__(self) -> Self:
         return self
@@ -37,13 +37,15 @@ class AsyncQuorate:
         await self._http.aclose()
 
     async def get(self, path: str, **query: Any) -> Any:
-        return await self.run(steps.ask("GET", path, query=query))
+        return await self.run(steps.request_json("GET", path, query=query))
 
     async def post(self, path: str, body: Any = None, *, idempotency_key: str = "", wait_s: int = 0) -> Any:
-        return await self.run(steps.ask("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
+        return await self.run(
+            steps.request_json("POST", path, body=body, once=idempotency_key, wait_s=wait_s)
+        )
 
     async def put(self, path: str, body: Any) -> Any:
-        return await self.run(steps.ask("PUT", path, body=body))
+        return await self.run(steps.request_json("PUT", path, body=body))
 
     async def vault(self, name: str) -> "AsyncVault":
         return AsyncVault(self, await self.run(steps.vault(name)))
@@ -64,7 +66,7 @@ class AsyncQuorate:
                 await asyncio.sleep(step.seconds)
                 continue
             try:
-                response = await self._http.request(**self._site.arguments(step, self._http.timeout))
+                response = await self._http.request(**self._endpoint.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
                 response = error
 
@@ -72,7 +74,7 @@ class AsyncQuorate:
 class AsyncVault:
     """The asyncio version of `Vault`."""
 
-    def __init__(self, client: AsyncQuorate, answer: Answer) -> None:
+    def __init__(self, client: AsyncQuorate, answer: ResponseBody) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
 
@@ -82,11 +84,11 @@ class AsyncVault:
     async def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
         return await self._client.run(steps.descriptors(self.id, chain, type))
 
-    async def sign(self, **wanted: Unpack[Wanted]) -> "AsyncRequest":
+    async def sign(self, **wanted: Unpack[SignParams]) -> "AsyncRequest":
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(self._client._requests.make(self.id, body, key))
 
-    async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "AsyncRequest":
+    async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "AsyncRequest":
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(self._client._requests.make_and_wait(self.id, body, key, timeout))
 
@@ -100,7 +102,7 @@ class AsyncVault:
 class AsyncRequest(RequestData):
     """The asyncio version of `Request`."""
 
-    def __init__(self, client: AsyncQuorate, answer: Answer) -> None:
+    def __init__(self, client: AsyncQuorate, answer: ResponseBody) -> None:
         super().__init__(answer)
         self._client = client
 

@@ -10,13 +10,13 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from .bitcoin_core import CHAINS, TYPES, Signer, whole
+from .bitcoin_core import CHAINS, TYPES, ExternalSigner, sign_psbt_fully
 from .blocking import Request
-from .configuration import USUAL, Configuration
+from .configuration import DEFAULT_PATH, Configuration
 from .errors import QuorateError
 from .steps import HOUR_S
 
-Run = Callable[[Signer, argparse.Namespace], None]
+Run = Callable[[ExternalSigner, argparse.Namespace], None]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -28,9 +28,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if "--stdin" in argv:
         argv.remove("--stdin")
         argv += shlex.split(sys.stdin.read())
-    options = _parser().parse_args(argv)
+    options = _build_parser().parse_args(argv)
     try:
-        signer = Signer(Configuration.read(options.config).open(), options.chain)
+        signer = ExternalSigner(Configuration.read(options.config).open(), options.chain)
         if options.fingerprint not in ("", signer.fingerprint()):
             raise QuorateError(f"The vault's fingerprint is {signer.fingerprint()}.")
         options.run(signer, options)
@@ -43,9 +43,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _parser() -> argparse.ArgumentParser:
+def _build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser("quorate-bitcoin", description="A vault signs for Bitcoin's programs.")
-    parser.add_argument("--config", type=Path, default=USUAL, metavar="FILE", help=f"default: {USUAL}")
+    parser.add_argument(
+        "--config", type=Path, default=DEFAULT_PATH, metavar="FILE", help=f"default: {DEFAULT_PATH}"
+    )
     parser.add_argument("--chain", choices=CHAINS, default="main")
     parser.add_argument("--fingerprint", default="", help="of the vault's root key")
     parser.add_argument("--stdin", action="store_true", help="read the command from there")
@@ -56,38 +58,38 @@ def _parser() -> argparse.ArgumentParser:
         subparser.set_defaults(run=run)
         return subparser
 
-    watch = command("descriptors", _descriptors, "print what programs need to watch the vault")
+    watch = command("descriptors", _print_descriptors, "print what programs need to watch the vault")
     watch.add_argument("--core", action="store_true", help="as Bitcoin Core's importdescriptors takes them")
-    signing = command("sign", _sign, "have a PSBT signed, and wait for those who approve it")
+    signing = command("sign", _sign_psbt_file, "have a PSBT signed, and wait for those who approve it")
     signing.add_argument("file", type=Path, help="as a wallet saved it; - for standard input and output")
     signing.add_argument("--note", default="", help="for those who approve")
     signing.add_argument("--timeout", type=float, default=HOUR_S, help="seconds to wait (default: an hour)")
     signing.add_argument("--again", action="store_true", help="ask anew for what was rejected or has expired")
     core = "for Bitcoin Core, which calls it itself"
-    command("enumerate", lambda signer, _: _print(signer.enumerate()), core)
-    listed = command("getdescriptors", lambda signer, _: _print(signer.getdescriptors()), core)
+    command("enumerate", lambda signer, _: _print_json(signer.enumerate()), core)
+    listed = command("getdescriptors", lambda signer, _: _print_json(signer.getdescriptors()), core)
     listed.add_argument("--account", choices=["0"])
     shown = command(
-        "displayaddress", lambda signer, options: _print(signer.displayaddress(options.desc)), core
+        "displayaddress", lambda signer, options: _print_json(signer.displayaddress(options.desc)), core
     )
     shown.add_argument("--desc", required=True)
-    signed = command("signtx", lambda signer, options: _print(signer.signtx(options.psbt)), core)
+    signed = command("signtx", lambda signer, options: _print_json(signer.signtx(options.psbt)), core)
     signed.add_argument("psbt")
     return parser
 
 
-def _print(value: Any) -> None:
+def _print_json(value: Any) -> None:
     print(json.dumps(value))
 
 
-def _descriptors(signer: Signer, options: argparse.Namespace) -> None:
+def _print_descriptors(signer: ExternalSigner, options: argparse.Namespace) -> None:
     """Print the vault's output descriptors; with `--core`, as input for `importdescriptors`."""
     if not options.core:
         for type in TYPES.values():
             print(signer.vault.descriptors(CHAINS[signer.chain], type).both)
         return
     by_branch = signer.getdescriptors()
-    _print(
+    _print_json(
         [
             {"desc": descriptor, "active": True, "internal": name == "internal", "timestamp": "now"}
             for name, descriptors in by_branch.items()
@@ -96,7 +98,7 @@ def _descriptors(signer: Signer, options: argparse.Namespace) -> None:
     )
 
 
-def _sign(signer: Signer, options: argparse.Namespace) -> None:
+def _sign_psbt_file(signer: ExternalSigner, options: argparse.Namespace) -> None:
     """Have the vault sign a PSBT file, then save the signed PSBT and, if it is complete, the transaction."""
     is_piped = str(options.file) == "-"
 
@@ -109,7 +111,7 @@ def _sign(signer: Signer, options: argparse.Namespace) -> None:
         print(f"Waits for approval: {request.url}", file=sys.stderr)
         return request.wait(options.timeout)
 
-    signed = whole(sys.stdin.buffer.read() if is_piped else options.file.read_bytes(), ask)
+    signed = sign_psbt_fully(sys.stdin.buffer.read() if is_piped else options.file.read_bytes(), ask)
     if is_piped:
         print(signed.psbt)
         return

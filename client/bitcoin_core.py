@@ -23,12 +23,12 @@ CHAINS = {
 # The vault's address types, by the prefix of their descriptors.
 TYPES = {"wpkh(": "p2wpkh", "tr(": "p2tr", "sh(wpkh(": "p2sh-p2wpkh", "pkh(": "p2pkh"}
 # The descriptor of a single address is [fingerprint/84/0/0/0/7]key or [fingerprint/84/0/0]xpub/0/7.
-_ONE = re.compile(r"([a-z(]+)\[([0-9a-f]{8})((?:/\d+)*)\]\w+((?:/\d+)*)\)+(?:#\w+)?")
-_PATIENCE_S = 30.0
+_ADDRESS_DESCRIPTOR = re.compile(r"([a-z(]+)\[([0-9a-f]{8})((?:/\d+)*)\]\w+((?:/\d+)*)\)+(?:#\w+)?")
+_WAIT_TIMEOUT_S = 30.0
 
 
 @dataclass(frozen=True)
-class Signer:
+class ExternalSigner:
     """A vault as an external signer for Bitcoin Core. `chain` is a key of `CHAINS`.
 
     The methods are named after Core's signer commands and raise `QuorateError`.
@@ -55,7 +55,7 @@ class Signer:
 
     def displayaddress(self, descriptor: str) -> dict[str, str]:
         """Return the coordinator's address for `descriptor`, which Core compares with its own."""
-        matched = _ONE.fullmatch(descriptor)
+        matched = _ADDRESS_DESCRIPTOR.fullmatch(descriptor)
         start, fingerprint, *path = matched.groups() if matched else ("", "", "")
         if start in TYPES and fingerprint == self.fingerprint():
             number = int("".join(path).rpartition("/")[2])
@@ -66,13 +66,13 @@ class Signer:
 
     def signtx(self, psbt: str) -> dict[str, str]:
         """Have the vault sign `psbt` and return the signed PSBT."""
-        signed = whole(
-            psbt, lambda unsigned: _decided(self.vault.sign(psbt=unsigned, note="From Bitcoin Core"))
+        signed = sign_psbt_fully(
+            psbt, lambda unsigned: _wait_or_cancel(self.vault.sign(psbt=unsigned, note="From Bitcoin Core"))
         )
         return {"psbt": signed.psbt}
 
 
-def whole(psbt: bytes | str, sign: Callable[[bytes | str], Request]) -> Signed:
+def sign_psbt_fully(psbt: bytes | str, sign: Callable[[bytes | str], Request]) -> Signed:
     """Collect all of the vault's signatures for a PSBT, with one request for each signature scheme.
 
     `sign` submits a PSBT and returns the request once it has succeeded.
@@ -84,14 +84,14 @@ def whole(psbt: bytes | str, sign: Callable[[bytes | str], Request]) -> Signed:
         psbt = signed.psbt
 
 
-def _decided(request: Request) -> Request:
+def _wait_or_cancel(request: Request) -> Request:
     """Wait briefly for the signature and return the request. Cancel the request if the wait times out.
 
     A request that stayed open could be signed later, and would then be paid in addition to whatever Core's
     user sent instead.
     """
     try:
-        return request.wait(_PATIENCE_S)
+        return request.wait(_WAIT_TIMEOUT_S)
     except StillWaiting:
         try:
             request.cancel()
@@ -101,3 +101,8 @@ def _decided(request: Request) -> Request:
             "People have to approve this payment, for which Bitcoin Core cannot wait: it is called off.",
             "Pay by a PSBT file, or let a rule decide.",
         ) from None
+
+
+# Aliases for the names in release 0.2.0.
+Signer = ExternalSigner
+whole = sign_psbt_fully

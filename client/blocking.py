@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
 import httpx2
 
 from . import steps
-from .endpoint import Site
-from .payloads import Wanted, erase_request, sign_request
-from .responses import Address, Answer, Descriptors, Explanation, RequestData
-from .steps import HOUR_S, Requests, Steps
+from .endpoint import ApiEndpoint
+from .payloads import SignParams, erase_request, sign_request
+from .responses import Address, Descriptors, Explanation, RequestData, ResponseBody
+from .steps import HOUR_S, RequestSteps, Steps
 
 if TYPE_CHECKING:
     from .ethereum_account import VaultAccount
@@ -28,9 +28,9 @@ class Quorate:
     """
 
     def __init__(self, url: str, key: str, response_key: str, *, http: httpx2.Client | None = None) -> None:
-        self._site = Site(url, key, response_key)
-        self._http = http or httpx2.Client(**self._site.options())
-        self._requests = Requests(lambda body: Request(self, body))
+        self._endpoint = ApiEndpoint(url, key, response_key)
+        self._http = http or httpx2.Client(**self._endpoint.options())
+        self._requests = RequestSteps(lambda body: Request(self, body))
 
     def __enter__(self) -> Self:
         return self
@@ -48,7 +48,7 @@ class Quorate:
 
         `path` is the part after /v2. A list as a `query` value matches any of its elements.
         """
-        return self.run(steps.ask("GET", path, query=query))
+        return self.run(steps.request_json("GET", path, query=query))
 
     def post(self, path: str, body: Any = None, *, idempotency_key: str = "", wait_s: int = 0) -> Any:
         """Send a POST request and return the JSON body.
@@ -56,11 +56,11 @@ class Quorate:
         If the endpoint creates a signing or other vault request, the coordinator may wait up to `wait_s`
         seconds for it to finish before responding.
         """
-        return self.run(steps.ask("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
+        return self.run(steps.request_json("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
 
     def put(self, path: str, body: Any) -> Any:
         """Send a PUT request and return the JSON body."""
-        return self.run(steps.ask("PUT", path, body=body))
+        return self.run(steps.request_json("PUT", path, body=body))
 
     def vault(self, name: str) -> "Vault":
         """Look up a vault by its name or id."""
@@ -88,7 +88,7 @@ class Quorate:
                 time.sleep(step.seconds)
                 continue
             try:
-                response = self._http.request(**self._site.arguments(step, self._http.timeout))
+                response = self._http.request(**self._endpoint.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
                 response = error
 
@@ -96,7 +96,7 @@ class Quorate:
 class Vault:
     """A vault, which has addresses and signs payloads. `answer` holds the API's response body for it."""
 
-    def __init__(self, client: Quorate, answer: Answer) -> None:
+    def __init__(self, client: Quorate, answer: ResponseBody) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
 
@@ -111,12 +111,12 @@ class Vault:
         """Return the output descriptors with which a Bitcoin wallet can watch the vault."""
         return self._client.run(steps.descriptors(self.id, chain, type))
 
-    def sign(self, **wanted: Unpack[Wanted]) -> "Request":
+    def sign(self, **wanted: Unpack[SignParams]) -> "Request":
         """Create a Sign request and return it without waiting. `wait()` on the result gets the signatures."""
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
         return self._client.run(self._client._requests.make(self.id, body, key))
 
-    def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "Request":
+    def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "Request":
         """Create a Sign request and wait until it has succeeded, like `sign(...).wait(timeout)`.
 
         This takes a single HTTP request if rules approve automatically.
@@ -145,7 +145,7 @@ class Vault:
 class Request(RequestData):
     """A snapshot of a request, with methods to wait for it, cancel it, retry it or replace it."""
 
-    def __init__(self, client: Quorate, answer: Answer) -> None:
+    def __init__(self, client: Quorate, answer: ResponseBody) -> None:
         super().__init__(answer)
         self._client = client
 

@@ -10,7 +10,7 @@ from typing import Self
 from .blocking import Quorate, Vault
 from .errors import QuorateError
 
-USUAL = Path("~/.config/quorate/client.toml")
+DEFAULT_PATH = Path("~/.config/quorate/client.toml")
 
 
 @dataclass(frozen=True)
@@ -50,3 +50,7 @@ class Configuration:
         except ValueError:
             raise QuorateError("key and response_key are keys in hex, of 64 digits each.") from None
         return quorate.vault(self.vault)
+
+
+# An alias for the name in release 0.2.0.
+USUAL = DEFAULT_PATH

@@ -6,15 +6,15 @@ from urllib.parse import urlsplit
 import httpx2
 
 from .signing import SignedCalls
-from .steps import Call
+from .steps import HttpStep
 
 _TIMEOUT = httpx2.Timeout(30.0, connect=5.0)
 # Each long poll holds a connection. There is no upper limit, so that long polls never block other requests.
 _LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
-_THIS_MACHINE = ("127.0.0.1", "::1", "localhost")
+_LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
-class Site:
+class ApiEndpoint:
     """The base URL and authentication of a coordinator's API. `url` may be given with or without /v2."""
 
     def __init__(self, url: str, key: str, response_key: str) -> None:
@@ -26,10 +26,10 @@ class Site:
 
         The environment's proxy settings are ignored for a loopback address, which a proxy cannot reach.
         """
-        is_remote = urlsplit(self._api).hostname not in _THIS_MACHINE
+        is_remote = urlsplit(self._api).hostname not in _LOOPBACK_HOSTS
         return {"timeout": _TIMEOUT, "limits": _LIMITS, "trust_env": is_remote}
 
-    def arguments(self, call: Call, timeout: httpx2.Timeout) -> dict[str, Any]:
+    def arguments(self, call: HttpStep, timeout: httpx2.Timeout) -> dict[str, Any]:
         """Return the keyword arguments with which an httpx2 client's `request` method sends `call`.
 
         `timeout` is that client's time-out. Its read time-out is extended by the duration of the long poll.
@@ -46,3 +46,7 @@ class Site:
             "headers": call.headers,
             "auth": self._auth,
         }
+
+
+# An alias for the name in release 0.2.0.
+Site = ApiEndpoint

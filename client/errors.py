@@ -4,9 +4,9 @@ from typing import Any
 
 from .responses import Explanation
 
-_SAFE = "Asking again is safe: it is the same request."
+_RETRY_IS_SAFE = "Asking again is safe: it is the same request."
 # Hints for the API's error codes (docs/api.md).
-_NEXT = {
+_HINTS = {
     2022: "Something on the way to the site takes headers out.",
     2023: "Compare the secret with the key that the site shows, and this machine's clock with the time.",
     2024: "Ask who runs the site for a key that is in force and allowed from this machine.",
@@ -29,7 +29,7 @@ class Unreachable(QuorateError):
     """The coordinator did not respond, even after several retries."""
 
     def __init__(self, reason: str) -> None:
-        super().__init__(f"The site cannot be reached: {reason}.", _SAFE)
+        super().__init__(f"The site cannot be reached: {reason}.", _RETRY_IS_SAFE)
 
 
 class NotVerified(QuorateError):
@@ -48,9 +48,9 @@ class ApiError(QuorateError):
         self.code = int(body.get("error_code", 0))
         self.field = str(body.get("field", ""))
         self.error_id = str(body.get("error_id", ""))
-        hint = _NEXT.get(self.code, "")
+        hint = _HINTS.get(self.code, "")
         if self.code == 2000:
-            hint = f"{_SAFE} The site's log says more about {self.error_id}."
+            hint = f"{_RETRY_IS_SAFE} The site's log says more about {self.error_id}."
         super().__init__(f"{status} {self.code}: {body.get('error_message')}.", hint)
 
 

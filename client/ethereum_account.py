@@ -53,17 +53,17 @@ class VaultAccount(LocalAccount):  # type: ignore[misc]  # untyped if eth-accoun
             )
         request = self._vault.signed(evm=transaction_dict, path=self._path, timeout=self._timeout)
         (signature,) = request.signatures
-        r, s = _numbers(signature.signature)
+        r, s = _split_signature(signature.signature)
         v = v_of(transaction_dict, signature.recovery_id or 0)
         raw = signed(transaction_dict, v, r, s)
-        self._check(Account.recover_transaction(raw))
+        self._check_signer(Account.recover_transaction(raw))
         return SignedTransaction(HexBytes(raw), HexBytes(keccak(raw)), r, s, v)
 
     def sign_message(self, signable_message: SignableMessage) -> SignedMessage:
         """Have the vault sign an EIP-191 personal message, as created by `encode_defunct`."""
         if signable_message.version != _PERSONAL:
             raise QuorateError("Holders cannot read this message.", "Typed data goes to sign_typed_data.")
-        return self._signed(signable_message, text=signable_message.body)
+        return self._request_signature(signable_message, text=signable_message.body)
 
     def sign_typed_data(
         self,
@@ -73,18 +73,20 @@ class VaultAccount(LocalAccount):  # type: ignore[misc]  # untyped if eth-accoun
         full_message: dict[str, Any] | None = None,
     ) -> SignedMessage:
         """Have the vault sign EIP-712 typed data, given in parts or as `full_message`."""
-        document = full_message or _document(domain_data or {}, message_types or {}, message_data or {})
-        return self._signed(encode_typed_data(full_message=document), typed=_plain(document))
+        document = full_message or _build_typed_data(
+            domain_data or {}, message_types or {}, message_data or {}
+        )
+        return self._request_signature(encode_typed_data(full_message=document), typed=_to_json(document))
 
-    def _signed(self, message: SignableMessage, **params: Any) -> SignedMessage:
+    def _request_signature(self, message: SignableMessage, **params: Any) -> SignedMessage:
         """Have the vault sign the payload in `params`, and verify the signature against `message`."""
         signature = self._vault.signed(path=self._path, timeout=self._timeout, **params).signature
-        self._check(Account.recover_message(message, signature=signature))
-        r, s = _numbers(signature)
+        self._check_signer(Account.recover_message(message, signature=signature))
+        r, s = _split_signature(signature)
         digest = keccak(b"\x19" + message.version + message.header + message.body)
         return SignedMessage(HexBytes(digest), r, s, signature[64], HexBytes(signature))
 
-    def _check(self, signer: str) -> None:
+    def _check_signer(self, signer: str) -> None:
         """Raise `NotVerified` unless the recovered `signer` is this account's address."""
         if signer != self._address:
             raise NotVerified(
@@ -98,12 +100,14 @@ class VaultAccount(LocalAccount):  # type: ignore[misc]  # untyped if eth-accoun
     unsafe_sign_hash = sign_authorization = _refuse
 
 
-def _numbers(signature: bytes) -> tuple[int, int]:
+def _split_signature(signature: bytes) -> tuple[int, int]:
     """Return r and s of an ECDSA signature."""
     return int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
 
 
-def _document(domain: dict[str, Any], types: dict[str, Any], message: dict[str, Any]) -> dict[str, Any]:
+def _build_typed_data(
+    domain: dict[str, Any], types: dict[str, Any], message: dict[str, Any]
+) -> dict[str, Any]:
     """Combine the domain, the types and the message into one EIP-712 document, as wallets accept it."""
     used = {field["type"].partition("[")[0] for fields in types.values() for field in fields}
     (primary,) = [name for name in types if name not in used] or [next(iter(types))]
@@ -116,10 +120,10 @@ def _document(domain: dict[str, Any], types: dict[str, Any], message: dict[str, 
     }
 
 
-def _plain(value: Any) -> Any:
+def _to_json(value: Any) -> Any:
     """Return a copy of `value` in which all bytes are hex strings, so that it can be serialized as JSON."""
     if isinstance(value, Mapping):
-        return {name: _plain(element) for name, element in value.items()}
+        return {name: _to_json(element) for name, element in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(element) for element in value]
+        return [_to_json(element) for element in value]
     return f"0x{value.hex()}" if isinstance(value, bytes) else value

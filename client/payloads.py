@@ -12,10 +12,10 @@ from .ethereum_transaction import unsigned
 _ETHEREUM, _SOLANA = "m/44/60/0/0/0", "m/44/501/0"
 
 # This matches every byte that occurs in neither Base64 nor hex.
-_NO_TEXT = re.compile(rb"[^0-9A-Za-z+/=]")
+_NOT_BASE64 = re.compile(rb"[^0-9A-Za-z+/=]")
 
 
-class Wanted(TypedDict, total=False):
+class SignParams(TypedDict, total=False):
     """The keyword arguments of `Vault.sign` and `Vault.signed`.
 
     Give exactly one of these payload arguments. Its value may be a list, whose entries are approved together.
@@ -49,7 +49,7 @@ class Wanted(TypedDict, total=False):
     idempotency_key: str
 
 
-def sign_request(wanted: Wanted) -> dict[str, Any]:
+def sign_request(wanted: SignParams) -> dict[str, Any]:
     """Return the body of a Sign request. Raises `TypeError` unless exactly one payload argument is given."""
     kinds = [name for name in _KINDS if name in wanted]
     if len(kinds) != 1:
@@ -75,40 +75,44 @@ def erase_request(group_id: str, description: str) -> dict[str, Any]:
     return {"type": "Erase", "target_group_id": group_id, "description": description}
 
 
-def _evm(value: Any) -> str:
-    return unsigned(value).hex() if isinstance(value, Mapping) else _hex(value)
+def _encode_evm(value: Any) -> str:
+    return unsigned(value).hex() if isinstance(value, Mapping) else _to_hex(value)
 
 
-def _typed(value: Any) -> str:
+def _encode_typed_data(value: Any) -> str:
     return json.dumps(value) if isinstance(value, Mapping) else str(value)
 
 
-def _text(value: Any) -> str:
+def _encode_text(value: Any) -> str:
     """Return a text with the EIP-191 prefix for personal messages, in hex."""
     text = value.encode() if isinstance(value, str) else bytes(value)
     return (b"\x19Ethereum Signed Message:\n%d" % len(text) + text).hex()
 
 
-def _psbt(value: Any) -> str:
+def _encode_psbt(value: Any) -> str:
     """Return a PSBT as text: Base64 for a binary PSBT, otherwise the Base64 or hex that was given."""
     if isinstance(value, str) or bytes(value).startswith(b"psbt\xff"):
         return value if isinstance(value, str) else b64encode(value).decode()
     # These are the bytes of a text file in an unknown encoding, so everything but Base64 characters is
     # dropped.
-    return _NO_TEXT.sub(b"", bytes(value)).decode()
+    return _NOT_BASE64.sub(b"", bytes(value)).decode()
 
 
-def _hex(value: Any) -> str:
+def _to_hex(value: Any) -> str:
     return value if isinstance(value, str) else bytes(value).hex()
 
 
 # For each payload argument, this gives the API's name for it, the default scheme, the default path, the
 # encoder, and extra fields for the `sign` object.
 _KINDS: Mapping[str, Any] = {
-    "evm": ("evm", "ecdsa", _ETHEREUM, _evm, {}),
-    "typed": ("evm-typed", "ecdsa", _ETHEREUM, _typed, {}),
-    "text": ("raw", "ecdsa", _ETHEREUM, _text, {"hash": "keccak256"}),
-    "solana": ("solana", "ed25519", _SOLANA, _hex, {}),
+    "evm": ("evm", "ecdsa", _ETHEREUM, _encode_evm, {}),
+    "typed": ("evm-typed", "ecdsa", _ETHEREUM, _encode_typed_data, {}),
+    "text": ("raw", "ecdsa", _ETHEREUM, _encode_text, {"hash": "keccak256"}),
+    "solana": ("solana", "ed25519", _SOLANA, _to_hex, {}),
     # The coordinator chooses the scheme that the PSBT's inputs need.
-    "psbt": ("psbt", None, "", _psbt, {}),
+    "psbt": ("psbt", None, "", _encode_psbt, {}),
 }
+
+
+# An alias for the name in release 0.2.0.
+Wanted = SignParams

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-Answer = Mapping[str, Any]
+ResponseBody = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class Signed:
 class RequestData:
     """A snapshot of a request. `answer` holds the whole response body, as docs/api.md describes it."""
 
-    def __init__(self, answer: Answer) -> None:
+    def __init__(self, answer: ResponseBody) -> None:
         self.answer = answer
 
     def __repr__(self) -> str:
@@ -135,19 +135,23 @@ class RequestData:
     @property
     def transaction(self) -> bytes:
         """Return the transaction, ready to broadcast. The request must have exactly one payload."""
-        return self._one.transaction
+        return self._only_signed.transaction
 
     @property
     def signature(self) -> bytes:
         """Return the 65-byte signature of a text or typed data. The request must have exactly one payload."""
-        return self._one.signature
+        return self._only_signed.signature
 
     @property
     def psbt(self) -> str:
         """Return the PSBT with its signatures, in Base64. The request must have exactly one payload."""
-        return self._one.psbt
+        return self._only_signed.psbt
 
     @property
-    def _one(self) -> Signed:
+    def _only_signed(self) -> Signed:
         (payload,) = self.signed
         return payload
+
+
+# An alias for the name in release 0.2.0.
+Answer = ResponseBody

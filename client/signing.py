@@ -37,14 +37,14 @@ class SignedCalls(httpx2.Auth):
         signed = b"|".join((request.method.encode(), path, nonce.encode(), query, request.content))
         request.headers["BIZ-API-KEY"] = self._key.verify_key.encode().hex()
         request.headers["BIZ-API-NONCE"] = nonce
-        request.headers["BIZ-API-SIGNATURE"] = self._key.sign(_hash(signed)).signature.hex()
+        request.headers["BIZ-API-SIGNATURE"] = self._key.sign(_double_sha256(signed)).signature.hex()
         response = yield request
         signature = response.headers.get("BIZ-RESP-SIGNATURE", "")
         if not signature and response.status_code >= _SERVER_ERROR:
             return
         try:
             signed_response = response.content + b"|" + response.headers.get("BIZ-TIMESTAMP", "").encode()
-            self._response_key.verify(_hash(signed_response), bytes.fromhex(signature))
+            self._response_key.verify(_double_sha256(signed_response), bytes.fromhex(signature))
         except (ValueError, BadSignatureError):
             raise NotVerified(
                 f"The answer of {request.url.host} ({response.status_code}) is not signed by the site.",
@@ -52,5 +52,5 @@ class SignedCalls(httpx2.Auth):
             ) from None
 
 
-def _hash(data: bytes) -> bytes:
+def _double_sha256(data: bytes) -> bytes:
     return sha256(sha256(data).digest()).digest()

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .blocking import Vault
 
 # This is longer than the holders' rules take to approve automatically.
-_RULES_S = 5.0
+_AUTO_APPROVAL_S = 5.0
 
 
 class SolanaSigner:
@@ -36,11 +36,11 @@ class SolanaSigner:
         """Have the vault sign a serialized transaction message, and verify the signature."""
         request = self._vault.sign(solana=message, path=self._path)
         try:
-            succeeded = request.wait(min(self._timeout, _RULES_S))
+            succeeded = request.wait(min(self._timeout, _AUTO_APPROVAL_S))
         except StillWaiting:
             for note in request.notes:
                 warnings.warn(note, stacklevel=2)
-            succeeded = request.wait(self._timeout - _RULES_S)
+            succeeded = request.wait(self._timeout - _AUTO_APPROVAL_S)
         signature = Signature.from_bytes(succeeded.signatures[0].signature)
         if not signature.verify(self._key, message):
             raise NotVerified(

@@ -1,7 +1,7 @@
 """The retry, pagination and polling logic that the synchronous and the asyncio client share.
 
-Each operation is a generator without I/O that yields `Call` and `Pause` steps. The two clients differ only in
-how they send HTTP requests and how they sleep.
+Each operation is a generator without I/O that yields `HttpStep` and `Pause` steps. The two clients differ
+only in how they send HTTP requests and how they sleep.
 """
 
 import time
@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 import httpx2
 
 from .errors import ENDS, ApiError, QuorateError, StillWaiting, Unreachable
-from .responses import Address, Answer, Descriptors, Explanation, RequestData
+from .responses import Address, Descriptors, Explanation, RequestData, ResponseBody
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RequestData)
@@ -21,21 +21,21 @@ R = TypeVar("R", bound=RequestData)
 HOUR_S = 3600.0
 _TRIES = 5
 _FIRST_PAUSE_S = 0.5
-_TOO_MANY, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
+_TOO_MANY_REQUESTS, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
 _IDEMPOTENCY_MISMATCH = 12009
 # The longest time for which the coordinator is asked to hold a long poll. It is below the usual proxy
 # time-outs.
-_HELD_S = 20
+_MAX_LONG_POLL_S = 20
 # The first and the longest interval between polls, which matter if the coordinator responds immediately.
-_FIRST_LOOK_S, _LAST_LOOK_S = 0.1, 5.0
-_PAGE = 50
+_FIRST_POLL_S, _MAX_POLL_S = 0.1, 5.0
+_PAGE_SIZE = 50
 
 
 @dataclass(frozen=True)
-class Call:
+class HttpStep:
     """A step that sends an HTTP request. The generator receives the response or the transport error.
 
-    `wait_s` is the duration of the long poll (see `ask`).
+    `wait_s` is the duration of the long poll (see `request_json`).
     """
 
     method: str
@@ -53,10 +53,10 @@ class Pause:
     seconds: float
 
 
-Steps = Generator[Call | Pause, httpx2.Response | httpx2.TransportError | None, T]
+Steps = Generator[HttpStep | Pause, httpx2.Response | httpx2.TransportError | None, T]
 
 
-def ask(
+def request_json(
     method: str,
     path: str,
     *,
@@ -72,16 +72,16 @@ def ask(
     `ApiError`, `Unreachable` or `NotVerified`.
     """
     headers = {} if method == "GET" else {"Idempotency-Key": once or uuid.uuid4().hex}
-    call = Call(method, path, query or {}, body, headers)
+    call = HttpStep(method, path, query or {}, body, headers)
     long_poll = replace(call, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
     pause = _FIRST_PAUSE_S
     for tries in range(1, _TRIES + 1):
         # Only the first try is a long poll, because a proxy that cuts it short may be the cause of a failure.
         response = yield long_poll if wait_s and tries == 1 else call
-        if isinstance(response, httpx2.Response) and not _passing(response):
+        if isinstance(response, httpx2.Response) and not _is_transient(response):
             break
         if tries < _TRIES:
-            yield Pause(max(pause, _asked_pause(response)))
+            yield Pause(max(pause, _retry_after_seconds(response)))
             pause *= 2
     if not isinstance(response, httpx2.Response):
         raise Unreachable(str(response) or type(response).__name__)
@@ -93,30 +93,30 @@ def ask(
     return response_body
 
 
-def _passing(response: httpx2.Response) -> bool:
+def _is_transient(response: httpx2.Response) -> bool:
     """Return whether the response is a rate limit or a server error, and so is worth a retry."""
-    return response.status_code == _TOO_MANY or response.status_code >= _SERVER_ERROR
+    return response.status_code == _TOO_MANY_REQUESTS or response.status_code >= _SERVER_ERROR
 
 
-def _asked_pause(response: object) -> float:
+def _retry_after_seconds(response: object) -> float:
     """Return the seconds in the response's Retry-After header, or 0."""
     retry_after = response.headers.get("Retry-After", "") if isinstance(response, httpx2.Response) else ""
     return float(retry_after) if retry_after.isdecimal() else 0.0
 
 
-def vault(name: str) -> Steps[Answer]:
+def vault(name: str) -> Steps[ResponseBody]:
     """Fetch a vault by its name or id. Raises `QuorateError` unless exactly one vault has the name."""
     try:
         id = uuid.UUID(name)
     except ValueError:
         pass
     else:
-        by_id: Answer = yield from ask("GET", f"/wallets/mpc/vaults/{id}")
+        by_id: ResponseBody = yield from request_json("GET", f"/wallets/mpc/vaults/{id}")
         return by_id
-    matches: list[Answer] = []
-    query = {"vault_type": ["Org-Controlled", "User-Controlled"], "limit": _PAGE}
+    matches: list[ResponseBody] = []
+    query = {"vault_type": ["Org-Controlled", "User-Controlled"], "limit": _PAGE_SIZE}
     while True:
-        page = yield from ask("GET", "/wallets/mpc/vaults", query=query)
+        page = yield from request_json("GET", "/wallets/mpc/vaults", query=query)
         matches += [entry for entry in page["data"] if entry["name"] == name]
         if not page["pagination"]["after"]:
             break
@@ -129,26 +129,26 @@ def vault(name: str) -> Steps[Answer]:
 def address(vault_id: str, chain: str, index: int, type: str) -> Steps[Address]:
     """Fetch the vault's address number `index` on `chain`."""
     query = {"chain": chain, "from": index, "count": 1} | ({"type": type} if type else {})
-    body = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
+    body = yield from request_json("GET", f"/vaults/{vault_id}/addresses", query=query)
     return Address(**body["addresses"][0])
 
 
 def descriptors(vault_id: str, chain: str, type: str) -> Steps[Descriptors]:
     """Fetch the vault's Bitcoin output descriptors for one address type."""
     query = {"chain": chain, "type": type, "count": 1}
-    body = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
+    body = yield from request_json("GET", f"/vaults/{vault_id}/addresses", query=query)
     return Descriptors(*body["descriptors"])
 
 
 @dataclass(frozen=True)
-class Requests(Generic[R]):
+class RequestSteps(Generic[R]):
     """The operations on vault requests. `made` wraps a response body in the client's request class."""
 
-    made: Callable[[Answer], R]
+    made: Callable[[ResponseBody], R]
 
     def get(self, id: str, wait_s: int = 0) -> Steps[R]:
         """Fetch a request, waiting up to `wait_s` seconds for it to finish."""
-        return self.made((yield from ask("GET", f"/requests/{id}", wait_s=wait_s)))
+        return self.made((yield from request_json("GET", f"/requests/{id}", wait_s=wait_s)))
 
     def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
         """Create a request in a vault. `once` is the idempotency key, which is also sent as `external_id`."""
@@ -156,40 +156,42 @@ class Requests(Generic[R]):
         # The signature does not cover the header, so nodes see the idempotency key only in the body.
         body_with_id = {"external_id": once, **body}
         try:
-            return self.made((yield from ask("POST", path, body=body_with_id, once=once, wait_s=wait_s)))
+            return self.made(
+                (yield from request_json("POST", path, body=body_with_id, once=once, wait_s=wait_s))
+            )
         except ApiError as error:
             if error.code != _IDEMPOTENCY_MISMATCH:
                 raise
         # Release 0.2.0 of this client may have sent the same request with this key, without `external_id`.
-        return self.made((yield from ask("POST", path, body=body, once=once, wait_s=wait_s)))
+        return self.made((yield from request_json("POST", path, body=body, once=once, wait_s=wait_s)))
 
     def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:
         """Create a request and wait until it has succeeded, in one round trip if rules approve it."""
         deadline = time.monotonic() + timeout
-        request = yield from self.make(vault_id, body, once, _held(timeout))
+        request = yield from self.make(vault_id, body, once, _long_poll_seconds(timeout))
         if request.state == "Succeeded":
             return request
         return (yield from self.wait(request.id, deadline - time.monotonic()))
 
     def act(self, id: str, act: str) -> Steps[R]:
         """Apply the action `act`, which is "cancel" or "retry", to a request."""
-        return self.made((yield from ask("POST", f"/requests/{id}/{act}")))
+        return self.made((yield from request_json("POST", f"/requests/{id}/{act}")))
 
     def replace(self, id: str, call_off: bool, rise: int | None, external_id: str = "") -> Steps[R]:
         """Create a request that speeds up a stuck payment, or cancels it if `call_off` is set."""
         body = {"call_off": call_off, "rise": rise, "external_id": external_id or None}
-        return self.made((yield from ask("POST", f"/requests/{id}/replace", body=body)))
+        return self.made((yield from request_json("POST", f"/requests/{id}/replace", body=body)))
 
     def wait(self, id: str, timeout: float) -> Steps[R]:
         """Poll until the request has succeeded and return it. Raises `Ended` or `StillWaiting`.
 
         Polling continues while the coordinator is unreachable, until `timeout` has passed.
         """
-        deadline, pause = time.monotonic() + timeout, _FIRST_LOOK_S
+        deadline, pause = time.monotonic() + timeout, _FIRST_POLL_S
         while True:
             polled_at = time.monotonic()
             try:
-                request = yield from self.get(id, _held(deadline - polled_at))
+                request = yield from self.get(id, _long_poll_seconds(deadline - polled_at))
             except Unreachable:
                 if time.monotonic() >= deadline:
                     raise
@@ -201,15 +203,21 @@ class Requests(Generic[R]):
                 if time.monotonic() >= deadline:
                     raise StillWaiting(request, (yield from explain(id)))
             yield Pause(max(0.0, min(polled_at + pause, deadline) - time.monotonic()))
-            pause = min(pause * 1.5, _LAST_LOOK_S)
+            pause = min(pause * 1.5, _MAX_POLL_S)
 
 
-def _held(remaining_s: float) -> int:
+def _long_poll_seconds(remaining_s: float) -> int:
     """Return the duration of the next long poll when `remaining_s` seconds are left to wait."""
-    return int(max(0, min(remaining_s, _HELD_S)))
+    return int(max(0, min(remaining_s, _MAX_LONG_POLL_S)))
 
 
 def explain(id: str) -> Steps[Explanation]:
     """Fetch the explanation of a request's state."""
-    body = yield from ask("GET", f"/requests/{id}/explain")
+    body = yield from request_json("GET", f"/requests/{id}/explain")
     return Explanation(body["summary"], body["next"])
+
+
+# Aliases for the names in release 0.2.0.
+Call = HttpStep
+ask = request_json
+Requests = RequestSteps

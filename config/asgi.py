@@ -15,26 +15,26 @@ import django
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.production")
 # Django's logging setup would undo `--no-access-log`, and every request of every node would be logged.
-_calls = logging.getLogger("uvicorn.access")
-_logs_calls = _calls.hasHandlers()
+_access_log = logging.getLogger("uvicorn.access")
+_access_log_enabled = _access_log.hasHandlers()
 # This must run before any import that reads settings.
 django.setup(set_prefix=False)
-_calls.propagate = _logs_calls
+_access_log.propagate = _access_log_enabled
 
 from django.conf import settings  # noqa: E402
 from django.urls import get_resolver  # noqa: E402
 
-from config.asgi_handler import Handler  # noqa: E402
-from config.middleware.api_fast_path import is_of_program  # noqa: E402
+from config.asgi_handler import FastPathHandler  # noqa: E402
+from config.middleware.api_fast_path import is_api_or_health_path  # noqa: E402
 from config.middleware.asgi_types import App, Receive, Scope, Send, is_under  # noqa: E402
-from config.middleware.body_limit import BodyCap  # noqa: E402
-from config.middleware.cors import AnyOrigin  # noqa: E402
-from config.middleware.request_ids import RequestIds  # noqa: E402
-from config.middleware.response_signing import ResponseSigning  # noqa: E402
+from config.middleware.body_limit import BodyLimitMiddleware  # noqa: E402
+from config.middleware.cors import CorsMiddleware  # noqa: E402
+from config.middleware.request_ids import RequestIdMiddleware  # noqa: E402
+from config.middleware.response_signing import ResponseSigningMiddleware  # noqa: E402
 from quorate.runtime import shutdown  # noqa: E402
 
 
-class Site:
+class CoordinatorApp:
     """The outermost ASGI application, which routes by connection type and handles startup and shutdown."""
 
     def __init__(self, http: App) -> None:
@@ -52,7 +52,7 @@ class Site:
             await send({"type": "websocket.close", "code": 1008})
 
 
-def _load_for_good() -> None:
+def _preload_views() -> None:
     """Import all views and exempt them from garbage collection, which paused every request for 0.1 s."""
     _ = get_resolver().url_patterns
     gc.freeze()
@@ -64,8 +64,8 @@ async def _lifespan(receive: Receive, send: Send) -> None:
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":
-            shutdown.watch()
-            _load_for_good()
+            shutdown.install_signal_handlers()
+            _preload_views()
             try:
                 if embedded:
                     # The import is local because production has no embedded worker and never loads the
@@ -87,22 +87,24 @@ async def _lifespan(receive: Receive, send: Send) -> None:
 
 
 # The handler is typed as Any because Django's annotations are narrower than the ASGI types.
-_django: Any = Handler()
+_django: Any = FastPathHandler()
 # Requests under these paths wait for events. Their view is cancelled when the client disconnects.
-_WAITING = (
+_LONG_POLL_PREFIXES = (
     *("/node/v1/stream", "/node/v1/sync", "/node/v1/wallets"),
     *("/relay", "/rpc", "/v1/transit", "/v2/events/stream"),
 )
 
 
-async def _answer(scope: Scope, receive: Receive, send: Send) -> None:
+async def _dispatch(scope: Scope, receive: Receive, send: Send) -> None:
     """Pass the request to Django's handler, on the fast path if it is an API request that does not wait."""
-    if any(is_under(scope, prefix) for prefix in _WAITING):
+    if any(is_under(scope, prefix) for prefix in _LONG_POLL_PREFIXES):
         await _django.handle(scope, receive, send)
-    elif is_of_program(scope["path"]):
-        await _django.at_once(scope, receive, send)
+    elif is_api_or_health_path(scope["path"]):
+        await _django.handle_fast(scope, receive, send)
     else:
         await _django(scope, receive, send)
 
 
-application = Site(RequestIds(AnyOrigin(ResponseSigning(BodyCap(_answer)))))
+application = CoordinatorApp(
+    RequestIdMiddleware(CorsMiddleware(ResponseSigningMiddleware(BodyLimitMiddleware(_dispatch))))
+)

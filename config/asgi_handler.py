@@ -14,22 +14,22 @@ from typing import Any
 from django.core.handlers.asgi import ASGIHandler, get_script_prefix
 from django.urls import set_script_prefix
 
-from config.middleware.api_fast_path import share_threads
+from config.middleware.api_fast_path import use_thread_pool
 from config.middleware.asgi_types import Receive, Scope, Send
 
 
-class Handler(ASGIHandler):
+class FastPathHandler(ASGIHandler):
     """Django's ASGI handler with an additional fast path for API requests."""
 
-    async def at_once(self, scope: Scope, receive: Receive, send: Send) -> None:
+    async def handle_fast(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Respond to an API request on the short path. A client's disconnect does not cancel the view."""
-        message = await receive()  # `BodyCap` delivers the whole body in one message
+        message = await receive()  # `BodyLimitMiddleware` delivers the whole body in one message
         if message["type"] != "http.request":
             return
         set_script_prefix(get_script_prefix(scope))
         created: tuple[Any, Any] = self.create_request(scope, BytesIO(message["body"]))
         request, error_response = created
         if request is not None:
-            share_threads(request)
+            use_thread_pool(request)
         send_response: Any = self.send_response  # typed as Any: its annotations are narrower than ASGI's
         await send_response(error_response or await self.get_response_async(request), send)

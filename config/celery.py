@@ -14,6 +14,6 @@ app.autodiscover_tasks()
 
 
 @signals.celeryd_init.connect
-def _restartable(**_: Any) -> None:
+def _keep_interpreter_arguments(**_: Any) -> None:
     """Put -m and Python's other options back into `sys.argv`, from which a worker restarts on SIGHUP."""
     sys.argv = sys.orig_argv[1:]

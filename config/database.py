@@ -4,23 +4,23 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from config.environment import BadSetting
-from config.url_parsing import server
+from config.environment import InvalidSetting
+from config.url_parsing import parse_server_url
 from quorate.runtime import db_timeouts
 
 
-def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
+def postgres_settings(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     """Return Django's database settings, with a connection pool, for a Postgres URL.
 
     `url` has the form postgresql://user:password@host:port/database?option=value. `name` is the environment
     variable that it came from, for error messages.
     """
-    address = server(name, url, "postgresql", "postgres")
+    address = parse_server_url(name, url, "postgresql", "postgres")
     options: dict[str, Any] = dict(address.options)
-    if not options.keys() <= _known_options():
-        raise BadSetting(f"{name} has an option behind ? that libpq does not know")
+    if not options.keys() <= _libpq_options():
+        raise InvalidSetting(f"{name} has an option behind ? that libpq does not know")
     if not address.path and "service" not in options:
-        raise BadSetting(f"{name} must end with the database's name, as ...@host:5432/quorate")
+        raise InvalidSetting(f"{name} must end with the database's name, as ...@host:5432/quorate")
     host, port = options.pop("host", ""), options.pop("port", "")
     # Under ASGI threads are short-lived, so a pool keeps the connections open between requests.
     options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10}
@@ -40,8 +40,8 @@ def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     }
 
 
-def one_session(settings: dict[str, Any]) -> str:
-    """Convert the result of `postgres` to a URL for one long-lived connection without a pooler.
+def direct_connection_url(settings: dict[str, Any]) -> str:
+    """Convert the result of `postgres_settings` to a URL for one long-lived connection without a pooler.
 
     Such a connection can carry the timeouts as options. The service signer needs that, because it does not
     run the migration that sets them on the database role.
@@ -49,19 +49,19 @@ def one_session(settings: dict[str, Any]) -> str:
     names = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
     options = {key: settings[name] for key, name in names.items() if settings[name]} | settings["OPTIONS"]
     del options["pool"]
-    limits = " ".join(f"-c {name}={value}" for name, value in db_timeouts.LIMITS.items())
+    limits = " ".join(f"-c {name}={value}" for name, value in db_timeouts.TIMEOUTS.items())
     options["options"] = f"{limits} {options.get('options', '')}".strip()
     return f"postgresql://?{urlencode(options, quote_via=quote)}"
 
 
-def _known_options() -> set[str]:
+def _libpq_options() -> set[str]:
     # The import is local because a coordinator on SQLite does not need psycopg.
     from psycopg import pq
 
     return {option.keyword.decode() for option in pq.Conninfo.get_defaults()}
 
 
-def sqlite(path: Path, *, test: Path | None = None) -> dict[str, Any]:
+def sqlite_settings(path: Path, *, test: Path | None = None) -> dict[str, Any]:
     """Return Django's database settings for the SQLite file at `path`.
 
     `test` is the file for tests. They need a file because an in-memory database has different locking.

@@ -12,7 +12,7 @@ from celery.worker import WorkController
 from celery.worker import state as worker_state
 
 from config.celery import app
-from quorate.runtime.celery_heartbeats import Scheduler
+from quorate.runtime.celery_heartbeats import HeartbeatScheduler
 
 _STOP_TIMEOUT_S = 10.0
 
@@ -32,7 +32,7 @@ class EmbeddedWorker:
             without_gossip=True,
         )
         self._thread = threading.Thread(target=self._worker.start, name="embedded-worker", daemon=True)
-        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=Scheduler)
+        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=HeartbeatScheduler)
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""
@@ -41,11 +41,11 @@ class EmbeddedWorker:
         from tss import jobs
 
         # Any lease that is still held belongs to a thread of the previous process.
-        jobs.release_all()
-        delivery_worker.release_all()
+        jobs.release_all_leases()
+        delivery_worker.release_all_leases()
         self._thread.start()
         self._beat.start()
-        task_queue.call("tss.tasks.sweep")
+        task_queue.enqueue("tss.tasks.sweep")
 
     def stop(self) -> None:
         """Stop both threads after the current task. Raises RuntimeError if the worker does not stop."""

@@ -14,11 +14,11 @@ from pathlib import Path
 
 from django.core.exceptions import ImproperlyConfigured
 
-_MIN_TOKEN = 32
+_MIN_TOKEN_LENGTH = 32
 _MAX_PORT = 65535
 
 
-class BadSetting(ImproperlyConfigured, SystemExit):
+class InvalidSetting(ImproperlyConfigured, SystemExit):
     """A configuration error. If uncaught, it prints one line without a traceback and exits with status 1."""
 
     def __init__(self, message: str) -> None:
@@ -26,111 +26,113 @@ class BadSetting(ImproperlyConfigured, SystemExit):
         self.code = message
 
 
-def secret(name: str) -> str:
+def read_secret(name: str) -> str:
     """Return the raw variable `name`, or the content of the file in NAME_FILE, or "" if neither is set."""
-    value, file = os.environ.get(name, ""), _plain(os.environ.get(f"{name}_FILE", ""))
+    value, file = os.environ.get(name, ""), _unquote(os.environ.get(f"{name}_FILE", ""))
     if value and file:
-        raise BadSetting(f"set {name} or {name}_FILE, not both")
+        raise InvalidSetting(f"set {name} or {name}_FILE, not both")
     if not file:
         return value
     try:
         value = Path(file).read_text("utf-8-sig").strip()
     except OSError as error:
-        raise BadSetting(f"{name}_FILE cannot be read: {error.strerror}") from None
+        raise InvalidSetting(f"{name}_FILE cannot be read: {error.strerror}") from None
     except ValueError:
-        raise BadSetting(f"{name}_FILE cannot be read: it is no text") from None
+        raise InvalidSetting(f"{name}_FILE cannot be read: it is no text") from None
     if not value:
-        raise BadSetting(f"the file that {name}_FILE names is empty")
+        raise InvalidSetting(f"the file that {name}_FILE names is empty")
     return value
 
 
-def text(name: str, default: str = "") -> str:
+def read_text(name: str, default: str = "") -> str:
     """Return the variable `name` without surrounding spaces and quotes, or `default` if it is empty."""
-    return _plain(secret(name)) or default
+    return _unquote(read_secret(name)) or default
 
 
-def required(name: str) -> str:
-    """Return the variable `name` without surrounding spaces and quotes. Raises `BadSetting` if unset."""
-    return text(name) or _missing(name)
+def require_text(name: str) -> str:
+    """Return the variable `name` without surrounding spaces and quotes. Raises `InvalidSetting` if unset."""
+    return read_text(name) or _raise_missing(name)
 
 
-def required_secret(name: str) -> str:
-    """Return the secret in the variable `name` unchanged. Raises `BadSetting` if it is unset."""
-    return secret(name) or _missing(name)
+def require_secret(name: str) -> str:
+    """Return the secret in the variable `name` unchanged. Raises `InvalidSetting` if it is unset."""
+    return read_secret(name) or _raise_missing(name)
 
 
-def token(name: str) -> str:
+def read_token(name: str) -> str:
     """Return the optional bearer token in the variable `name`, which must be too long to guess."""
-    value = text(name)
-    if value and len(value) < _MIN_TOKEN:
-        raise BadSetting(f"{name} must have at least {_MIN_TOKEN} characters")
+    value = read_text(name)
+    if value and len(value) < _MIN_TOKEN_LENGTH:
+        raise InvalidSetting(f"{name} must have at least {_MIN_TOKEN_LENGTH} characters")
     return value
 
 
-def choice(name: str, allowed: Collection[str], default: str) -> str:
+def read_choice(name: str, allowed: Collection[str], default: str) -> str:
     """Return the variable `name` in lower case. It must be one of `allowed`."""
-    value = text(name, default).lower()
+    value = read_text(name, default).lower()
     if value not in allowed:
-        raise BadSetting(f"{name} must be {' or '.join(allowed)}")
+        raise InvalidSetting(f"{name} must be {' or '.join(allowed)}")
     return value
 
 
-def whole_number(name: str, default: int) -> int:
+def read_positive_int(name: str, default: int) -> int:
     """Return the variable `name` as a positive integer."""
-    value = text(name, str(default))
+    value = read_text(name, str(default))
     if not re.fullmatch(r"[1-9][0-9]{0,9}", value):
-        raise BadSetting(f"{name} must be a whole number above zero")
+        raise InvalidSetting(f"{name} must be a whole number above zero")
     return int(value)
 
 
-def port(name: str, default: int) -> int:
+def read_port(name: str, default: int) -> int:
     """Return the variable `name` as a TCP port number."""
-    value = whole_number(name, default)
+    value = read_positive_int(name, default)
     if value > _MAX_PORT:
-        raise BadSetting(f"{name} must be a port number")
+        raise InvalidSetting(f"{name} must be a port number")
     return value
 
 
-def words(name: str) -> list[str]:
+def read_list(name: str) -> list[str]:
     """Return the items in the variable `name`, which are separated by commas or spaces."""
-    return [_plain(item) for item in re.split(r"[,\s]+", text(name)) if _plain(item)]
+    return [_unquote(item) for item in re.split(r"[,\s]+", read_text(name)) if _unquote(item)]
 
 
-def ports(name: str) -> tuple[int, ...]:
+def read_ports(name: str) -> tuple[int, ...]:
     """Return the list of TCP port numbers in the variable `name`."""
-    values = words(name)
+    values = read_list(name)
     if not all(re.fullmatch(r"[1-9][0-9]{0,4}", value) and int(value) <= _MAX_PORT for value in values):
-        raise BadSetting(f"{name} must be port numbers with commas between them")
+        raise InvalidSetting(f"{name} must be port numbers with commas between them")
     return tuple(int(value) for value in values)
 
 
-def networks(name: str) -> tuple[str, ...]:
+def read_networks(name: str) -> tuple[str, ...]:
     """Return the list of networks, in CIDR notation, in the variable `name`."""
     try:
-        return tuple(str(ipaddress.ip_network(value)) for value in words(name))
+        return tuple(str(ipaddress.ip_network(value)) for value in read_list(name))
     except ValueError:
-        raise BadSetting(f"{name} must be networks as 10.1.0.0/16, with commas between them") from None
+        raise InvalidSetting(f"{name} must be networks as 10.1.0.0/16, with commas between them") from None
 
 
-def chains(name: str) -> dict[int, str]:
+def read_rpc_providers(name: str) -> dict[int, str]:
     """Return the URLs of RPC providers by chain id, from items of the form 1=https://... in the variable
     `name`.
     """
     providers = {}
-    for item in words(name):
+    for item in read_list(name):
         chain_id, _, url = item.partition("=")
         if not re.fullmatch(r"[1-9][0-9]{0,15}", chain_id) or not re.fullmatch(r"https?://[^\s#]+", url):
-            raise BadSetting(f"{name} must be chains as 1=https://node.example.com, with commas between them")
+            raise InvalidSetting(
+                f"{name} must be chains as 1=https://node.example.com, with commas between them"
+            )
         providers[int(chain_id)] = url
     return providers
 
 
-def _plain(value: str) -> str:
+def _unquote(value: str) -> str:
     """Strip spaces and one pair of matching quotes from both ends of `value`."""
     value = value.strip()
     quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""
     return value[1:-1].strip() if quoted else value
 
 
-def _missing(name: str) -> str:
-    raise BadSetting(f"set {name} or {name}_FILE in the environment")
+def _raise_missing(name: str) -> str:
+    raise InvalidSetting(f"set {name} or {name}_FILE in the environment")

@@ -23,14 +23,14 @@ class JsonFormatter(logging.Formatter):
             "level": record.levelname,
             "logger": record.name,
             "message": record.getMessage(),
-            **log_context.fields(),
+            **log_context.current_fields(),
         }
         if record.exc_info:
             fields["exception"] = self.formatException(record.exc_info)
         return json.dumps(fields, ensure_ascii=False)
 
 
-class RefusalsInOneLine(logging.Filter):
+class ClientErrorTracebackFilter(logging.Filter):
     """A log filter that removes the traceback of a 400, 403 or 404, which is not the coordinator's fault."""
 
     def filter(self, record: logging.LogRecord) -> bool:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv6Address, ip_address
 from urllib.parse import parse_qsl, quote, unquote
 
-from config.environment import BadSetting
+from config.environment import InvalidSetting
 
 _HOST = re.compile(r"(?:https?://)?(?P<host>.*?)(?::443)?/?")
 _ORIGIN = re.compile(r"(?:(?P<scheme>https?)://)?(?P<host>.*?)(?::(?P<port>\d{1,5}))?/?")
@@ -17,25 +17,27 @@ _HOST_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
 _DEFAULT_PORTS = {"https": "443", "http": "80"}
 
 
-def host(name: str, text: str) -> str:
+def parse_host(name: str, text: str) -> str:
     """Return the host name or IP address in `text` as it appears in a Host header, without a port.
 
-    `name` is the environment variable, for the error message. Raises `BadSetting`.
+    `name` is the environment variable, for the error message. Raises `InvalidSetting`.
     """
     match = _HOST.fullmatch(text.lower())
-    if match is None or not (value := _host(match["host"])):
-        raise BadSetting(f"{name} takes host names as quorate.example.com, without port, path or wildcard")
+    if match is None or not (value := _normalize_host(match["host"])):
+        raise InvalidSetting(
+            f"{name} takes host names as quorate.example.com, without port, path or wildcard"
+        )
     return value
 
 
-def origin(name: str, text: str) -> str:
+def parse_origin(name: str, text: str) -> str:
     """Return the origin in `text` as browsers send it: in lower case, without a default port or a slash.
 
-    `name` is the environment variable, for the error message. Raises `BadSetting`.
+    `name` is the environment variable, for the error message. Raises `InvalidSetting`.
     """
     match = _ORIGIN.fullmatch(text.lower())
-    if match is None or not (value := _host(match["host"])):
-        raise BadSetting(f"{name} takes scheme and host, as https://quorate.example.com")
+    if match is None or not (value := _normalize_host(match["host"])):
+        raise InvalidSetting(f"{name} takes scheme and host, as https://quorate.example.com")
     scheme, port = match["scheme"] or "https", match["port"]
     return f"{scheme}://{value}" + (f":{port}" if port not in (None, _DEFAULT_PORTS[scheme]) else "")
 
@@ -48,7 +50,7 @@ def is_ip(host: str) -> bool:
         return False
 
 
-def _host(text: str) -> str:
+def _normalize_host(text: str) -> str:
     """Return `text` in the form that a Host header uses, or "" if it is not a valid host."""
     try:
         return f"[{IPv6Address(text.strip('[]'))}]"
@@ -59,17 +61,17 @@ def _host(text: str) -> str:
 
 # The password ends at the first "@" that is followed by a complete address. It may therefore contain the
 # characters # / ? and @ without escaping, as long as the URL stays unambiguous.
-_SERVER = re.compile(
+_SERVER_URL = re.compile(
     r"(?:(?P<user>[^:/?#]*?)(?::(?P<password>.*?))?@)?"
     r"(?P<places>(?:[^:@/?#\s\[\]]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?(?:,[^@/?#]+)?)"
     r"(?:/(?P<path>[^@/?#]*))?"
     r"(?:\?(?P<options>\w+=[^&#]*(?:&\w+=[^&#]*)*)?)?"
 )
-_PLACE = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>\d{1,5}))?")
+_HOST_AND_PORT = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>\d{1,5}))?")
 
 
 @dataclass(frozen=True, repr=False)
-class Server:
+class ServerUrl:
     """The decoded parts of a URL of the form scheme://user:password@host:port/path?options.
 
     A URL may list several hosts. `hosts` and `ports` then have one entry for each of them.
@@ -83,7 +85,7 @@ class Server:
     path: str
     options: dict[str, str]
 
-    def url(self, **options: str) -> str:
+    def to_url(self, **options: str) -> str:
         """Return the URL with proper escaping. `options` are defaults, which the URL's options override."""
         login = quote(self.user, safe="") + (f":{quote(self.password, safe='')}" if self.password else "")
         endpoints = [
@@ -97,19 +99,19 @@ class Server:
         )
 
 
-def server(name: str, text: str, *schemes: str) -> Server:
+def parse_server_url(name: str, text: str, *schemes: str) -> ServerUrl:
     """Parse the server URL `text` from the environment variable `name`. Its scheme must be in `schemes`."""
     scheme, _, rest = text.partition("://")
     if scheme.lower() not in schemes:
-        raise BadSetting(f"{name} must be a {schemes[0]}:// address")
-    match = _SERVER.fullmatch(rest)
+        raise InvalidSetting(f"{name} must be a {schemes[0]}:// address")
+    match = _SERVER_URL.fullmatch(rest)
     if match is None:
-        raise BadSetting(
+        raise InvalidSetting(
             f"{name} cannot be read: in its user and password write # as %23, / as %2F, ? as %3F, @ as %40, "
             f": as %3A and % as %25"
         )
-    endpoints = [_PLACE.fullmatch(endpoint) for endpoint in match["places"].split(",")]
-    return Server(
+    endpoints = [_HOST_AND_PORT.fullmatch(endpoint) for endpoint in match["places"].split(",")]
+    return ServerUrl(
         scheme=scheme.lower(),
         user=unquote(match["user"] or ""),
         password=unquote(match["password"] or ""),
@@ -120,10 +122,10 @@ def server(name: str, text: str, *schemes: str) -> Server:
     )
 
 
-def redis_url(text: str) -> str:
+def normalize_redis_url(text: str) -> str:
     """Validate REDIS_URL and return it in a form that redis-py and kombu interpret in the same way."""
-    address = server("REDIS_URL", text, "redis", "rediss")
+    address = parse_server_url("REDIS_URL", text, "redis", "rediss")
     if len(address.hosts) > 1 or not re.fullmatch(r"\d*", address.path):
-        raise BadSetting("REDIS_URL must be redis://:password@host:port/number, of one server")
+        raise InvalidSetting("REDIS_URL must be redis://:password@host:port/number, of one server")
     # Kombu does not verify the server's certificate by default.
-    return address.url(**({"ssl_cert_reqs": "required"} if address.scheme == "rediss" else {}))
+    return address.to_url(**({"ssl_cert_reqs": "required"} if address.scheme == "rediss" else {}))

@@ -11,7 +11,7 @@ urlpatterns = [
     # The inbox redirects anonymous users to the login page.
     path("", RedirectView.as_view(pattern_name="admin:inbox")),
     path("v2/openapi.json", openapi.OpenApiView.as_view()),
-    path("v2/events/stream", event_stream.EventStream.as_view()),
+    path("v2/events/stream", event_stream.EventStreamView.as_view()),
     path("v2/", include("vaults.api.urls")),
     path("v2/", include("tss.api.urls")),
     path("v2/", include("quorate.webhooks.api.urls")),
@@ -24,9 +24,9 @@ urlpatterns = [
     path("admin/desk/", include("quorate.dashboard.forms.urls")),
     path("admin/", admin.site.urls),
     path(".well-known/quorate-response-key", service_endpoints.response_key),
-    path("docs/api", service_endpoints.api_page),
-    path("livez", service_endpoints.alive),
-    path("readyz", service_endpoints.ready),
+    path("docs/api", service_endpoints.api_docs_page),
+    path("livez", service_endpoints.livez),
+    path("readyz", service_endpoints.readyz),
     path("metrics", service_endpoints.metrics),
 ]
 

@@ -18,7 +18,7 @@ from mpc.curves import SECP256K1, Point
 from mpc.encoding import HASH_SIZE, encode_field, encode_fields
 from mpc.errors import PointAtInfinity
 from mpc.secp256k1 import UNIFORM_SIZE, diffie_hellman, point_from_uniform
-from mpc.transfer import Transfer
+from mpc.transfer import OtContext
 
 # The OT extension needs one column for each bit of computational security (ePrint 2015/546).
 TRANSFERS = 128
@@ -29,7 +29,7 @@ OFFER_SIZE = TRANSFERS * 2 * POINT_SIZE
 
 
 @dataclass(frozen=True, repr=False)
-class Chosen:
+class OtReceiverSeeds:
     """The receiver's output of a batch of base OTs.
 
     `choices` holds the choice bits in 16 bytes, with the first transfer in the highest bit. `seeds` holds the
@@ -41,7 +41,7 @@ class Chosen:
 
 
 @dataclass(frozen=True, repr=False)
-class Offered:
+class OtSenderSeeds:
     """The sender's output of a batch of base OTs: each transfer's seeds for choice 0 and for choice 1."""
 
     zeros: tuple[bytes, ...]
@@ -49,7 +49,7 @@ class Offered:
 
 
 @dataclass(frozen=True, repr=False)
-class _Secrets:
+class _OtReceiverSecrets:
     """The receiver's choice bits and, for each transfer, the scalar a and the bytes behind r_(1-c)."""
 
     choices: bytes
@@ -57,10 +57,10 @@ class _Secrets:
     others: tuple[bytes, ...]
 
 
-class _Hashes:
+class _BatchHashes:
     """The hash functions of one batch. The prefix that all of its transfers share is encoded only once."""
 
-    def __init__(self, transfer: Transfer) -> None:
+    def __init__(self, transfer: OtContext) -> None:
         self._point = transfer.first("quorate/base-ot-point/v1", 2)
         self._seed = transfer.first("quorate/base-ot-seed/v1", 3)
 
@@ -75,12 +75,12 @@ class _Hashes:
         return hashlib.sha256(self._seed + fields).digest()
 
 
-def choose(transfer: Transfer, seed: bytes) -> bytes:
+def choose(transfer: OtContext, seed: bytes) -> bytes:
     """Return the receiver's message, two points for each transfer, derived from the secret `seed`."""
-    secrets, hashes = _draw(transfer, seed), _Hashes(transfer)
+    secrets, hashes = _derive_receiver_secrets(transfer, seed), _BatchHashes(transfer)
     points = []
     for number, (scalar, uniform) in enumerate(zip(secrets.scalars, secrets.others, strict=True)):
-        choice = _bit(secrets.choices, number)
+        choice = _choice_bit(secrets.choices, number)
         other = point_from_uniform(uniform)
         hashed = hashes.point(number, choice, other.encoded)
         chosen = SECP256K1.subtract(SECP256K1.base_multiply(scalar), hashed)
@@ -88,32 +88,35 @@ def choose(transfer: Transfer, seed: bytes) -> bytes:
     return b"".join(points)
 
 
-def receive(transfer: Transfer, seed: bytes, offer: bytes, sender: Point) -> Chosen:
+def receive(transfer: OtContext, seed: bytes, offer: bytes, sender: Point) -> OtReceiverSeeds:
     """Compute the seeds that the receiver chose.
 
     `offer` is the message that `choose` returned for the same `seed`, and `sender` is the sender's point B.
     """
-    secrets, hashes = _draw(transfer, seed), _Hashes(transfer)
+    secrets, hashes = _derive_receiver_secrets(transfer, seed), _BatchHashes(transfer)
     seeds = tuple(
         hashes.seed(
-            number, _bit(secrets.choices, number), _pair(offer, number), diffie_hellman(scalar, sender)
+            number,
+            _choice_bit(secrets.choices, number),
+            _point_pair(offer, number),
+            diffie_hellman(scalar, sender),
         )
         for number, scalar in enumerate(secrets.scalars)
     )
-    return Chosen(secrets.choices, seeds)
+    return OtReceiverSeeds(secrets.choices, seeds)
 
 
-def send(transfer: Transfer, secret: bytes, offer: bytes) -> Offered:
+def send(transfer: OtContext, secret: bytes, offer: bytes) -> OtSenderSeeds:
     """Compute the sender's two seeds for each transfer.
 
     `secret` is the scalar b, and `offer` is the receiver's message of `OFFER_SIZE` bytes. Raises
     `InvalidPoint`.
     """
-    hashes = _Hashes(transfer)
+    hashes = _BatchHashes(transfer)
     zeros: list[bytes] = []
     ones: list[bytes] = []
     for number in range(TRANSFERS):
-        pair = _pair(offer, number)
+        pair = _point_pair(offer, number)
         encoded = pair[:POINT_SIZE], pair[POINT_SIZE:]
         for choice, seeds in enumerate((zeros, ones)):
             point = SECP256K1.parse_point(encoded[choice])
@@ -124,21 +127,26 @@ def send(transfer: Transfer, secret: bytes, offer: bytes) -> Offered:
                 # Such a receiver only makes its own seed public. It still cannot compute the other seed.
                 exchanged = bytes(HASH_SIZE)
             seeds.append(hashes.seed(number, choice, pair, exchanged))
-    return Offered(tuple(zeros), tuple(ones))
+    return OtSenderSeeds(tuple(zeros), tuple(ones))
 
 
-def _draw(transfer: Transfer, seed: bytes) -> _Secrets:
+def _derive_receiver_secrets(transfer: OtContext, seed: bytes) -> _OtReceiverSecrets:
     """Expand the secret `seed` into the receiver's secrets for one batch."""
     fields = encode_fields("quorate/base-ot-secrets/v1", seed, transfer.hash("quorate/base-ot/v1"))
     stream = hashlib.shake_256(fields).digest(CHOICES_SIZE + 2 * TRANSFERS * UNIFORM_SIZE)
     drawn = [stream[at : at + UNIFORM_SIZE] for at in range(CHOICES_SIZE, len(stream), UNIFORM_SIZE)]
     scalars = tuple(SECP256K1.scalar_from_uniform(uniform) for uniform in drawn[:TRANSFERS])
-    return _Secrets(stream[:CHOICES_SIZE], scalars, tuple(drawn[TRANSFERS:]))
+    return _OtReceiverSecrets(stream[:CHOICES_SIZE], scalars, tuple(drawn[TRANSFERS:]))
 
 
-def _bit(choices: bytes, number: int) -> int:
+def _choice_bit(choices: bytes, number: int) -> int:
     return choices[number // 8] >> (7 - number % 8) & 1
 
 
-def _pair(offer: bytes, number: int) -> bytes:
+def _point_pair(offer: bytes, number: int) -> bytes:
     return offer[number * 2 * POINT_SIZE : (number + 1) * 2 * POINT_SIZE]
+
+
+# Aliases for the names in release 0.2.0.
+Chosen = OtReceiverSeeds
+Offered = OtSenderSeeds

@@ -10,7 +10,7 @@ _BECH32, _BECH32M = 1, 0x2BC830A3
 def segwit_address(prefix: str, version: int, program: bytes) -> str:
     """Return the address of a witness program. `prefix` is "bc", or "tb" on test networks."""
     # BIP 350 keeps the checksum of BIP 173 for witness version 0.
-    return _encode(prefix, (version, *_words(program)), _BECH32 if version == 0 else _BECH32M)
+    return _encode(prefix, (version, *_to_5_bit_words(program)), _BECH32 if version == 0 else _BECH32M)
 
 
 def is_segwit_address(text: str, prefix: str) -> bool:
@@ -19,7 +19,7 @@ def is_segwit_address(text: str, prefix: str) -> bool:
     if data == text or len(data) < 8 or not set(data) <= set(_ALPHABET):
         return False
     words = tuple(map(_ALPHABET.index, data))
-    return _polymod((*_expanded(prefix), *words)) == (_BECH32 if words[0] == 0 else _BECH32M)
+    return _polymod((*_expand_prefix(prefix), *words)) == (_BECH32 if words[0] == 0 else _BECH32M)
 
 
 def is_bech32(text: str) -> bool:
@@ -27,26 +27,26 @@ def is_bech32(text: str) -> bool:
     prefix, _, data = text.rpartition("1")
     if not prefix or len(data) < 6 or not set(data) <= set(_ALPHABET):
         return False
-    return _polymod((*_expanded(prefix), *map(_ALPHABET.index, data))) == _BECH32
+    return _polymod((*_expand_prefix(prefix), *map(_ALPHABET.index, data))) == _BECH32
 
 
 def bech32(prefix: str, data: bytes) -> str:
     """Encode arbitrary bytes in Bech32 (BIP 173). `prefix` must be lower-case ASCII."""
-    return _encode(prefix, _words(data), _BECH32)
+    return _encode(prefix, _to_5_bit_words(data), _BECH32)
 
 
 def _encode(prefix: str, words: tuple[int, ...], constant: int) -> str:
-    checksum = _polymod((*_expanded(prefix), *words, *(0,) * 6)) ^ constant
+    checksum = _polymod((*_expand_prefix(prefix), *words, *(0,) * 6)) ^ constant
     check = (checksum >> 5 * (5 - position) & 31 for position in range(6))
     return f"{prefix}1{''.join(_ALPHABET[word] for word in (*words, *check))}"
 
 
-def _expanded(prefix: str) -> tuple[int, ...]:
+def _expand_prefix(prefix: str) -> tuple[int, ...]:
     """Expand the human-readable prefix into values for the checksum (BIP 173)."""
     return (*(ord(character) >> 5 for character in prefix), 0, *(ord(each) & 31 for each in prefix))
 
 
-def _words(data: bytes) -> tuple[int, ...]:
+def _to_5_bit_words(data: bytes) -> tuple[int, ...]:
     """Split `data` into groups of 5 bits, padding the last group with zeros."""
     count = -(-len(data) * 8 // 5)
     number = int.from_bytes(data, "big") << (count * 5 - len(data) * 8)

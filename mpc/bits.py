@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     Bits: TypeAlias = np.typing.NDArray[np.uint8]
 else:
 
-    class _Later:
+    class _LazyNumpy:
         """A proxy that imports numpy on first use. Only ECDSA needs numpy, and the import slows start-up."""
 
         def __getattr__(self, name: str) -> Any:
@@ -25,9 +25,9 @@ else:
             numpy.empty(1 << 20, numpy.uint8)
             return getattr(numpy, name)
 
-    np, Bits = _Later(), Any
+    np, Bits = _LazyNumpy(), Any
 
-_EXCHANGES = ((7, 0x00AA00AA00AA00AA), (14, 0x0000CCCC0000CCCC), (28, 0x00000000F0F0F0F0))
+_TRANSPOSE_SWAPS = ((7, 0x00AA00AA00AA00AA), (14, 0x0000CCCC0000CCCC), (28, 0x00000000F0F0F0F0))
 
 __all__ = ["Bits", "from_rows", "np", "to_rows", "transpose", "unpack"]
 
@@ -49,7 +49,7 @@ def transpose(matrix: Bits) -> Bits:
     high, wide = matrix.shape[0] // 8, matrix.shape[1]
     # Each block of 8 by 8 bits is one integer, which three swaps transpose (Warren, Hacker's Delight, 7-3).
     blocks = matrix.reshape(high, 8, wide).transpose(2, 0, 1).copy().view(">u8").astype(np.uint64)
-    for shift, mask in _EXCHANGES:
+    for shift, mask in _TRANSPOSE_SWAPS:
         moved = (blocks ^ (blocks >> shift)) & mask
         blocks ^= moved ^ (moved << shift)
     rows = blocks.astype(">u8").view(np.uint8).transpose(0, 2, 1)

@@ -41,7 +41,7 @@ class Point:
     @property
     def encoded(self) -> bytes:
         if self._encoded is None:
-            self._encoded = _compressed(self.raw)
+            self._encoded = _serialize_compressed(self.raw)
         return self._encoded
 
     def __eq__(self, other: object) -> bool:
@@ -54,7 +54,7 @@ class Point:
         return f"Point({self.encoded.hex()})"
 
 
-def _compressed(raw: Any) -> bytes:
+def _serialize_compressed(raw: Any) -> bytes:
     encoded, size = ffi.new("unsigned char[33]"), ffi.new("size_t *", 33)
     lib.secp256k1_ec_pubkey_serialize(GLOBAL_CONTEXT.ctx, encoded, size, raw, EC_COMPRESSED)
     return bytes(ffi.buffer(encoded))

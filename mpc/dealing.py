@@ -109,7 +109,7 @@ FINISHED = ROUND_ACTIVATED + 1
 _STATE_VERSION = 1
 
 
-class _Secrets(NamedTuple):
+class _DealingSecrets(NamedTuple):
     """The secrets that the machine still needs for later rounds.
 
     Each seed has 32 bytes or is empty. `constants` comes from `mpc.dealing_rules.given_constants`.
@@ -137,7 +137,7 @@ class Dealing:
     _transcript: bytes = field(repr=False)
     # The message bodies by round and sender index. The current round holds only this participant's body.
     _bodies: tuple[Mapping[int, bytes], ...] = field(repr=False)
-    _secrets: _Secrets = field(repr=False)
+    _secrets: _DealingSecrets = field(repr=False)
     _statement: Statement | None = field(repr=False, default=None)
 
     @classmethod
@@ -171,7 +171,7 @@ class Dealing:
         dealing_seed, receiving_seed, nonce = random(SEED_SIZE), random(SEED_SIZE), random(SEED_SIZE)
         if not len(dealing_seed) == len(receiving_seed) == len(nonce) == SEED_SIZE:
             raise InvalidParameters("random", "returned the wrong number of bytes")
-        secret_state = _Secrets(
+        secret_state = _DealingSecrets(
             dealing_seed if index in context.dealer_indices else b"",
             receiving_seed if index in context.receiver_indices else b"",
             constants,
@@ -180,10 +180,10 @@ class Dealing:
         hello = Hello(
             echo=session_id,
             nonce=nonce,
-            commitment=_promise(context, rules, session_id, index, secret_state)
+            commitment=_commit_to_deal(context, rules, session_id, index, secret_state)
             if secret_state.dealing_seed
             else b"",
-            session_keys=_session_keys(context, index, secret_state.receiving_seed)
+            session_keys=_public_session_keys(context, index, secret_state.receiving_seed)
             if secret_state.receiving_seed
             else (),
             notes=notes,
@@ -207,7 +207,7 @@ class Dealing:
         """
         if self.round == ROUND_HELLO:
             return {}
-        return {index: hello.notes for index, hello in self._hellos().items()}
+        return {index: hello.notes for index, hello in self._parse_hellos().items()}
 
     @property
     def prepared_signatures(self) -> tuple[bytes, ...]:
@@ -283,7 +283,7 @@ class Dealing:
             for past, bodies in enumerate(rounds):
                 transcript = next_transcript(context, transcript, past, bodies)
             rounds.append({index: reader.variable(MAX_BODY, "body")})
-            secret_state = _Secrets(
+            secret_state = _DealingSecrets(
                 reader.variable(SEED_SIZE, "dealing_seed"),
                 reader.variable(SEED_SIZE, "receiving_seed"),
                 reader.vector(reader.u8("constants"), SCALAR_SIZE, "constants"),
@@ -335,7 +335,7 @@ class Dealing:
         own_shares = (
             evaluate_all(context, coefficients, own_index) if own_index in context.receiver_indices else ()
         )
-        secret_state = _Secrets(receiving_seed=self._secrets.receiving_seed, own_shares=own_shares)
+        secret_state = _DealingSecrets(receiving_seed=self._secrets.receiving_seed, own_shares=own_shares)
         return self._advance(bodies, ssid, deal.encode(), secret_state)
 
     def _receive_deals(self, bodies: Mapping[int, bytes]) -> Step:
@@ -346,7 +346,7 @@ class Dealing:
             check_echo(index, deal.echo, ssid)
         dealt = {index: deals[index] for index in context.dealer_indices}
         others = {index: deal for index, deal in dealt.items() if index != self.index}
-        hellos = self._hellos()
+        hellos = self._parse_hellos()
         check_deals(context, self._rules, ssid, hellos, others)
         check_distinct(context, dealt)
         statement = derive_statement(context, self._rules, ssid, deals)
@@ -362,7 +362,7 @@ class Dealing:
                     received[dealer] = open_shares(context, ssid, dealer, self.index, deal, key)
                 except (DecryptionFailed, EncodingError):
                     return self._complain(bodies, transcript, dealer)
-            share = self._combine(statement, received)
+            share = self._combine_shares(statement, received)
             if share is None:
                 # The sum is checked first, because that takes a single check. Each dealer's share is checked
                 # only if the sum is wrong (tests 23, 25).
@@ -373,8 +373,8 @@ class Dealing:
             if context.pair_setup:
                 seed = pair_seed(self._secrets.receiving_seed)
                 pairs = pair_up(statement, self.index, seed, hellos, deals)
-        body = Prepared(transcript, self._signature(prepared_message(statement))).encode()
-        return self._advance(bodies, transcript, body, _Secrets(), statement, share, pairs)
+        body = Prepared(transcript, self._sign_and_verify(prepared_message(statement))).encode()
+        return self._advance(bodies, transcript, body, _DealingSecrets(), statement, share, pairs)
 
     def _receive_prepared(self, bodies: Mapping[int, bytes]) -> Step:
         """Adjudicate complaints or verify the signatures of round 2, and broadcast `activated`."""
@@ -387,9 +387,9 @@ class Dealing:
             raise WrongState("the own complaint is missing")
         prepared = check_prepared(context, self._statement, messages)
         transcript = next_transcript(context, self._transcript, ROUND_PREPARED, bodies)
-        signature = self._signature(activated_message(self._statement, prepared))
+        signature = self._sign_and_verify(activated_message(self._statement, prepared))
         body = Activated(transcript, signature).encode()
-        return self._advance(bodies, transcript, body, _Secrets(), self._statement)
+        return self._advance(bodies, transcript, body, _DealingSecrets(), self._statement)
 
     def _receive_activated(self, bodies: Mapping[int, bytes]) -> Step:
         """Verify the signatures of round 3 and return the final certificate."""
@@ -405,12 +405,14 @@ class Dealing:
 
     # ------------------------------------------------------------------------------------ helpers
 
-    def _hellos(self) -> dict[int, Hello]:
+    def _parse_hellos(self) -> dict[int, Hello]:
         return {
             index: parse_hello(self.context, index, body) for index, body in self._bodies[ROUND_HELLO].items()
         }
 
-    def _combine(self, statement: Statement, received: Mapping[int, tuple[bytes, ...]]) -> KeyShare | None:
+    def _combine_shares(
+        self, statement: Statement, received: Mapping[int, tuple[bytes, ...]]
+    ) -> KeyShare | None:
         """Combine the dealers' shares into a key share. Return None if it does not match the statement."""
         shares = {self.index: self._secrets.own_shares, **received} if self._secrets.own_shares else received
         try:
@@ -431,9 +433,9 @@ class Dealing:
         # The revealed key decrypts this dealer's message and no other (R22).
         key = session_key(self._secrets.receiving_seed, dealer)
         body = Complaint(transcript, dealer, key).encode()
-        return self._advance(bodies, transcript, body, _Secrets())
+        return self._advance(bodies, transcript, body, _DealingSecrets())
 
-    def _signature(self, message: bytes) -> bytes:
+    def _sign_and_verify(self, message: bytes) -> bytes:
         """Sign `message` with the identity key, and check the signature against the roster's key."""
         signature = self._sign(message)
         if not is_signed(self.context.verify_key(self.index), message, signature):
@@ -447,7 +449,7 @@ class Dealing:
         bodies: Mapping[int, bytes],
         transcript: bytes,
         body: bytes,
-        secret_state: _Secrets,
+        secret_state: _DealingSecrets,
         statement: Statement | None = None,
         pending: KeyShare | None = None,
         pairs: PendingPairs | None = None,
@@ -460,8 +462,8 @@ class Dealing:
         return Step(outgoing=(Outgoing(self.round, BROADCAST, body),), pending=pending, pairs=pairs)
 
 
-def _promise(
-    context: SessionContext, rules: Rules, session_id: bytes, index: int, secret_state: _Secrets
+def _commit_to_deal(
+    context: SessionContext, rules: Rules, session_id: bytes, index: int, secret_state: _DealingSecrets
 ) -> bytes:
     """Return the round 0 commitment to the deal that this participant reveals in round 1."""
     seed = secret_state.dealing_seed
@@ -473,6 +475,6 @@ def _promise(
     return deal_commitment(session_id, index, commitments, rules.entropy(seed), salt(seed))
 
 
-def _session_keys(context: SessionContext, index: int, receiving_seed: bytes) -> tuple[bytes, ...]:
+def _public_session_keys(context: SessionContext, index: int, receiving_seed: bytes) -> tuple[bytes, ...]:
     """Return this receiver's X25519 public keys, one for each other dealer."""
     return tuple(public_key(session_key(receiving_seed, dealer)) for dealer in context.other_dealers(index))

@@ -214,7 +214,7 @@ def adjudicate(
     return accuser if shares_fit(context, deal, accuser, shares) else accused
 
 
-def judge_complaint(
+def blame_for_complaint(
     context: SessionContext, round0: Bodies, round1: Bodies, accuser: int, complaint: Complaint
 ) -> FaultyParticipant:
     """Adjudicate a complaint and return the exception that blames the dealer or the accuser."""
@@ -332,7 +332,7 @@ def check_answers(
         check_echo(index, message.echo, transcript)
     for index, message in answers.items():
         if isinstance(message, Complaint):
-            raise judge_complaint(context, round0, round1, index, message)
+            raise blame_for_complaint(context, round0, round1, index, message)
 
 
 def check_prepared(
@@ -363,3 +363,7 @@ def check_activated(
         check_echo(index, received.echo, transcript)
         if not is_signed(context.verify_key(index), message, received.signature):
             raise FaultyParticipant(index, "activated_signature", "is not valid for this transcript")
+
+
+# An alias for the name in release 0.2.0.
+judge_complaint = blame_for_complaint

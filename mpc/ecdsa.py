@@ -32,8 +32,8 @@ from mpc.ecdsa_messages import (
     Announcement,
     Factor,
     Multiplication,
+    OtRequest,
     Partial,
-    Request,
     Version,
     announced_bytes,
     parse_multiplication,
@@ -63,14 +63,14 @@ from mpc.protocol import BROADCAST, Outgoing
 from mpc.secp256k1 import UNIFORM_SIZE, diffie_hellman, hash_point, residue
 from mpc.session import Sign
 from mpc.signing import SigningContext, SigningStep, derive
-from mpc.transfer import Transfer
-from mpc.vole import Random, Scalars, Wanted
+from mpc.transfer import OtContext
+from mpc.vole import BobSecrets, Random, Scalars
 
 _MINUS_ONE = SECP256K1.encode_int(-1)
 
 
 @dataclass(frozen=True, repr=False)
-class _Item:
+class _ItemSecrets:
     """A signer's secrets for one item.
 
     `nonce` is r_i, `mask` is phi_i and `nonce_point` is R_i. `share` is the additive share of the item's key,
@@ -84,18 +84,18 @@ class _Item:
 
 
 @dataclass(frozen=True, repr=False)
-class _Requested:
+class _AfterRound0:
     """The signer's state after it has sent round 0. `wanted` holds its secrets as Bob, by peer index."""
 
     announcement: Announcement
     salt: bytes
     ephemeral: bytes
-    items: tuple[_Item, ...]
-    wanted: Mapping[int, Wanted]
+    items: tuple[_ItemSecrets, ...]
+    wanted: Mapping[int, BobSecrets]
 
 
 @dataclass(frozen=True, repr=False)
-class _Multiplied:
+class _AfterRound1:
     """The signer's state after it has sent round 1.
 
     `public_shares` holds pk_i for each item. `products` holds this signer's product shares as Alice, by peer
@@ -104,14 +104,14 @@ class _Multiplied:
 
     ssid: bytes
     announcements: Mapping[int, Announcement]
-    items: tuple[_Item, ...]
+    items: tuple[_ItemSecrets, ...]
     public_shares: tuple[Point, ...]
-    wanted: Mapping[int, Wanted]
+    wanted: Mapping[int, BobSecrets]
     products: Mapping[int, tuple[Scalars, ...]]
 
 
 @dataclass(frozen=True)
-class _Signed:
+class _AfterRound2:
     """The signer's state after it has sent round 2, which is only the `body` that it sent."""
 
     body: bytes
@@ -127,7 +127,7 @@ class EcdsaSigning:
     _share: KeyShare = field(repr=False)
     _pairs: Pairs = field(repr=False)
     _random: Random = field(repr=False)
-    _state: _Requested | _Multiplied | _Signed | None = field(repr=False)
+    _state: _AfterRound0 | _AfterRound1 | _AfterRound2 | None = field(repr=False)
 
     @classmethod
     def start(
@@ -162,8 +162,8 @@ class EcdsaSigning:
             raise InvalidParameters("items.message", "is 0 modulo the order: anybody can sign that") from None
         session = context.session_id()
         items = _draw_items(context, share, random)
-        salt, nonce, ephemeral = random(SALT_SIZE), random(NONCE_SIZE), _scalar(random)
-        commitment = _commitment(session, index, salt, [item.nonce_point for item in items])
+        salt, nonce, ephemeral = random(SALT_SIZE), random(NONCE_SIZE), _random_scalar(random)
+        commitment = _nonce_commitment(session, index, salt, [item.nonce_point for item in items])
         version = VERSIONS[context.protocol]
         announcement = Announcement(nonce, SECP256K1.base_multiply(ephemeral), commitment)
         if version.signed:
@@ -172,10 +172,10 @@ class EcdsaSigning:
         bob_secrets, outgoing = {}, []
         for other in context.others(index):
             offered = pairs.by_index[other].offered
-            transfer = Transfer(session, other, index)
+            transfer = OtContext(session, other, index)
             bob_secrets[other], message = version.products.want(transfer, nonce, offered, len(items), random)
-            outgoing.append(Outgoing(ROUND_REQUEST, other, Request(announcement, message).encode()))
-        state = _Requested(announcement, salt, ephemeral, items, bob_secrets)
+            outgoing.append(Outgoing(ROUND_REQUEST, other, OtRequest(announcement, message).encode()))
+        state = _AfterRound0(announcement, salt, ephemeral, items, bob_secrets)
         return cls(context, index, ROUND_REQUEST, share, pairs, random, state), SigningStep(tuple(outgoing))
 
     @property
@@ -195,11 +195,11 @@ class EcdsaSigning:
         state, self._state = self._state, None
         ordered = dict(sorted(bodies.items()))
         match state:
-            case _Requested():
+            case _AfterRound0():
                 step = self._multiply(state, ordered)
-            case _Multiplied():
-                step = self._sum_up(state, ordered)
-            case _Signed(body):
+            case _AfterRound1():
+                step = self._compute_partials(state, ordered)
+            case _AfterRound2(body):
                 all_bodies = {**ordered, self.index: body}
                 step = SigningStep(signatures=combine(self.context, self._share.statement, all_bodies))
             case None:
@@ -209,7 +209,7 @@ class EcdsaSigning:
 
     # ------------------------------------------------------------------------------------ rounds, in order
 
-    def _multiply(self, state: _Requested, bodies: Mapping[int, bytes]) -> SigningStep:
+    def _multiply(self, state: _AfterRound0, bodies: Mapping[int, bytes]) -> SigningStep:
         """Verify the OT requests of round 0 and send each peer this signer's products as Alice."""
         context, own_index, session = self.context, self.index, self.context.session_id()
         requests = {other: parse_request(context, other, body) for other, body in bodies.items()}
@@ -221,18 +221,18 @@ class EcdsaSigning:
         # Every OT request is verified before a product is computed from any of them.
         correlations = {
             other: accept(
-                Transfer(session, own_index, other),
+                OtContext(session, own_index, other),
                 announcements[other].nonce,
                 self._pairs.by_index[other].chosen,
                 each.transfers,
             )
             for other, each in requests.items()
         }
-        items = self._share_zero(ssid, state, announcements)
+        items = self._add_zero_shares(ssid, state, announcements)
         public_shares = tuple(SECP256K1.base_multiply(item.share) for item in items)
         products, outgoing, products_of = {}, [], self._version.products
         for other, correlation in correlations.items():
-            transfer, item_products, factors = Transfer(ssid, own_index, other), [], []
+            transfer, item_products, factors = OtContext(ssid, own_index, other), [], []
             for at, item in enumerate(items):
                 inputs = item.nonce, item.share
                 shares, message = products_of.multiply(transfer, correlation, at, inputs, self._random)
@@ -243,10 +243,10 @@ class EcdsaSigning:
             products[other] = tuple(item_products)
             body = Multiplication(echo, state.salt, tuple(factors)).encode()
             outgoing.append(Outgoing(ROUND_MULTIPLY, other, body))
-        self._state = _Multiplied(ssid, announcements, items, public_shares, state.wanted, products)
+        self._state = _AfterRound1(ssid, announcements, items, public_shares, state.wanted, products)
         return SigningStep(tuple(outgoing))
 
-    def _sum_up(self, state: _Multiplied, bodies: Mapping[int, bytes]) -> SigningStep:
+    def _compute_partials(self, state: _AfterRound1, bodies: Mapping[int, bytes]) -> SigningStep:
         """Verify round 1, complete the products as Bob, and broadcast the partial signatures."""
         context, own_index = self.context, self.index
         received = {other: parse_multiplication(context, other, body) for other, body in bodies.items()}
@@ -255,12 +255,14 @@ class EcdsaSigning:
             # under a different ssid.
             self._check_echo(state, other, message.echo)
             points = [factor.nonce_point for factor in message.factors]
-            opened = _commitment(context.session_id(), other, message.salt, points)
+            opened = _nonce_commitment(context.session_id(), other, message.salt, points)
             if opened != state.announcements[other].commitment:
                 raise FaultyParticipant(other, "nonce_opening", "the nonce points are not those of round 0")
         completed = {
             other: tuple(
-                self._complete(Transfer(state.ssid, other, own_index), state.wanted[other], at, factor)
+                self._complete_products(
+                    OtContext(state.ssid, other, own_index), state.wanted[other], at, factor
+                )
                 for at, factor in enumerate(message.factors)
             )
             for other, message in received.items()
@@ -271,19 +273,19 @@ class EcdsaSigning:
             factors = [message.factors[at] for message in received.values()]
             public_key, _ = derive(self._share.statement, SECP256K1, context.items[at].path)
             _check_public_shares(state.public_shares[at], public_key, factors)
-            partial = _partial(
+            partial = _partial_signature(
                 item, context.items[at].message, factors, [peer_shares[at] for peer_shares in shares]
             )
             partials.append(partial.encode())
         body = b"".join(partials)
-        self._state = _Signed(body)
+        self._state = _AfterRound2(body)
         return SigningStep((Outgoing(ROUND_FINISH, BROADCAST, body),))
 
     @property
     def _version(self) -> Version:
         return VERSIONS[self.context.protocol]
 
-    def _check_echo(self, state: _Multiplied, other: int, echo: bytes) -> None:
+    def _check_echo(self, state: _AfterRound1, other: int, echo: bytes) -> None:
         """Check that signer `other` has seen the same round 0 announcements.
 
         Raises `TwoAnnouncements` if the signatures prove who equivocated, and
@@ -303,7 +305,9 @@ class EcdsaSigning:
                 return
         raise FaultyParticipantOrCoordinator(other, ECHO_MISMATCH, "has seen other announcements")
 
-    def _complete(self, transfer: Transfer, bob_secrets: Wanted, item: int, factor: Factor) -> Scalars:
+    def _complete_products(
+        self, transfer: OtContext, bob_secrets: BobSecrets, item: int, factor: Factor
+    ) -> Scalars:
         """Return this signer's shares of both products as Bob. Raises `BannedParticipant` (test 70)."""
         shares = self._version.products.complete(transfer, bob_secrets, item, factor.product)
         # Check that the peer's inputs to the products are the discrete logarithms of R_j and pk_j. The points
@@ -322,9 +326,9 @@ class EcdsaSigning:
                 )
         return shares
 
-    def _share_zero(
-        self, ssid: bytes, state: _Requested, announcements: Mapping[int, Announcement]
-    ) -> tuple[_Item, ...]:
+    def _add_zero_shares(
+        self, ssid: bytes, state: _AfterRound0, announcements: Mapping[int, Announcement]
+    ) -> tuple[_ItemSecrets, ...]:
         """Return the items with a random sharing of zero added to their shares, giving sk_i (DKLs23, F_Zero).
 
         Each pair of signers derives a shared secret from their ephemeral points. One signer adds the scalar
@@ -338,16 +342,16 @@ class EcdsaSigning:
         for at, item in enumerate(state.items):
             share = [item.share]
             for other, secret in common.items():
-                pair = Transfer(ssid, min(self.index, other), max(self.index, other))
+                pair = OtContext(ssid, min(self.index, other), max(self.index, other))
                 part = SECP256K1.scalar_from_uniform(
                     pair.uniform("quorate/zero-share/v1", at.to_bytes(2, "big"), secret)
                 )
                 share.append(part if self.index < other else _negate(part))
-            items.append(_Item(item.nonce, item.mask, item.nonce_point, SECP256K1.scalar_sum(share)))
+            items.append(_ItemSecrets(item.nonce, item.mask, item.nonce_point, SECP256K1.scalar_sum(share)))
         return tuple(items)
 
 
-def _draw_items(context: SigningContext, share: KeyShare, random: Random) -> tuple[_Item, ...]:
+def _draw_items(context: SigningContext, share: KeyShare, random: Random) -> tuple[_ItemSecrets, ...]:
     """Draw a nonce and a mask for each item, and compute the additive share of its child key."""
     factor = lagrange_coefficient(SECP256K1, context.indices, share.index)
     secret = share.secret_share(SECP256K1.name)
@@ -356,13 +360,15 @@ def _draw_items(context: SigningContext, share: KeyShare, random: Random) -> tup
         # Adding a constant to every Shamir share adds that constant to the shared key.
         _, tweak = derive(share.statement, SECP256K1, item.path)
         child = SECP256K1.scalar_add(secret, tweak) if tweak else secret
-        nonce = _scalar(random)
+        nonce = _random_scalar(random)
         point = SECP256K1.base_multiply(nonce)
-        items.append(_Item(nonce, _scalar(random), point, SECP256K1.scalar_multiply(child, factor)))
+        items.append(
+            _ItemSecrets(nonce, _random_scalar(random), point, SECP256K1.scalar_multiply(child, factor))
+        )
     return tuple(items)
 
 
-def _scalar(random: Random) -> bytes:
+def _random_scalar(random: Random) -> bytes:
     return SECP256K1.scalar_from_uniform(random(UNIFORM_SIZE))
 
 
@@ -370,7 +376,7 @@ def _negate(scalar: bytes) -> bytes:
     return SECP256K1.scalar_multiply(scalar, _MINUS_ONE)
 
 
-def _commitment(session: bytes, index: int, salt: bytes, points: Sequence[Point]) -> bytes:
+def _nonce_commitment(session: bytes, index: int, salt: bytes, points: Sequence[Point]) -> bytes:
     """Return the salted hash commitment to a signer's nonce points."""
     encoded = (point.encoded for point in points)
     return tagged_hash("quorate/nonce-commitment/v1", session, index.to_bytes(2, "big"), salt, *encoded)
@@ -394,7 +400,9 @@ def _nonce_sum(own: Point, others: Sequence[Point]) -> Point:
         raise UnknownFault("degenerate_nonce", "the nonce points cancel") from None
 
 
-def _partial(item: _Item, message: bytes, factors: Sequence[Factor], shares: Sequence[Scalars]) -> Partial:
+def _partial_signature(
+    item: _ItemSecrets, message: bytes, factors: Sequence[Factor], shares: Sequence[Scalars]
+) -> Partial:
     """Compute w_i and u_i from all product shares of one item. Raises `UnknownFault`."""
     curve, point = SECP256K1, _nonce_sum(item.nonce_point, [factor.nonce_point for factor in factors])
     mask = curve.scalar_sum((item.mask, *(factor.psi for factor in factors)))

@@ -63,7 +63,7 @@ class Announcement(NamedTuple):
         return self.nonce + self.ephemeral.encoded + self.commitment
 
 
-class Request(NamedTuple):
+class OtRequest(NamedTuple):
     """The round 0 message to each other signer. `transfers` is the receiver's OT extension message."""
 
     announcement: Announcement
@@ -121,17 +121,17 @@ class Partial(NamedTuple):
         return self.nonce_point.encoded + self.w + self.u
 
 
-def parse_request(context: SigningContext, sender: int, body: bytes) -> Request:
+def parse_request(context: SigningContext, sender: int, body: bytes) -> OtRequest:
     """Parse a round 0 message and verify its announcement's signature, if any. Raises `MalformedMessage`."""
     version, transfers = VERSIONS[context.protocol], len(context.items)
     size = request_size(version.products.transfers * transfers)
 
-    def read(reader: Reader) -> Request:
+    def read(reader: Reader) -> OtRequest:
         nonce, ephemeral = reader.fixed(NONCE_SIZE, "nonce"), _read_point(reader, "ephemeral")
         commitment = reader.fixed(HASH_SIZE, "commitment")
         signature = reader.fixed(SIGNATURE_SIZE, "signature") if version.signed else b""
         announcement = Announcement(nonce, ephemeral, commitment, signature)
-        return Request(announcement, reader.fixed(size, "transfers"))
+        return OtRequest(announcement, reader.fixed(size, "transfers"))
 
     request = _parse(sender, body, read)
     announced = request.announcement
@@ -216,3 +216,7 @@ def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
         return parse_record(body, len(body), read)
     except EncodingError as error:
         raise MalformedMessage(sender, error.field, error.detail) from None
+
+
+# An alias for the name in release 0.2.0.
+Request = OtRequest

@@ -28,7 +28,7 @@ def combine(
     count = len(context.items)
     partials = [parse_partials(index, bodies[index], count) for index in context.indices]
     return tuple(
-        _combine(
+        _combine_item(
             item.message,
             derive(statement, SECP256K1, item.path)[0],
             [signer_partials[at] for signer_partials in partials],
@@ -37,7 +37,7 @@ def combine(
     )
 
 
-def _combine(message: bytes, public_key: Point, partials: list[Partial]) -> Signature:
+def _combine_item(message: bytes, public_key: Point, partials: list[Partial]) -> Signature:
     """Combine one item's partial signatures into a verified signature with low s and a recovery id."""
     point = partials[0].nonce_point
     if any(partial.nonce_point != point for partial in partials):

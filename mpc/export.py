@@ -121,7 +121,9 @@ def open_export(
     Raises `FaultyParticipant` with the code "bad_share", `InvalidParameters` or `InvalidCertificate`.
     """
     context.check_set(statement)
-    shares = {index: _open(context, index, private_key, message) for index, message in sealed.items()}
+    shares = {
+        index: _decrypt_shares(context, index, private_key, message) for index, message in sealed.items()
+    }
     keys = []
     for at, name in enumerate(context.curves):
         secret = reconstruct(
@@ -132,7 +134,9 @@ def open_export(
     return tuple(keys)
 
 
-def _open(context: ExportContext, index: int, private_key: bytes, message: bytes) -> tuple[bytes, ...]:
+def _decrypt_shares(
+    context: ExportContext, index: int, private_key: bytes, message: bytes
+) -> tuple[bytes, ...]:
     count = len(context.curves)
     try:
         plaintext = unseal(message, private_key, context.sealing_context(index))

@@ -64,7 +64,7 @@ class Frost:
         context.check_set(share.statement)
         if index != share.index or index not in context.indices:
             raise InvalidParameters("index", "must be the share's, and a signer's")
-        items, session_id = _items(context, share.statement), context.session_id()
+        items, session_id = _build_items(context, share.statement), context.session_id()
         secshares = tuple(share.secret_share(item.curve.name) for item in items)
         nonces = [
             item.nonce_gen(index, secshare, random(RANDOM_SIZE), session_id + number.to_bytes(2, "big"))
@@ -93,7 +93,7 @@ class Frost:
         self.round, self._secnonces = FINISHED, ()
         if number == ROUND_SIGNATURES:
             return SigningStep(signatures=_aggregate(self.context, self._echo, self._sessions, all_bodies))
-        self._echo, self._sessions = _open(self.context, self._items, all_bodies)
+        self._echo, self._sessions = _start_sessions(self.context, self._items, all_bodies)
         self._body = self._echo + b"".join(
             session.sign(self.index, secshare, secnonce)
             for session, secshare, secnonce in zip(self._sessions, self._secshares, secnonces, strict=True)
@@ -106,20 +106,20 @@ def combine(
     context: SigningContext, statement: Statement, transcript: Mapping[int, Mapping[int, bytes]]
 ) -> tuple[Signature, ...]:
     """Compute the verified signatures from the public transcript (see `mpc.schemes.combine`)."""
-    echo, sessions = _open(context, _items(context, statement), transcript[ROUND_NONCES])
+    echo, sessions = _start_sessions(context, _build_items(context, statement), transcript[ROUND_NONCES])
     return _aggregate(context, echo, sessions, transcript[ROUND_SIGNATURES])
 
 
-def _items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...]:
+def _build_items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...]:
     return (key_proof.items if context.protocol == KEY_PROOF else frost_items)(context, statement)
 
 
-def _open(
+def _start_sessions(
     context: SigningContext, items: tuple[FrostItem, ...], bodies: Mapping[int, bytes]
 ) -> tuple[bytes, tuple[FrostSession, ...]]:
     """Parse the public nonces of round 0, and return the hash of that round and a session for each item."""
     pubnonces = {
-        index: _split(index, "pubnonces", bodies[index], [item.pubnonce_size for item in items])
+        index: _split_body(index, "pubnonces", bodies[index], [item.pubnonce_size for item in items])
         for index in context.indices
     }
     echo = tagged_hash("quorate/frost-echo/v1", context.session_id(), *(bodies[i] for i in context.indices))
@@ -136,7 +136,7 @@ def _aggregate(
     psigs = {}
     for index in context.indices:
         echoed, encoded = bodies[index][:HASH_SIZE], bodies[index][HASH_SIZE:]
-        psigs[index] = _split(index, "psigs", encoded, [SCALAR_SIZE] * len(sessions))
+        psigs[index] = _split_body(index, "psigs", encoded, [SCALAR_SIZE] * len(sessions))
         if echoed != echo:
             raise FaultyParticipantOrCoordinator(index, ECHO_MISMATCH, "has seen other nonces")
     return tuple(
@@ -145,7 +145,7 @@ def _aggregate(
     )
 
 
-def _split(index: int, name: str, body: bytes, sizes: Sequence[int]) -> tuple[bytes, ...]:
+def _split_body(index: int, name: str, body: bytes, sizes: Sequence[int]) -> tuple[bytes, ...]:
     """Split the `body` from signer `index` into parts of the given sizes. Raises `MalformedMessage`."""
     try:
         return parse_record(

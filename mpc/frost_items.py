@@ -16,7 +16,7 @@ from mpc.certificate import Statement, is_signed
 from mpc.curves import ED25519, SECP256K1, Curve, Point
 from mpc.encoding import tagged_hash
 from mpc.errors import EncodingError, FaultyParticipant, MalformedMessage, PointAtInfinity, UnknownFault
-from mpc.signing import SCHEMES, SIGN_BIP340, Item, Signature, SigningContext, Tweak, derive
+from mpc.signing import SCHEMES, SIGN_BIP340, Signature, SigningContext, SigningItem, Tweak, derive
 
 
 class FrostSession(ABC):
@@ -112,7 +112,7 @@ class _Bip340Item(FrostItem):
     curve = SECP256K1
     pubnonce_size = bip445.PUBNONCE_SIZE
 
-    def __init__(self, statement: Statement, signers_ctx: bip445.SignersContext, item: Item) -> None:
+    def __init__(self, statement: Statement, signers_ctx: bip445.SignersContext, item: SigningItem) -> None:
         _, to_child = derive(statement, SECP256K1, item.path)
         self.signers_ctx = signers_ctx
         self.tweaks = (*(() if to_child is None else (Tweak(to_child, x_only=False),)), *item.tweaks)
@@ -163,7 +163,9 @@ class _Ed25519Item(FrostItem):
     curve = ED25519
     pubnonce_size = 2 * ED25519.point_size
 
-    def __init__(self, statement: Statement, pubshares: Mapping[int, bytes], item: Item, rule: str) -> None:
+    def __init__(
+        self, statement: Statement, pubshares: Mapping[int, bytes], item: SigningItem, rule: str
+    ) -> None:
         self.group_public_key, self._to_child = derive(statement, ED25519, item.path, rule)
         self._pubshares, self.message = pubshares, item.message
 

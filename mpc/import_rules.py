@@ -48,7 +48,7 @@ class ImportRules(KeyGenRules):
             # The dealer must share the key that was announced (test 54).
             if name in self._announced and curve_deal.commitment[0].encoded != self._announced[name].root_key:
                 raise FaultyParticipant(index, "foreign_constant", f"{name}: is not the announced key")
-            if self._context.threshold > 1 and _shows_the_key(
+            if self._context.threshold > 1 and _is_degenerate_sharing(
                 curve_named(name), curve_deal.commitment, receivers
             ):
                 detail = f"{name}: two shares are equal, or one is the private key itself"
@@ -59,7 +59,7 @@ class ImportRules(KeyGenRules):
         return announced_code or super().chain_code(curve, root, ssid, deals)
 
 
-def _shows_the_key(curve: Curve, commitment: Sequence[Point], receivers: int) -> bool:
+def _is_degenerate_sharing(curve: Curve, commitment: Sequence[Point], receivers: int) -> bool:
     """Return whether the sharing is so weak that fewer than t holders could have or compute the key.
 
     This is the case if a share is zero, equals another share, or equals the key. An import needs this check

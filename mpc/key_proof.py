@@ -30,47 +30,47 @@ def is_valid(digest: bytes, root_keys: Iterable[tuple[str, bytes]], proof: bytes
             root = curve.parse_point(root_key)
         except EncodingError:
             return False
-        if not pop.is_valid(curve, _bound(digest), _GROUP, root, part):
+        if not pop.is_valid(curve, _proof_context(digest), _GROUP, root, part):
             return False
     return bool(proof) and not rest
 
 
 def items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...]:
     """Return one FROST item for each curve of the share set."""
-    return tuple(_Item(context, statement, curve_named(name)) for name in statement.context.curves)
+    return tuple(_KeyProofItem(context, statement, curve_named(name)) for name in statement.context.curves)
 
 
-def _bound(digest: bytes) -> bytes:
+def _proof_context(digest: bytes) -> bytes:
     """Return the hash that binds a key proof to the intent with this `digest`."""
     return tagged_hash("quorate/key-proof/v1", digest)
 
 
-def _scalar(curve: Curve, tag: str, *fields: bytes) -> bytes:
+def _hash_to_scalar(curve: Curve, tag: str, *fields: bytes) -> bytes:
     return curve.scalar_from_uniform(b"".join(tagged_hash(tag, half, *fields) for half in (b"\0", b"\1")))
 
 
-class _Item(FrostItem):
+class _KeyProofItem(FrostItem):
     def __init__(self, context: SigningContext, statement: Statement, curve: Curve) -> None:
         self.curve, self.pubnonce_size = curve, 2 * curve.point_size
         self.context, self.result = context, statement.result(curve.name)
 
     def nonce_gen(self, index: int, secshare: bytes, rand: bytes, extra_in: bytes) -> tuple[bytearray, bytes]:
         nonces = [
-            _scalar(self.curve, "quorate/key-proof-nonce/v1", rand, secshare, which, extra_in)
+            _hash_to_scalar(self.curve, "quorate/key-proof-nonce/v1", rand, secshare, which, extra_in)
             for which in (b"hiding", b"binding")
         ]
         self.own_pubnonce = b"".join(self.curve.base_multiply(each).encoded for each in nonces)
         return bytearray(b"".join(nonces)), self.own_pubnonce
 
     def session(self, pubnonces: Mapping[int, bytes]) -> FrostSession:
-        return _Session(self, pubnonces)
+        return _KeyProofSession(self, pubnonces)
 
 
-class _Session(FrostSession):
-    def __init__(self, item: _Item, pubnonces: Mapping[int, bytes]) -> None:
+class _KeyProofSession(FrostSession):
+    def __init__(self, item: _KeyProofItem, pubnonces: Mapping[int, bytes]) -> None:
         self._item, self._curve = item, item.curve
         curve, self.public_key = item.curve, item.result.root_key
-        self._root, self._bound = curve.parse_point(self.public_key), _bound(item.context.digest)
+        self._root, self._bound = curve.parse_point(self.public_key), _proof_context(item.context.digest)
         # The session id covers the digest, the share set and the signers.
         binding_inputs = (
             item.context.session_id(),
@@ -78,7 +78,9 @@ class _Session(FrostSession):
             *(pubnonces[i] for i in sorted(pubnonces)),
         )
         self._binding = {
-            index: _scalar(curve, "quorate/key-proof-binding/v1", index.to_bytes(2, "big"), *binding_inputs)
+            index: _hash_to_scalar(
+                curve, "quorate/key-proof-binding/v1", index.to_bytes(2, "big"), *binding_inputs
+            )
             for index in pubnonces
         }
         try:

@@ -39,7 +39,7 @@ def combine(rows: Limbs, factors: Sequence[int]) -> Limbs:
 
     Each row must hold as many scalars as there are factors.
     """
-    matrix = np.concatenate([_multiplier(factor, LIMBS) for factor in factors])
+    matrix = np.concatenate([_multiplication_matrix(factor, LIMBS) for factor in factors])
     # With the operands in this order, BLAS takes a third of the time.
     product: Limbs = (matrix.T @ rows.T).T
     return product
@@ -69,7 +69,7 @@ def integers(rows: Limbs) -> list[int]:
 
 def residues(data: bytes, size: int) -> Limbs:
     """Convert integers of `size` bytes to congruent rows of 16 uncarried limbs, each below 2^40."""
-    rows: Limbs = decode(data, size) @ _powers(size // 2)
+    rows: Limbs = decode(data, size) @ _reduction_matrix(size // 2)
     return rows
 
 
@@ -77,7 +77,7 @@ def encode(rows: Limbs) -> bytes:
     """Reduce each row modulo the order and encode it in 32 bytes. Limbs may be negative and must be below
     2^40.
     """
-    return _encode(_paired(rows))
+    return _reduce_and_encode(_limbs_to_words(rows))
 
 
 def differences(left: bytes, right: bytes, added: Limbs) -> bytes:
@@ -89,22 +89,22 @@ def differences(left: bytes, right: bytes, added: Limbs) -> bytes:
     words -= np.frombuffer(right, ">u4")
     # This view has an extra axis, along which `added` is broadcast.
     repeated = words.reshape(-1, len(added), _WORDS)
-    repeated += _paired(added).T
-    return _encode(words.reshape(-1, _WORDS).T.copy())
+    repeated += _limbs_to_words(added).T
+    return _reduce_and_encode(words.reshape(-1, _WORDS).T.copy())
 
 
-def _paired(rows: Limbs) -> Any:
-    """Join pairs of limbs into the columns of words that `_encode` takes."""
+def _limbs_to_words(rows: Limbs) -> Any:
+    """Join pairs of limbs into the columns of words that `_reduce_and_encode` takes."""
     limbs = rows.T.astype(np.int64, order="C")
     return (limbs[::2] << 16) + limbs[1::2]
 
 
-def _words(data: bytes) -> Any:
+def _bytes_to_words(data: bytes) -> Any:
     """Return a column of 8 words of 32 bits for each encoded scalar, most significant first."""
     return np.frombuffer(data, ">u4").reshape(-1, _WORDS).T.astype(np.int64, order="C")
 
 
-def _encode(words: Any) -> bytes:
+def _reduce_and_encode(words: Any) -> bytes:
     """Reduce and encode columns of words, which are overwritten. Words may be negative and must be below
     2^57.
     """
@@ -131,7 +131,7 @@ def _carry(words: Any) -> Any:
     return above
 
 
-def _multiplier(factor: int, size: int) -> Limbs:
+def _multiplication_matrix(factor: int, size: int) -> Limbs:
     """Return the matrix that multiplies a row of `size` limbs by `factor` modulo the order."""
     rows = []
     for _ in range(size):
@@ -141,8 +141,8 @@ def _multiplier(factor: int, size: int) -> Limbs:
 
 
 @cache
-def _powers(size: int) -> Limbs:
-    return _multiplier(1, size)
+def _reduction_matrix(size: int) -> Limbs:
+    return _multiplication_matrix(1, size)
 
 
 @cache
@@ -151,4 +151,4 @@ def _constants() -> tuple[Any, Any]:
     first, second = (
         value.to_bytes(SCALAR_SIZE, "big") for value in (_ORDER, (1 << 8 * SCALAR_SIZE) - _ORDER)
     )
-    return _words(first), _words(second)
+    return _bytes_to_words(first), _bytes_to_words(second)

@@ -26,10 +26,10 @@ import hmac
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from mpc.base_ot import CHOICES_SIZE, TRANSFERS, Chosen, Offered
+from mpc.base_ot import CHOICES_SIZE, TRANSFERS, OtReceiverSeeds, OtSenderSeeds
 from mpc.bits import Bits, from_rows, np, to_rows, transpose, unpack
 from mpc.errors import BannedParticipant
-from mpc.transfer import Transfer
+from mpc.transfer import OtContext
 from mpc.universal_hash import HASH_SIZE, linear_hashes
 
 PAD_SIZE = 96
@@ -65,26 +65,26 @@ def request_size(transfers: int) -> int:
 
 
 def request(
-    transfer: Transfer, nonce: bytes, seeds: Offered, choices: bytes, mask: bytes
+    transfer: OtContext, nonce: bytes, seeds: OtSenderSeeds, choices: bytes, mask: bytes
 ) -> tuple[Columns, bytes]:
     """Run the receiver's side of the extension, and return its secret output and its only message.
 
     `choices` and the 32-byte `mask` must come from a CSPRNG. `nonce` is the receiver's fresh nonce.
     """
     size = len(choices) + HASH_SIZE
-    vectors = from_rows([choices, mask, *_expand(transfer, nonce, seeds.zeros, size)], size)
+    vectors = from_rows([choices, mask, *_expand_seeds(transfer, nonce, seeds.zeros, size)], size)
     vector, columns = vectors[0], vectors[1:]
-    ones = from_rows(_expand(transfer, nonce, seeds.ones, size), size)
+    ones = from_rows(_expand_seeds(transfer, nonce, seeds.ones, size), size)
     corrections = (columns ^ ones ^ vector).tobytes()
     challenge = transfer.hash("quorate/ot-extension/v1", nonce, corrections)
     hashes = _masked_hashes(transfer, challenge, vectors)
-    proof = hashes[0].tobytes() + _digest(transfer, challenge, hashes[1:])
+    proof = hashes[0].tobytes() + _check_digest(transfer, challenge, hashes[1:])
     rows = transpose(columns[:, :-HASH_SIZE])
     message = corrections + proof
     return Columns(choices, rows, challenge, _transcript(transfer, nonce, message)), message
 
 
-def accept(transfer: Transfer, nonce: bytes, seeds: Chosen, message: bytes) -> Correlation:
+def accept(transfer: OtContext, nonce: bytes, seeds: OtReceiverSeeds, message: bytes) -> Correlation:
     """Run the sender's side of the extension on the receiver's `message` of `request_size` bytes.
 
     `nonce` is the receiver's nonce. Raises `BannedParticipant` if the columns do not all use the same choice
@@ -94,12 +94,12 @@ def accept(transfer: Transfer, nonce: bytes, seeds: Chosen, message: bytes) -> C
     size = len(corrections) // TRANSFERS
     # Each bit of D becomes a mask of 0 or 255, which avoids a branch on a secret.
     delta = np.negative(unpack(seeds.choices))[:, np.newaxis]
-    expanded = from_rows(_expand(transfer, nonce, seeds.seeds, size), size)
+    expanded = from_rows(_expand_seeds(transfer, nonce, seeds.seeds, size), size)
     columns = expanded ^ (np.frombuffer(corrections, np.uint8).reshape(-1, size) & delta)
     challenge = transfer.hash("quorate/ot-extension/v1", nonce, corrections)
     hashes = _masked_hashes(transfer, challenge, columns)
     expected = hashes ^ (np.frombuffer(proof[:HASH_SIZE], np.uint8) & delta)
-    if not hmac.compare_digest(_digest(transfer, challenge, expected), proof[HASH_SIZE:]):
+    if not hmac.compare_digest(_check_digest(transfer, challenge, expected), proof[HASH_SIZE:]):
         raise BannedParticipant(transfer.receiver, "ot_extension_check", "the columns have different choices")
     transcript = _transcript(transfer, nonce, message)
     return Correlation(seeds.choices, transpose(columns[:, :-HASH_SIZE]), challenge, transcript)
@@ -123,23 +123,23 @@ def sender_pads(binding: bytes, correlation: Correlation, used: slice) -> tuple[
     return pads(binding, rows), pads(binding, rows ^ np.frombuffer(correlation.delta, np.uint8))
 
 
-def _transcript(transfer: Transfer, nonce: bytes, message: bytes) -> bytes:
+def _transcript(transfer: OtContext, nonce: bytes, message: bytes) -> bytes:
     return transfer.hash("quorate/ot-extension-transcript/v1", nonce, message)
 
 
-def _expand(transfer: Transfer, nonce: bytes, seeds: Sequence[bytes], size: int) -> list[bytes]:
+def _expand_seeds(transfer: OtContext, nonce: bytes, seeds: Sequence[bytes], size: int) -> list[bytes]:
     """Expand each base OT seed to a column of `size` bytes that is bound to the receiver's `nonce`."""
     binding = transfer.hash("quorate/ot-expansion/v1", nonce)
     shake = hashlib.shake_128
     return [shake(binding + seed).digest(size) for seed in seeds]
 
 
-def _masked_hashes(transfer: Transfer, challenge: bytes, vectors: Bits) -> Bits:
+def _masked_hashes(transfer: OtContext, challenge: bytes, vectors: Bits) -> Bits:
     """Return the linear hash h of each vector, masked with the vector's last 256 bits."""
     key = transfer.uniform("quorate/ot-extension-key/v1", challenge)
     hashes: Bits = linear_hashes(key, vectors[:, :-HASH_SIZE]) ^ vectors[:, -HASH_SIZE:]
     return hashes
 
 
-def _digest(transfer: Transfer, challenge: bytes, hashes: Bits) -> bytes:
+def _check_digest(transfer: OtContext, challenge: bytes, hashes: Bits) -> bytes:
     return transfer.hash("quorate/ot-extension-check/v1", challenge, hashes.tobytes())

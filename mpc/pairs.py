@@ -21,8 +21,8 @@ from mpc.base_ot import (
     POINT_SIZE,
     SEED_SIZE,
     TRANSFERS,
-    Chosen,
-    Offered,
+    OtReceiverSeeds,
+    OtSenderSeeds,
     choose,
     receive,
     send,
@@ -33,7 +33,7 @@ from mpc.dealing_messages import Deal, Hello
 from mpc.encoding import HASH_SIZE, Reader, Writer, encode_fields, parse_record
 from mpc.errors import EncodingError, InvalidPoint, MalformedMessage
 from mpc.session import MAX_PAIRED, SessionContext
-from mpc.transfer import Transfer
+from mpc.transfer import OtContext
 
 _PAIR_SIZE = CHOICES_SIZE + 3 * TRANSFERS * SEED_SIZE
 MAX_PAIRS_BYTES = MAX_PAIRED * (_PAIR_SIZE + 2) + 64
@@ -48,8 +48,8 @@ class Pair:
     output as base OT sender.
     """
 
-    chosen: Chosen
-    offered: Offered
+    chosen: OtReceiverSeeds
+    offered: OtSenderSeeds
 
 
 @dataclass(frozen=True)
@@ -88,7 +88,7 @@ def _read_pairs(reader: Reader) -> Pairs:
     for _ in range(reader.u16("pairs")):
         other, choices = reader.u16("pairs.index"), reader.fixed(CHOICES_SIZE, "choices")
         seeds, zeros, ones = (reader.vector(TRANSFERS, SEED_SIZE, "seeds") for _ in range(3))
-        by_index[other] = Pair(Chosen(choices, seeds), Offered(zeros, ones))
+        by_index[other] = Pair(OtReceiverSeeds(choices, seeds), OtSenderSeeds(zeros, ones))
     return Pairs(certificate_hash, index, by_index)
 
 
@@ -126,8 +126,8 @@ class PendingPairs:
         secret, pairs = _sender_secret(self.seed), {}
         for other, (sender, own, theirs) in self.by_index.items():
             point = SECP256K1.parse_point(sender)
-            chosen = receive(Transfer(self.ssid, other, self.index), self.seed, own, point)
-            pairs[other] = Pair(chosen, send(Transfer(self.ssid, self.index, other), secret, theirs))
+            chosen = receive(OtContext(self.ssid, other, self.index), self.seed, own, point)
+            pairs[other] = Pair(chosen, send(OtContext(self.ssid, self.index, other), secret, theirs))
         return Pairs(self.certificate_hash, self.index, pairs)
 
     def encode(self) -> bytes:
@@ -168,7 +168,7 @@ def hello_slot(context: SessionContext, seed: bytes) -> bytes:
 def deal_slot(context: SessionContext, ssid: bytes, index: int, seed: bytes) -> bytes:
     """Return the `pair_setup` field of round 1: the points as OT receiver for each other holder, by index."""
     others = context.other_receivers(index) if context.pair_setup and seed else ()
-    return b"".join(choose(Transfer(ssid, other, index), seed) for other in others)
+    return b"".join(choose(OtContext(ssid, other, index), seed) for other in others)
 
 
 def pair_up(
@@ -180,7 +180,7 @@ def pair_up(
     """
     context, by_index = statement.context, {}
     for other in context.other_receivers(index):
-        own, theirs = (_offer(context, deals, *pair) for pair in ((index, other), (other, index)))
+        own, theirs = (_find_offer(context, deals, *pair) for pair in ((index, other), (other, index)))
         # The points must be validated before `prepared` is signed. Afterwards nobody could be blamed, and the
         # share set would be unable to sign (R25).
         check_points(other, hellos[other].pair_setup + theirs)
@@ -197,7 +197,7 @@ def check_points(index: int, slot: bytes) -> None:
         raise MalformedMessage(index, "pair_setup", error.detail) from None
 
 
-def _offer(context: SessionContext, deals: Mapping[int, Deal], sender: int, recipient: int) -> bytes:
+def _find_offer(context: SessionContext, deals: Mapping[int, Deal], sender: int, recipient: int) -> bytes:
     """Return the part of the `pair_setup` in the deal of `sender` that is meant for `recipient`."""
     at = context.other_receivers(sender).index(recipient) * OFFER_SIZE
     return deals[sender].pair_setup[at : at + OFFER_SIZE]

@@ -21,17 +21,17 @@ from mpc.signing import (
     EXPORT,
     SCHEMES,
     SIGN_BIP340,
-    Delivery,
-    Item,
+    RoundDelivery,
     Signature,
     SigningContext,
+    SigningItem,
     SigningMachine,
     SigningStep,
     derive,
 )
 
 
-def check_item(protocol: str, statement: Statement, item: Item) -> None:
+def check_item(protocol: str, statement: Statement, item: SigningItem) -> None:
     """Check that the holders of a share set can sign `item`. Raises `InvalidParameters`, naming the field.
 
     `start` rejects the same items. This function lets a requester find out before anyone approves.
@@ -84,7 +84,7 @@ def combine(
     context.check_set(statement)
     rounds = SCHEMES[context.protocol].rounds
     for number, delivery in enumerate(rounds):
-        if delivery is Delivery.BROADCAST and set(transcript.get(number, ())) != set(context.indices):
+        if delivery is RoundDelivery.BROADCAST and set(transcript.get(number, ())) != set(context.indices):
             raise InvalidParameters("transcript", f"must have every signer's body of round {number}")
     if context.paired:
         return ecdsa_signature.combine(context, statement, transcript[ROUND_FINISH])

@@ -65,7 +65,7 @@ def seal(plaintext: bytes, recipient: bytes, context: bytes, ephemeral: bytes) -
         shared = bytes(sodium.crypto_scalarmult(ephemeral, recipient))
     except SodiumError:
         raise InvalidPoint("recipient", "X25519 key of small order") from None
-    key = _key(shared, ephemeral_public, recipient, context)
+    key = _derive_key(shared, ephemeral_public, recipient, context)
     return ephemeral_public + bytes(
         sodium.crypto_aead_chacha20poly1305_ietf_encrypt(plaintext, context, _NONCE, key)
     )
@@ -78,7 +78,7 @@ def unseal(sealed: bytes, private_key: bytes, context: bytes) -> bytes:
     ephemeral_public, ciphertext = sealed[:KEY_SIZE], sealed[KEY_SIZE:]
     try:
         shared = bytes(sodium.crypto_scalarmult(private_key, ephemeral_public))
-        key = _key(shared, ephemeral_public, public_key(private_key), context)
+        key = _derive_key(shared, ephemeral_public, public_key(private_key), context)
         return bytes(sodium.crypto_aead_chacha20poly1305_ietf_decrypt(ciphertext, context, _NONCE, key))
     except (CryptoError, SodiumError):
         raise DecryptionFailed("wrong key, wrong context or altered bytes") from None
@@ -112,6 +112,6 @@ def unseal_for_all(sealed: bytes, position: int, count: int, private_key: bytes,
         raise DecryptionFailed("altered bytes") from None
 
 
-def _key(shared: bytes, ephemeral_public: bytes, recipient: bytes, context: bytes) -> bytes:
+def _derive_key(shared: bytes, ephemeral_public: bytes, recipient: bytes, context: bytes) -> bytes:
     info = encode_fields("quorate/seal/v1", ephemeral_public, recipient, context)
     return hkdf_sha256(shared, b"", info, KEY_SIZE)

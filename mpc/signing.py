@@ -38,7 +38,7 @@ MAX_STEPS, MAX_TWEAKS = 255, 8
 EARLY = 0
 
 
-class Delivery(Enum):
+class RoundDelivery(Enum):
     """How a round's messages are sent: each signer broadcasts one, or sends one to each other signer."""
 
     BROADCAST = "broadcast"
@@ -55,15 +55,18 @@ class Scheme(NamedTuple):
     """
 
     curve: str
-    rounds: tuple[Delivery, ...]
+    rounds: tuple[RoundDelivery, ...]
     paired: bool = False
     rule: str = ""
     early: bool = False
 
 
-_FROST = (Delivery.BROADCAST, Delivery.BROADCAST)
+_FROST = (RoundDelivery.BROADCAST, RoundDelivery.BROADCAST)
 _ECDSA = Scheme(
-    "secp256k1", (Delivery.PAIRWISE, Delivery.PAIRWISE, Delivery.BROADCAST), paired=True, early=True
+    "secp256k1",
+    (RoundDelivery.PAIRWISE, RoundDelivery.PAIRWISE, RoundDelivery.BROADCAST),
+    paired=True,
+    early=True,
 )
 SCHEMES = {
     SIGN_ECDSA: _ECDSA,
@@ -71,7 +74,7 @@ SCHEMES = {
     SIGN_BIP340: Scheme("secp256k1", _FROST, early=True),
     SIGN_ED25519: Scheme("ed25519", _FROST, early=True),
     SIGN_ED25519_COBO: Scheme("ed25519", _FROST, rule=COBO, early=True),
-    EXPORT: Scheme("", (Delivery.BROADCAST,)),
+    EXPORT: Scheme("", (RoundDelivery.BROADCAST,)),
     KEY_PROOF: Scheme("", _FROST),
 }
 
@@ -91,7 +94,7 @@ class Tweak(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Item:
+class SigningItem:
     """One message to sign, with the path and tweaks of its key.
 
     `message` is the 32-byte hash for ECDSA, the recipient's X25519 key for an export, and otherwise the
@@ -120,7 +123,7 @@ class SigningContext:
     attempt: int
     certificate_hash: bytes
     signers: tuple[Participant, ...]
-    items: tuple[Item, ...]
+    items: tuple[SigningItem, ...]
 
     def __post_init__(self) -> None:
         _require(self.protocol in SCHEMES, "protocol", f"must be one of {', '.join(SCHEMES)}")
@@ -295,3 +298,8 @@ def _descend(
 def is_low(s: bytes) -> bool:
     """Return whether an ECDSA s is at most half the group order (BIP 146)."""
     return int.from_bytes(s, "big") <= SECP256K1.order // 2
+
+
+# Aliases for the names in release 0.2.0.
+Delivery = RoundDelivery
+Item = SigningItem

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from mpc.encoding import encode_fields, encode_first, tagged_hash
 
 
-class Transfer(NamedTuple):
+class OtContext(NamedTuple):
     """One direction of oblivious transfer between two participants.
 
     `session` is a 32-byte session id. `sender` and `receiver` are the indices of the two OT parties. An OT
@@ -35,3 +35,7 @@ class Transfer(NamedTuple):
     @property
     def _identity(self) -> tuple[bytes, bytes, bytes]:
         return self.session, self.sender.to_bytes(2, "big"), self.receiver.to_bytes(2, "big")
+
+
+# An alias for the name in release 0.2.0.
+Transfer = OtContext

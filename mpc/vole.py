@@ -22,14 +22,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from mpc.base_ot import Offered
+from mpc.base_ot import OtSenderSeeds
 from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1
 from mpc.encoding import HASH_SIZE, encode_fields
 from mpc.errors import BannedParticipant
 from mpc.limbs import LIMBS, Limbs, combine, decode, differences, encode, inner_products, integers, residues
 from mpc.ot_extension import PAD_SIZE, Columns, Correlation, pads, request, sender_pads
-from mpc.transfer import Transfer
+from mpc.transfer import OtContext
 from mpc.universal_hash import HASH_SIZE as MASK_SIZE
 
 ORDER = SECP256K1.order
@@ -41,7 +41,7 @@ Random = Callable[[int], bytes]
 
 
 @dataclass(frozen=True, repr=False)
-class Wanted:
+class BobSecrets:
     """Bob's secrets for a batch of products. `factors` holds his scalar b for each item."""
 
     columns: Columns
@@ -80,8 +80,8 @@ class Products:
         return self.corrections_size + SCALAR_SIZE + HASH_SIZE
 
     def want(
-        self, transfer: Transfer, nonce: bytes, seeds: Offered, items: int, random: Random
-    ) -> tuple[Wanted, bytes]:
+        self, transfer: OtContext, nonce: bytes, seeds: OtSenderSeeds, items: int, random: Random
+    ) -> tuple[BobSecrets, bytes]:
         """Run Bob's first step: draw b for each item, and return his secrets and his OT extension request.
 
         `nonce` is Bob's fresh nonce.
@@ -90,27 +90,34 @@ class Products:
         columns, message = request(transfer, nonce, seeds, choices, random(MASK_SIZE))
         bits = unpack(choices).reshape(items, self.transfers)
         factors = integers(bits @ gadget(self.transfers))
-        return Wanted(columns, tuple(_encode(factor) for factor in factors)), message
+        return BobSecrets(columns, tuple(_encode_scalar(factor) for factor in factors)), message
 
     def multiply(
-        self, transfer: Transfer, correlation: Correlation, item: int, inputs: Sequence[bytes], random: Random
+        self,
+        transfer: OtContext,
+        correlation: Correlation,
+        item: int,
+        inputs: Sequence[bytes],
+        random: Random,
     ) -> tuple[Scalars, bytes]:
         """Run Alice's step for one item: return her shares of `inputs` times Bob's b, and her message.
 
         The session of `transfer` must cover a fresh nonce of Alice.
         """
-        binding = _binding(transfer, correlation.challenge, item)
-        zeros, ones = (b"".join(each) for each in sender_pads(binding, correlation, self._used(item)))
-        mask, *values = (_blinded(value, random) for value in (random(SCALAR_SIZE), *inputs))
+        binding = _pad_binding(transfer, correlation.challenge, item)
+        zeros, ones = (
+            b"".join(each) for each in sender_pads(binding, correlation, self._item_transfers(item))
+        )
+        mask, *values = (_blind_scalar(value, random) for value in (random(SCALAR_SIZE), *inputs))
         added = b"".join([each.to_bytes(_BLINDED_SIZE, "big") for each in (*values, mask)])
         corrections = differences(zeros, ones, residues(added, _BLINDED_SIZE))
         first, second = self._challenges(transfer, correlation.transcript, item, corrections)
         opened = mask + first * values[0] + second * values[1]
         combined, (left, right) = self._sums(decode(zeros, PAD_SIZE), first, second)
-        proof = _digest(transfer, item, combined)
-        return (_encode(-left), _encode(-right)), corrections + _encode(opened) + proof
+        proof = _check_digest(transfer, item, combined)
+        return (_encode_scalar(-left), _encode_scalar(-right)), corrections + _encode_scalar(opened) + proof
 
-    def complete(self, transfer: Transfer, wanted: Wanted, item: int, message: bytes) -> Scalars:
+    def complete(self, transfer: OtContext, wanted: BobSecrets, item: int, message: bytes) -> Scalars:
         """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
 
         `message` is Alice's message of `size` bytes. Raises `BannedParticipant` if she did not use the same
@@ -119,16 +126,16 @@ class Products:
         corrections, proof = message[: self.corrections_size], message[-HASH_SIZE:]
         opened = int.from_bytes(message[self.corrections_size : -HASH_SIZE], "big")
         first, second = self._challenges(transfer, wanted.columns.transcript, item, corrections)
-        used = self._used(item)
+        used = self._item_transfers(item)
         bits = unpack(wanted.columns.choices)[used].reshape(-1, 1)
-        own_pads = pads(_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
+        own_pads = pads(_pad_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
         shares = decode(b"".join(own_pads), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
         combined, (left, right) = self._sums(shares, first, second)
-        if _digest(transfer, item, combined + bits * decode(_encode(-opened))) != proof:
+        if _check_digest(transfer, item, combined + bits * decode(_encode_scalar(-opened))) != proof:
             raise BannedParticipant(transfer.sender, "product_check", "the scalars differ between transfers")
-        return _encode(left), _encode(right)
+        return _encode_scalar(left), _encode_scalar(right)
 
-    def _used(self, item: int) -> slice:
+    def _item_transfers(self, item: int) -> slice:
         """Return the slice of the batch's transfers that belongs to `item`."""
         return slice(item * self.transfers, (item + 1) * self.transfers)
 
@@ -143,7 +150,7 @@ class Products:
         return combined, inner_products(gadget(self.transfers), factors)
 
     def _challenges(
-        self, transfer: Transfer, transcript: bytes, item: int, corrections: bytes
+        self, transfer: OtContext, transcript: bytes, item: int, corrections: bytes
     ) -> tuple[int, int]:
         """Return the two Fiat-Shamir coefficients of the consistency check."""
         number = item.to_bytes(2, "big")
@@ -154,20 +161,24 @@ class Products:
         return int.from_bytes(wide[:SCALAR_SIZE], "big"), int.from_bytes(wide[SCALAR_SIZE:], "big")
 
 
-def _binding(transfer: Transfer, challenge: bytes, item: int) -> bytes:
+def _pad_binding(transfer: OtContext, challenge: bytes, item: int) -> bytes:
     return transfer.hash("quorate/product-pads/v1", challenge, item.to_bytes(2, "big"))
 
 
-def _blinded(value: bytes, random: Random) -> int:
+def _blind_scalar(value: bytes, random: Random) -> int:
     """Return a secret scalar as an integer, plus a random multiple of the order."""
     # The 64-bit multiplier has its top bit set, so the length of the result, and the time that Python takes
     # to compute with it, do not depend on the scalar's leading zeros.
     return int.from_bytes(value, "big") + ORDER * (int.from_bytes(random(8), "big") | 1 << 63)
 
 
-def _encode(value: int) -> bytes:
+def _encode_scalar(value: int) -> bytes:
     return (value % ORDER).to_bytes(SCALAR_SIZE, "big")
 
 
-def _digest(transfer: Transfer, item: int, rows: Limbs) -> bytes:
+def _check_digest(transfer: OtContext, item: int, rows: Limbs) -> bytes:
     return transfer.hash("quorate/product-check/v1", item.to_bytes(2, "big"), encode(rows))
+
+
+# An alias for the name in release 0.2.0.
+Wanted = BobSecrets

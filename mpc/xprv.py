@@ -40,7 +40,7 @@ class ExtendedPrivateKey:
         """Return the Base58Check text: "xprv...", or "cprv..." with Cobo's derivation rule."""
         if self.public.rule == COBO:
             return self.public.serialize(COBO_VERSION, b"\x00" + self.secret[::-1])
-        return self.public.serialize(VERSION, _prefix(self.public.curve) + self.secret)
+        return self.public.serialize(VERSION, _key_prefix(self.public.curve) + self.secret)
 
     @classmethod
     def parse(cls, text: str, curve: str) -> "ExtendedPrivateKey":
@@ -51,7 +51,7 @@ class ExtendedPrivateKey:
             key = ED25519.base_multiply(secret).encoded
             return cls(ExtendedPublicKey(curve, key, chain_code, *position, COBO), secret)
         position, chain_code, field = parse_layout(text, VERSION)
-        if field[:1] != _prefix(curve):
+        if field[:1] != _key_prefix(curve):
             raise EncodingError("key", f"not a private key field of {curve}")
         key = curve_named(curve).base_multiply(field[1:]).encoded
         return cls(ExtendedPublicKey(curve, key, chain_code, *position), field[1:])
@@ -83,5 +83,5 @@ class ExtendedPrivateKey:
         return key
 
 
-def _prefix(curve: str) -> bytes:
+def _key_prefix(curve: str) -> bytes:
     return b"\x00" if curve == SECP256K1.name else b"\x01"

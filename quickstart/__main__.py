@@ -13,15 +13,15 @@ from typing import Any
 import product
 from client import QuorateError
 from quickstart.anchors import TrustAnchors
-from quickstart.demo import Demo, DemoFailed, Options
-from quickstart.nodes import DemoNode, NodeError
+from quickstart.demo import Demo, DemoFailed, DemoOptions
+from quickstart.nodes import DemoNode, DemoNodeError
 from quickstart.processes import ProcessDied
-from quickstart.recovery import DrillFailed, reveal
-from quickstart.scenario import StoryFailed
-from quickstart.wallets import WalletCallFailed, how_to_refresh
+from quickstart.recovery import RecoveryTestFailed, reveal_command
+from quickstart.scenario import ScenarioFailed
+from quickstart.wallets import WalletRequestFailed, refresh_commands
 
 
-class Stopped(BaseException):
+class DemoInterrupted(BaseException):
     """The exception that SIGTERM and SIGINT raise. As a BaseException, it passes `except Exception`."""
 
 
@@ -32,8 +32,8 @@ def main() -> int:
     """
     options, exit_after = _parse_arguments()
     # Set the handler explicitly, because a shell that starts the demo in the background ignores SIGINT.
-    signal.signal(signal.SIGINT, _stop)
-    signal.signal(signal.SIGTERM, _stop)
+    signal.signal(signal.SIGINT, _handle_stop_signal)
+    signal.signal(signal.SIGTERM, _handle_stop_signal)
     started = time.monotonic()
 
     def echo(line: str) -> None:
@@ -46,23 +46,23 @@ def main() -> int:
         if exit_after:
             echo(f"All of this is kept in {options.state}; without --exit the demo goes on from there.")
         else:
-            _print_how_to_go_on(demo, echo)
+            _print_next_steps(demo, echo)
             echo("Running until Ctrl-C.")
-            _stay_up(demo, echo)
+            _run_until_stopped(demo, echo)
         return 0
     except (
         DemoFailed,
-        StoryFailed,
-        DrillFailed,
-        WalletCallFailed,
-        NodeError,
+        ScenarioFailed,
+        RecoveryTestFailed,
+        WalletRequestFailed,
+        DemoNodeError,
         ProcessDied,
         QuorateError,
         OSError,
     ) as error:
         print(f"quickstart failed: {error}", file=sys.stderr, flush=True)
         return 1
-    except Stopped:
+    except DemoInterrupted:
         # Once the demo has finished, a signal is the normal way to end it. Before that, it is an
         # interruption.
         finished = demo is not None and demo.record.data.get("done", False)
@@ -74,7 +74,7 @@ def main() -> int:
             demo.processes.stop()
 
 
-def _parse_arguments() -> tuple[Options, bool]:
+def _parse_arguments() -> tuple[DemoOptions, bool]:
     """Return the demo's options, and whether `--exit` was given."""
     parser = argparse.ArgumentParser(
         prog=product.command("quickstart"), description="Run a whole Quorate on this machine."
@@ -91,24 +91,24 @@ def _parse_arguments() -> tuple[Options, bool]:
         help="state folder (default: %(default)s)",
     )
     parser.add_argument(
-        "--port", type=_port, help="port of the site on 127.0.0.1 (default 8700; 0: choose one)"
+        "--port", type=_parse_port, help="port of the site on 127.0.0.1 (default 8700; 0: choose one)"
     )
     parser.add_argument(
         "--approve", choices=("auto", "manual"), default="auto", help="who approves: the demo policy, or you"
     )
     arguments = parser.parse_args()
-    return Options(arguments.state.resolve(), arguments.port, arguments.approve), arguments.exit
+    return DemoOptions(arguments.state.resolve(), arguments.port, arguments.approve), arguments.exit
 
 
-def _port(text: str) -> int:
+def _parse_port(text: str) -> int:
     port = int(text)
     if not 0 <= port <= 65535:
         raise argparse.ArgumentTypeError("a port is between 0 and 65535")
     return port
 
 
-def _stop(_number: int, _frame: FrameType | None) -> None:
-    raise Stopped
+def _handle_stop_signal(_number: int, _frame: FrameType | None) -> None:
+    raise DemoInterrupted
 
 
 def _ignore_further_signals() -> None:
@@ -116,7 +116,7 @@ def _ignore_further_signals() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
 
 
-def _stay_up(demo: Demo, echo: Callable[[str], None]) -> None:
+def _run_until_stopped(demo: Demo, echo: Callable[[str], None]) -> None:
     """Watch the child processes and pin missing trust anchors until a signal arrives."""
     anchors = TrustAnchors(demo.running_nodes(), echo)
     while True:
@@ -125,7 +125,7 @@ def _stay_up(demo: Demo, echo: Callable[[str], None]) -> None:
         anchors.confirm()
 
 
-def _print_how_to_go_on(demo: Demo, echo: Any) -> None:
+def _print_next_steps(demo: Demo, echo: Any) -> None:
     data = demo.record.data
     first = data["nodes"][0]
     echo("")
@@ -135,7 +135,7 @@ def _print_how_to_go_on(demo: Demo, echo: Any) -> None:
         "secret in the file below)"
     )
     echo(f"  Admin          {data['admin_url']}  user {data['admin_user']}: come in within the hour at")
-    echo(f"                 {data['recover_url']}#{demo.way_in(data['admin_user'])}")
+    echo(f"                 {data['recover_url']}#{demo.create_login_code(data['admin_user'])}")
     echo(f"  Service node   {data['service_node_id']}")
     for entry in data["nodes"]:
         lost = "  (lost: do not put it in a group)" if entry["name"] == data.get("lost_node") else ""
@@ -144,10 +144,10 @@ def _print_how_to_go_on(demo: Demo, echo: Any) -> None:
     echo("Try next:")
     node = DemoNode(first["name"], Path(first["state_dir"]))
     for command in (("info",), ("requests", "--all"), ("keys",)):
-        echo(f"  {node.typed(*command)}")
-    echo(f"  {reveal(demo.record)}")
+        echo(f"  {node.shell_command(*command)}")
+    echo(f"  {reveal_command(demo.record)}")
     echo("New shares for the wallet: ask for a room, join it with the user's device, take them into use:")
-    for line in how_to_refresh(demo.record):
+    for line in refresh_commands(demo.record):
         echo(f"  {line}")
     echo("")
 

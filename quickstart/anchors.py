@@ -8,7 +8,7 @@ asks the coordinator.
 from collections.abc import Callable, Sequence
 from contextlib import closing
 
-from quickstart.nodes import DemoNode, NodeError
+from quickstart.nodes import DemoNode, DemoNodeError
 from signers.workflow.node import open_store
 
 
@@ -16,7 +16,7 @@ class TrustAnchors:
     """Gives a demo node the trust anchor that it lacks, from the store of a demo node that holds the key."""
 
     def __init__(self, nodes: Sequence[DemoNode], echo: Callable[[str], None]) -> None:
-        self._nodes, self._say = nodes, echo
+        self._nodes, self._echo = nodes, echo
         self._reported: set[str] = set()
 
     def confirm(self) -> None:
@@ -24,28 +24,28 @@ class TrustAnchors:
         for node in self._nodes:
             for vault_id in _unknown_vaults(node):
                 try:
-                    self._hand_over(vault_id, node)
-                except NodeError as error:
+                    self._copy_anchor(vault_id, node)
+                except DemoNodeError as error:
                     # The next round tries again.
                     self._report_once(f"{node.name} could not pin the anchor of vault {vault_id}: {error}")
 
-    def _hand_over(self, vault_id: str, joining: DemoNode) -> None:
+    def _copy_anchor(self, vault_id: str, joining: DemoNode) -> None:
         holder = next((node for node in self._nodes if _holds_key(node, vault_id)), None)
         if holder is None:
             self._report_once(
                 f"No node of the demo holds the key of vault {vault_id}. To let {joining.name} join it, run "
-                f"{joining.typed('anchor', 'join', vault_id)}"
+                f"{joining.shell_command('anchor', 'join', vault_id)}"
             )
             return
         joining.pin_anchor(holder.export_anchor(vault_id))
-        self._say(
+        self._echo(
             f"{joining.name} pinned the anchor of vault {vault_id}, taken from {holder.name}'s own store."
         )
 
     def _report_once(self, line: str) -> None:
         if line not in self._reported:
             self._reported.add(line)
-            self._say(line)
+            self._echo(line)
 
 
 def _unknown_vaults(node: DemoNode) -> set[str]:

@@ -12,10 +12,10 @@ import time
 from pathlib import Path
 
 from quickstart.nodes import DemoNode
-from quickstart.processes import ROOT, python
+from quickstart.processes import ROOT, python_command
 
 NAMES = ("alice", "bob", "carol")
-_PATIENCE_S = 120.0
+_TIMEOUT_S = 120.0
 
 
 def setup(folder: Path) -> None:
@@ -24,7 +24,7 @@ def setup(folder: Path) -> None:
     if target.exists():
         return
     result = subprocess.run(
-        python("-m", "quickstart.site_setup"), cwd=ROOT, check=True, stdout=subprocess.PIPE
+        python_command("-m", "quickstart.site_setup"), cwd=ROOT, check=True, stdout=subprocess.PIPE
     )
     partial = target.with_suffix(".new")
     descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -38,11 +38,11 @@ def run_node(folder: Path, name: str, coordinator: str) -> None:
     (folder / "nodes").mkdir(mode=0o700, exist_ok=True)
     nodes = {node_name: DemoNode(node_name, folder / "nodes" / node_name) for node_name in NAMES}
     node = nodes[name]
-    if not _card(node):
+    if not _has_card(node):
         codes = json.loads((folder / "setup.json").read_text())["codes"]
         node.create(coordinator=coordinator, code=codes[name], service=False, action="auto")
-    deadline = time.monotonic() + _PATIENCE_S
-    while not all(map(_card, nodes.values())):
+    deadline = time.monotonic() + _TIMEOUT_S
+    while not all(map(_has_card, nodes.values())):
         if time.monotonic() > deadline:
             raise SystemExit("the other demo nodes did not come up")
         time.sleep(0.2)
@@ -52,10 +52,10 @@ def run_node(folder: Path, name: str, coordinator: str) -> None:
     os.execv(command[0], command)  # noqa: S606
 
 
-def _card(node: DemoNode) -> bool:
+def _has_card(node: DemoNode) -> bool:
     """Return whether the node's card file is complete. Writing it is the last step of creating a node."""
     try:
-        return bool(json.loads(node.card().read_text()))
+        return bool(json.loads(node.card_path().read_text()))
     except (OSError, ValueError):
         return False
 

@@ -19,10 +19,10 @@ import product
 from client import Quorate
 from quickstart import recovery, wallets
 from quickstart.nodes import DemoNode, in_parallel
-from quickstart.processes import ROOT, Processes, python
-from quickstart.scenario import Story
+from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.scenario import DemoScenario
 from quickstart.site_setup import NODES
-from quickstart.state_file import Record
+from quickstart.state_file import DemoStateFile
 
 
 class DemoFailed(Exception):
@@ -30,7 +30,7 @@ class DemoFailed(Exception):
 
 
 @dataclass(frozen=True)
-class Options:
+class DemoOptions:
     """The demo's command-line options.
 
     `state` is the demo's folder. `port` is the coordinator's port: 0 picks a free one, and None means the
@@ -48,14 +48,14 @@ DEFAULT_PORT = 8700
 class Demo:
     """A complete Quorate installation on loopback, with all its data in one state folder."""
 
-    def __init__(self, options: Options, echo: Callable[[str], None]) -> None:
+    def __init__(self, options: DemoOptions, echo: Callable[[str], None]) -> None:
         self._options = options
-        self._say = echo
+        self._echo = echo
         self._started = time.monotonic()
         state = options.state
         state.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.record = Record(state / "quickstart.json")
-        self.processes = Processes(state / "logs")
+        self.record = DemoStateFile(state / "quickstart.json")
+        self.processes = ProcessSupervisor(state / "logs")
         self._nodes = {name: DemoNode(name, state / "nodes" / name) for name in (*NODES, "service")}
         (state / "nodes").mkdir(mode=0o700, exist_ok=True)
         self._environment = {
@@ -67,32 +67,32 @@ class Demo:
         """Set up whatever is missing, start every process, and run the scenario unless it has finished."""
         port = self._choose_port()
         self._environment["QUORATE_PORT"] = str(port)
-        setup = self._set_up_site()
-        self._start_site(port, setup)
+        setup = self._set_up_coordinator()
+        self._start_coordinator(port, setup)
         self._create_nodes(port, setup["codes"])
         self._start_nodes()
         api = Quorate(
             self.record.data["base_url"], setup["api_secret"], self.record.data["response_public_key"]
         )
-        story = Story(
+        story = DemoScenario(
             api=api,
             record=self.record,
             nodes=self._nodes,
             processes=self.processes,
-            say=self._say,
-            by_hand=self._options.approve == "manual",
-            way_in=self.way_in,
+            echo=self._echo,
+            manual_approval=self._options.approve == "manual",
+            create_login_code=self.create_login_code,
         )
         if self.record.data.get("done"):
-            self._say("This state folder holds a finished demo: nothing is added.")
+            self._echo("This state folder holds a finished demo: nothing is added.")
         else:
             story.run()
         story.check_keys()
         if "recovery" not in self.record.data:
-            recovery.drill(self._nodes, self._options.state / "backups", self.record, self._say)
+            recovery.run_recovery_test(self._nodes, self._options.state / "backups", self.record, self._echo)
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
-        service = wallets.WalletService(signer, self.processes, self._manage)
-        wallets.show(service, self._options.state, setup, self.record, self._say)
+        service = wallets.DemoWalletService(signer, self.processes, self._manage)
+        wallets.run_wallet_demo(service, self._options.state, setup, self.record, self._echo)
         if not self.record.data.get("done"):
             self.record.update(demo_seconds=round(time.monotonic() - self._started, 1), done=True)
 
@@ -115,11 +115,11 @@ class Demo:
                 ) from error
             return int(probe.getsockname()[1])
 
-    def _set_up_site(self) -> dict[str, Any]:
+    def _set_up_coordinator(self) -> dict[str, Any]:
         """Create or migrate the coordinator's database, and return the contents of setup.json."""
         saved = self._options.state / "setup.json"
         if not saved.exists():
-            self._say("Preparing the coordinator's database (SQLite) ...")
+            self._echo("Preparing the coordinator's database (SQLite) ...")
             if (self._options.state / "site" / "coordinator.sqlite3").exists():
                 raise DemoFailed(
                     f"{self._options.state} holds a set-up that was interrupted. "
@@ -127,7 +127,7 @@ class Demo:
                 )
             people = ["--people"] if self._options.approve == "manual" else []
             result = subprocess.run(
-                python("-m", "quickstart.site_setup", *people),
+                python_command("-m", "quickstart.site_setup", *people),
                 cwd=ROOT,
                 env=self._full_environment(),
                 capture_output=True,
@@ -136,13 +136,13 @@ class Demo:
             )
             if result.returncode != 0:
                 raise DemoFailed(f"The database could not be prepared:\n{result.stderr.strip()}")
-            Record(saved).update(**json.loads(result.stdout))
+            DemoStateFile(saved).update(**json.loads(result.stdout))
         else:
             # An older version may have created the database.
             self._run_manage("migrate", "--no-input")
-        return Record(saved).data
+        return DemoStateFile(saved).data
 
-    def way_in(self, username: str) -> str:
+    def create_login_code(self, username: str) -> str:
         """Return a one-time code, valid for an hour, with which `username` can log in."""
         return str(self._manage("recover_account", "--username", username)["code"])
 
@@ -153,7 +153,7 @@ class Demo:
 
     def _run_manage(self, *arguments: str) -> str:
         result = subprocess.run(
-            python("manage.py", *arguments),
+            python_command("manage.py", *arguments),
             cwd=ROOT,
             env=self._full_environment(),
             capture_output=True,
@@ -167,12 +167,12 @@ class Demo:
     def _full_environment(self) -> dict[str, str]:
         return {**os.environ, **self._environment}
 
-    def _start_site(self, port: int, setup: dict[str, Any]) -> None:
-        self._say(
+    def _start_coordinator(self, port: int, setup: dict[str, Any]) -> None:
+        self._echo(
             f"Starting the coordinator on http://127.0.0.1:{port} (web process and Celery worker in one) ..."
         )
         self._environment["SITE_URL"] = f"http://localhost:{port}"
-        command = python(
+        command = python_command(
             "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)
         )
         command += ("--timeout-keep-alive", str(product.KEEP_ALIVE_S))
@@ -203,10 +203,10 @@ class Demo:
     def _create_nodes(self, port: int, codes: dict[str, str]) -> None:
         if "nodes" in self.record.data:
             return
-        self._say(
+        self._echo(
             "Making five signer nodes and the service signer; each makes its own identity and enrols ..."
         )
-        self._say(
+        self._echo(
             "  DEMO POLICY: these nodes approve by rule, without a person. Never do this with real keys."
         )
         nodes = list(self._nodes.values())
@@ -222,7 +222,7 @@ class Demo:
             )
 
         node_ids = dict(zip(self._nodes, in_parallel(create, nodes), strict=True))
-        self._say("Every node pins the others ...")
+        self._echo("Every node pins the others ...")
         in_parallel(lambda node: node.pin(nodes), nodes)
         self.record.update(
             service_node_id=node_ids["service"],

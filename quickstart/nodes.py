@@ -9,8 +9,8 @@ from typing import Any
 
 import product
 from quickstart import signer_command
-from quickstart.processes import python
-from wire.intent import SIGN, TYPES
+from quickstart.processes import python_command
+from wire.intent import REQUEST_TYPES, SIGN
 
 # Only a demo policy may approve all of this automatically, and only on loopback (R11).
 DEMO_POLICY = """\
@@ -30,7 +30,7 @@ action = "{action}"
 _SIGN_ANYTHING = "bare_digests = true\n"
 
 
-class NodeError(Exception):
+class DemoNodeError(Exception):
     """A failed node command. The message contains the command's output."""
 
 
@@ -48,34 +48,34 @@ class DemoNode:
 
     def command(self, *arguments: str) -> tuple[str, ...]:
         """Return the process arguments for a `signer` command on this node."""
-        return python("-m", "signers", *self._options(), *arguments)
+        return python_command("-m", "signers", *self._options(), *arguments)
 
-    def typed(self, *arguments: str) -> str:
+    def shell_command(self, *arguments: str) -> str:
         """Return a `signer` command on this node as a user would type it."""
         return f"{product.command('signer')} {shlex.join((*self._options(), *arguments))}"
 
-    def call(self, *arguments: str) -> str:
-        """Run a `signer` command on this node and return its output. Raises `NodeError`."""
+    def run_command(self, *arguments: str) -> str:
+        """Run a `signer` command on this node and return its output. Raises `DemoNodeError`."""
         result = signer_command.run((*self._options(), *arguments))
         if result.status != 0:
-            raise NodeError(f"node {self.name}: {result.errors.strip() or result.output.strip()}")
+            raise DemoNodeError(f"node {self.name}: {result.errors.strip() or result.output.strip()}")
         return result.output
 
     def _options(self) -> tuple[str, ...]:
         paths = ("--state", str(self.folder), "--key-file", str(self.key_file))
         return (*paths, *(("--database", self.database) if self.database else ()))
 
-    def card(self) -> Path:
+    def card_path(self) -> Path:
         return self.folder.parent / f"{self.name}.card.json"
 
     def create(self, *, coordinator: str, code: str, service: bool, action: str) -> str:
         """Create the node's identity, write the demo policy, enrol the node and return its ID."""
         if not (self.folder / "node.sqlite3").exists():
-            self.call("init", "--kind", "service" if service else "api")
+            self.run_command("init", "--kind", "service" if service else "api")
         self.write_policy(action)
-        self.call("enrol", coordinator, code)
-        card = self.call("info", "--json")
-        self.card().write_text(card)
+        self.run_command("enrol", coordinator, code)
+        card = self.run_command("info", "--json")
+        self.card_path().write_text(card)
         return str(json.loads(card)["card"]["node_id"])
 
     def write_policy(self, action: str, signing: str = "") -> None:
@@ -83,7 +83,7 @@ class DemoNode:
 
         `signing` is an optional template of rules that replace this for Sign requests.
         """
-        types = [type for type in TYPES if not signing or type != SIGN]
+        types = [type for type in REQUEST_TYPES if not signing or type != SIGN]
         # From version 2 on, automatic rules refuse blind signing. People who experiment often send payloads
         # that cannot be decoded, so the default is version 1.
         policy = DEMO_POLICY.format(version=2 if signing else 1, types=json.dumps(types), action=action)
@@ -92,12 +92,12 @@ class DemoNode:
 
     def pin(self, peers: "list[DemoNode]") -> None:
         """Pin the other nodes, as an operator would after comparing fingerprints in person (R5)."""
-        cards = [str(peer.card()) for peer in peers if peer is not self]
-        self.call("pin", *cards, "--checked-how", "quickstart made all of these nodes itself")
+        cards = [str(peer.card_path()) for peer in peers if peer is not self]
+        self.run_command("pin", *cards, "--checked-how", "quickstart made all of these nodes itself")
 
     def held_keys(self) -> list[dict[str, Any]]:
         """Return the active share sets in the node's own store (R3), as `keys --json` prints them."""
-        printed: list[dict[str, Any]] = json.loads(self.call("keys", "--json"))
+        printed: list[dict[str, Any]] = json.loads(self.run_command("keys", "--json"))
         return printed
 
     def root_public_keys(self, group_id: str, epoch: int) -> dict[str, str]:
@@ -115,17 +115,19 @@ class DemoNode:
         password.touch(mode=0o600)
         password.write_text(f"{secrets.token_hex(12)}\n")
         for subcommand in ("make", "drill"):
-            self.call("backup", subcommand, str(file), "--backup-password-file", str(password))
+            self.run_command("backup", subcommand, str(file), "--backup-password-file", str(password))
 
     def export_anchor(self, vault_id: str) -> Path:
         """Write a vault's trust anchor to a file for nodes that will join it (R6), and return the path."""
         path = self.folder.parent / f"{vault_id}.anchor.json"
-        path.write_text(self.call("anchor", "export", vault_id))
+        path.write_text(self.run_command("anchor", "export", vault_id))
         return path
 
     def pin_anchor(self, anchor: Path) -> None:
         """Pin a trust anchor, as an operator would after comparing its fingerprint with a holder (R6)."""
-        self.call("anchor", "pin", str(anchor), "--checked-how", "quickstart took it from the holder itself")
+        self.run_command(
+            "anchor", "pin", str(anchor), "--checked-how", "quickstart took it from the holder itself"
+        )
 
 
 def in_parallel(work: Any, items: list[Any]) -> list[Any]:

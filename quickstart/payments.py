@@ -1,10 +1,10 @@
 """The demo's two example payments: one that a node's rule allows, and one that exceeds the rule's limit."""
 
-from chains.decoders.ethereum import Transaction
-from chains.decoders.registry import effects
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
-from wire.address_book import Book, Payee, Token
-from wire.summaries.effects import summary
+from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.summaries.effects import summarize_effects
 
 PATH = "m/44/60/0/0/0"
 PAID, REFUSED = 12_500, 25_000
@@ -13,9 +13,9 @@ _USDC = bytes.fromhex("a0b86991c6218b36c1d19d4a2e9eb0ce3606eb48")
 # An example address from EIP-55. The demo signs transactions but never broadcasts them.
 _PAYROLL = bytes.fromhex("52908400098527886e0f7030069857d2e4169ee7")
 # The address book in the vault's policy, which names the recipient and the token.
-BOOK = Book(
-    (Payee("payroll", _ETHEREUM, "0x52908400098527886E0F7030069857D2E4169EE7"),),
-    (Token(_ETHEREUM, "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48", "USDC", _USDC_DECIMALS),),
+ADDRESS_BOOK = AddressBook(
+    (NamedRecipient("payroll", _ETHEREUM, "0x52908400098527886E0F7030069857D2E4169EE7"),),
+    (NamedToken(_ETHEREUM, "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48", "USDC", _USDC_DECIMALS),),
 )
 # The node rule that replaces the default rule, which signs everything.
 RULE = """
@@ -28,11 +28,11 @@ action = "{action}"
 """
 
 
-def transaction(usdc: int, nonce: int) -> bytes:
+def build_transaction(usdc: int, nonce: int) -> bytes:
     """Return an unsigned EIP-1559 transaction that pays `usdc` whole USDC to the payroll address."""
     amount = usdc * 10**_USDC_DECIMALS
     transfer = hash_message("keccak256", b"transfer(address,uint256)")[:4]
-    return Transaction(
+    return EvmTransaction(
         type=2,
         chain_id=1,
         nonce=nonce,
@@ -45,6 +45,6 @@ def transaction(usdc: int, nonce: int) -> bytes:
     ).encode()
 
 
-def in_words(message: bytes) -> str:
+def describe_transaction(message: bytes) -> str:
     """Return the summary of an unsigned transaction that approvers see."""
-    return summary([effects("ecdsa", "keccak256", message)], BOOK)
+    return summarize_effects([decode_effects("ecdsa", "keccak256", message)], ADDRESS_BOOK)

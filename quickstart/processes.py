@@ -24,7 +24,7 @@ class ProcessDied(Exception):
 
 
 @dataclass
-class Child:
+class ChildProcess:
     """A child process, with the arguments and environment needed to restart it."""
 
     name: str
@@ -46,17 +46,17 @@ class Child:
         return "\n".join(text.splitlines()[-lines:])
 
 
-class Processes:
+class ProcessSupervisor:
     """The children of this process. `stop` ends them all, as does the kernel if this process is killed."""
 
     def __init__(self, log_dir: Path) -> None:
         log_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._log_dir = log_dir
-        self.children: dict[str, Child] = {}
+        self.children: dict[str, ChildProcess] = {}
 
     def start(
         self, name: str, arguments: Sequence[str], environment: Mapping[str, str] | None = None
-    ) -> Child:
+    ) -> ChildProcess:
         """Start a child with `environment` added to this process's, and log its output to `name`.log."""
         log = self._log_dir / f"{name}.log"
         with log.open("ab") as output:
@@ -70,17 +70,17 @@ class Processes:
                 start_new_session=True,
                 preexec_fn=die_with_parent,
             )
-        child = Child(name, tuple(arguments), dict(environment or {}), log, process)
+        child = ChildProcess(name, tuple(arguments), dict(environment or {}), log, process)
         self.children[name] = child
         return child
 
-    def end(self, name: str) -> None:
+    def kill(self, name: str) -> None:
         """Kill a child and stop supervising it."""
         child = self.children.pop(name)
         child.process.kill()
         child.process.wait()
 
-    def restart(self, name: str) -> Child:
+    def restart(self, name: str) -> ChildProcess:
         """Start a child again after it has exited."""
         child = self.children[name]
         return self.start(name, child.arguments, child.environment)
@@ -108,7 +108,7 @@ class Processes:
                 child.process.wait()
 
 
-def python(*arguments: str) -> tuple[str, ...]:
+def python_command(*arguments: str) -> tuple[str, ...]:
     """Return the process arguments that run `arguments` with the product's interpreter."""
     return (interpreter, *arguments)
 

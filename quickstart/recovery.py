@@ -8,22 +8,24 @@ from pathlib import Path
 
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT
-from quickstart.state_file import Record
+from quickstart.state_file import DemoStateFile
 
 # Enough holders of the Main group to recover the key.
 HOLDERS = ("alice", "carol")
 PROGRAM = ROOT / "verifier" / "quorate_recover.py"
 
 
-class DrillFailed(Exception):
+class RecoveryTestFailed(Exception):
     """A failure to recover the key from the backups. The message has the recovery program's output."""
 
 
-def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, echo: Callable[[str], None]) -> None:
+def run_recovery_test(
+    nodes: Mapping[str, DemoNode], folder: Path, record: DemoStateFile, echo: Callable[[str], None]
+) -> None:
     """Back up the holders' nodes, test each restore, and verify the key's recovery without revealing it.
 
     `folder` receives the backups and passwords. It is emptied first, so that an interrupted test starts
-    again. Raises `DrillFailed` or `NodeError`.
+    again. Raises `RecoveryTestFailed` or `NodeError`.
     """
     started = time.monotonic()
     folder.mkdir(mode=0o700, exist_ok=True)
@@ -40,7 +42,7 @@ def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, echo: Cal
     command = [sys.executable, "-ES", str(PROGRAM), "verify", *map(str, files), "--passwords", str(passwords)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     if result.returncode != 0:
-        raise DrillFailed(f"The backups do not give the key back: {result.stdout}{result.stderr}")
+        raise RecoveryTestFailed(f"The backups do not give the key back: {result.stdout}{result.stderr}")
     echo("  These two files, on a machine without Quorate, would give the private keys of:")
     for line in result.stdout.splitlines()[1:]:
         echo(f"  {line.strip()}")
@@ -53,7 +55,7 @@ def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, echo: Cal
     )
 
 
-def reveal(record: Record) -> str:
+def reveal_command(record: DemoStateFile) -> str:
     """Return the shell command that prints the private keys from the demo's backups."""
     recovery = record.data["recovery"]
     return f"python3 {PROGRAM} reveal {' '.join(recovery['files'])} --passwords {recovery['passwords']}"

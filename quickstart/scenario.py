@@ -15,31 +15,31 @@ from client import ApiError, Quorate
 from mpc.xpub import ExtendedPublicKey, parse_path
 from quickstart import payments
 from quickstart.nodes import DemoNode, in_parallel
-from quickstart.processes import Processes
-from quickstart.state_file import Record
-from wire.address_list import Wanted, address_list
+from quickstart.processes import ProcessSupervisor
+from quickstart.state_file import DemoStateFile
+from wire.address_list import AddressQuery, list_addresses
 
 MAIN, SIGNING, RECOVERY = ("alice", "bob", "carol"), ("service", "alice"), ("service", "carol", "erin")
 LOST, SPARE = "bob", "dave"
 MESSAGE, SIGNING_PATH = "Quorate signs", "m/0/7"
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 # A request in one of these states is submitted again, because a user's experiments may have ended it.
-_CALLED_OFF = ("Rejected", "Expired", "Cancelled", "Unsatisfiable")
+_RETRY_STATES = ("Rejected", "Expired", "Cancelled", "Unsatisfiable")
 _OPEN = ("AwaitingApproval", "Approved", "Running")
 _WRONG_STATE = 2029
-_PATIENCE_S = 120
+_TIMEOUT_S = 120
 
 
-class StoryFailed(Exception):
+class ScenarioFailed(Exception):
     """A step that did not end as expected. The message says why."""
 
 
-class _Overtaken(Exception):
+class _KeyAlreadyExists(Exception):
     """A signal that somebody else has already generated the vault's key."""
 
 
 @dataclass(frozen=True)
-class Step:
+class ScenarioStep:
     """One request of the scenario.
 
     `name` is its key in the state file, and `group` is the key under which the target group's ID is stored.
@@ -55,39 +55,39 @@ class Step:
     make: Callable[[], str]
 
 
-class Story:
+class DemoScenario:
     """The runner that submits each step to the API and checks the result in the nodes' own stores (R3)."""
 
     def __init__(
         self,
         *,
         api: Quorate,
-        record: Record,
+        record: DemoStateFile,
         nodes: Mapping[str, DemoNode],
-        processes: Processes,
-        say: Callable[[str], None],
-        by_hand: bool,
-        way_in: Callable[[str], str],
+        processes: ProcessSupervisor,
+        echo: Callable[[str], None],
+        manual_approval: bool,
+        create_login_code: Callable[[str], str],
     ) -> None:
         self._api = api
         self._record = record
         self._nodes = nodes
         self._processes = processes
-        self._say = say
-        self._by_hand = by_hand
-        self._way_in = way_in
-        self._told: set[str] = set()
+        self._echo = echo
+        self._manual_approval = manual_approval
+        self._create_login_code = create_login_code
+        self._users_with_links: set[str] = set()
         self._ids = {entry["name"]: entry["tss_node_id"] for entry in record.data["nodes"]}
         self._ids["service"] = record.data["service_node_id"]
 
     def run(self) -> None:
-        """Run every step that has not succeeded yet. Raises `StoryFailed`."""
+        """Run every step that has not succeeded yet. Raises `ScenarioFailed`."""
         now_main = tuple(SPARE if name == LOST else name for name in MAIN)
         main_group, signing_group, recovery_group = "main_group_id", "signing_group_id", "recovery_group_id"
         self._make_key(
-            Step("key_gen", "KeyGen: a root key for 2 of 3", MAIN, MAIN, main_group, self._key_gen)
+            ScenarioStep("key_gen", "KeyGen: a root key for 2 of 3", MAIN, MAIN, main_group, self._key_gen)
         )
-        self._hand_over_anchor()
+        self._distribute_anchor()
         for group, kind, holders, dealers in (
             (signing_group, "SigningGroup", SIGNING, ("alice", "bob")),
             (recovery_group, "RecoveryGroup", RECOVERY, ("alice", "carol")),
@@ -95,16 +95,16 @@ class Story:
             self._make_group(group, kind, holders)
             title = f"KeyGenFromKeyGroup: shares of the same key for 2 of {len(holders)}, a {kind}"
             voters = tuple(dict.fromkeys((*dealers, *holders)))
-            self._do(Step(kind, title, voters, holders, group, self._from_main(group)))
+            self._run_step(ScenarioStep(kind, title, voters, holders, group, self._reshare_from_main(group)))
         self._lose_a_node()
         title = f"Recovery: the Recovery group gives {SPARE} the lost holder's place"
         # In the Recovery group, the service signer approves automatically, and carol's vote for Main also
         # counts.
-        self._do(Step("recovery", title, now_main, now_main, main_group, self._recovery))
+        self._run_step(ScenarioStep("recovery", title, now_main, now_main, main_group, self._recovery))
         title = "Refresh: new shares for the Main group, old ones worthless"
-        self._do(Step("refresh", title, now_main, now_main, main_group, self._refresh))
+        self._run_step(ScenarioStep("refresh", title, now_main, now_main, main_group, self._refresh))
         title = f"Sign: the Signing group signs {MESSAGE!r} with the key at {SIGNING_PATH}"
-        self._do(Step("sign", title, SIGNING, SIGNING, signing_group, self._sign))
+        self._run_step(ScenarioStep("sign", title, SIGNING, SIGNING, signing_group, self._sign))
         self._check_signature()
         self._pay_by_rule()
 
@@ -113,33 +113,36 @@ class Story:
         groups = (("main_group_id", (*MAIN, SPARE)), ("signing_group_id", SIGNING))
         for group, holders in (*groups, ("recovery_group_id", RECOVERY)):
             self._check_group(group, tuple(name for name in holders if name != LOST))
-        self._say("All holders have the same root keys, read from their own stores:")
-        for curve, key in sorted(self._claimed().items()):
-            self._say(f"  {curve:9} {key}")
+        self._echo("All holders have the same root keys, read from their own stores:")
+        for curve, key in sorted(self._coordinator_root_keys().items()):
+            self._echo(f"  {curve:9} {key}")
         self._show_addresses()
 
     def _show_addresses(self) -> None:
         """Print the vault's first addresses, after checking them against the verified root keys (R3)."""
-        roots = [ExtendedPublicKey.parse(key, curve.lower()) for curve, key in self._claimed().items()]
+        roots = [
+            ExtendedPublicKey.parse(key, curve.lower())
+            for curve, key in self._coordinator_root_keys().items()
+        ]
         path = f"/vaults/{self._record.data['vault_id']}/addresses"
-        self._say("So the vault is paid at:")
+        self._echo("So the vault is paid at:")
         for chain in ("btc", "eth", "sol"):
             shown = self._api.get(path, chain=chain, count="1")
-            if shown != address_list(roots, Wanted(chain=chain, count=1)):
-                raise StoryFailed(
+            if shown != list_addresses(roots, AddressQuery(chain=chain, count=1)):
+                raise ScenarioFailed(
                     f"The coordinator shows {shown}, which is not of the key that the nodes hold"
                 )
-            self._say(f"  {chain:9} {shown['addresses'][0]['address']}")
+            self._echo(f"  {chain:9} {shown['addresses'][0]['address']}")
 
     # Methods that submit the request of each step.
 
     def _key_gen(self) -> str:
-        if self._claimed():
-            raise _Overtaken
-        return self._request("KeyGen", "main_group_id", "First key of the demo")
+        if self._coordinator_root_keys():
+            raise _KeyAlreadyExists
+        return self._create_request("KeyGen", "main_group_id", "First key of the demo")
 
-    def _from_main(self, group: str) -> Callable[[], str]:
-        return lambda: self._request(
+    def _reshare_from_main(self, group: str) -> Callable[[], str]:
+        return lambda: self._create_request(
             "KeyGenFromKeyGroup", group, "Shares for another group", source="main_group_id"
         )
 
@@ -147,7 +150,9 @@ class Story:
         data = self._record.data
         path = f"/vaults/{data['vault_id']}/groups/{data['main_group_id']}/holders/{self._ids[LOST]}/replace"
         self._api.post(path, {"new_tss_node_id": self._ids[SPARE]})
-        return self._request("Recovery", "main_group_id", f"{LOST} lost his node", source="recovery_group_id")
+        return self._create_request(
+            "Recovery", "main_group_id", f"{LOST} lost his node", source="recovery_group_id"
+        )
 
     def _refresh(self) -> str:
         body = {
@@ -173,12 +178,12 @@ class Story:
         """Verify the signature with an independent library, under a key derived from the root key."""
         request = self._api.get(f"/requests/{self._record.data['requests']['sign']}")
         (signature,) = request["signatures"]
-        root = ExtendedPublicKey.parse(self._claimed()["SECP256K1"], "secp256k1")
+        root = ExtendedPublicKey.parse(self._coordinator_root_keys()["SECP256K1"], "secp256k1")
         key = root.derive(parse_path(SIGNING_PATH)).key
         if not PublicKey(key).verify(bytes.fromhex(signature["der"]), MESSAGE.encode()):
-            raise StoryFailed("The signature does not verify under the key that the nodes hold")
-        self._say(f"  Verified under the key {key.hex()}:")
-        self._say(f"  {signature['der']}")
+            raise ScenarioFailed("The signature does not verify under the key that the nodes hold")
+        self._echo(f"  Verified under the key {key.hex()}:")
+        self._echo(f"  {signature['der']}")
 
     def _pay_by_rule(self) -> None:
         """Show that alice's node signs a payment that its rule allows, and refuses a larger one (R35)."""
@@ -186,22 +191,24 @@ class Story:
         # A vault from an older demo has no address book, which the rule needs for the recipient's name.
         if "paid" in self._record.data or "book" not in self._api.get(f"{vault}/policy")["policy"]:
             return
-        alice, action = self._nodes["alice"], "ask" if self._by_hand else "auto"
+        alice, action = self._nodes["alice"], "ask" if self._manual_approval else "auto"
         alice.write_policy(action, payments.RULE)
-        title = f"Sign: {payments.in_words(payments.transaction(payments.PAID, 0))}"
-        self._do(
-            Step("pay", title, SIGNING, SIGNING, "signing_group_id", lambda: self._pay(payments.PAID, 0))
+        title = f"Sign: {payments.describe_transaction(payments.build_transaction(payments.PAID, 0))}"
+        self._run_step(
+            ScenarioStep(
+                "pay", title, SIGNING, SIGNING, "signing_group_id", lambda: self._pay(payments.PAID, 0)
+            )
         )
-        self._say("  A rule of alice's node allows it: to payroll, at most 20,000 USDC.")
-        self._say(f"Sign: {payments.in_words(payments.transaction(payments.REFUSED, 1))}")
+        self._echo("  A rule of alice's node allows it: to payroll, at most 20,000 USDC.")
+        self._echo(f"Sign: {payments.describe_transaction(payments.build_transaction(payments.REFUSED, 1))}")
         request_id = self._pay(payments.REFUSED, 1)
-        self._say(f"  alice's node refuses: {self._refusal(request_id)}")
+        self._echo(f"  alice's node refuses: {self._wait_for_refusal(request_id)}")
         self._api.post(f"/requests/{request_id}/cancel")
         alice.write_policy(action)
         self._record.update(paid=True)
 
     def _pay(self, usdc: int, nonce: int) -> str:
-        payload = {"as": "evm", "data": payments.transaction(usdc, nonce).hex(), "path": payments.PATH}
+        payload = {"as": "evm", "data": payments.build_transaction(usdc, nonce).hex(), "path": payments.PATH}
         body = {
             "type": "Sign",
             "target_group_id": self._record.data["signing_group_id"],
@@ -212,16 +219,16 @@ class Story:
             self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)["tss_request_id"]
         )
 
-    def _refusal(self, request_id: str) -> str:
-        deadline = time.monotonic() + _PATIENCE_S
+    def _wait_for_refusal(self, request_id: str) -> str:
+        deadline = time.monotonic() + _TIMEOUT_S
         while time.monotonic() < deadline:
             self._processes.check()
             if refusals := self._api.get(f"/requests/{request_id}/approvals")["refusals"]:
                 return str(refusals[0]["message"])
             time.sleep(0.1)
-        raise StoryFailed("No node has refused a payment above its rule for two minutes")
+        raise ScenarioFailed("No node has refused a payment above its rule for two minutes")
 
-    def _request(self, type: str, target: str, description: str, *, source: str = "") -> str:
+    def _create_request(self, type: str, target: str, description: str, *, source: str = "") -> str:
         data = self._record.data
         body: dict[str, Any] = {
             "type": type,
@@ -235,15 +242,15 @@ class Story:
 
     # Methods that run the steps.
 
-    def _make_key(self, step: Step) -> None:
+    def _make_key(self, step: ScenarioStep) -> None:
         """Create the vault and its key, and move to a new vault if somebody else created the key first."""
         while True:
             self._make_vault()
             self._make_group(step.group, "MainGroup", MAIN)
             try:
-                return self._do(step)
-            except _Overtaken:
-                self._say("  Somebody else has made this vault's key: the demo goes on in a new vault.")
+                return self._run_step(step)
+            except _KeyAlreadyExists:
+                self._echo("  Somebody else has made this vault's key: the demo goes on in a new vault.")
                 self._record.update(vault_id=None, requests={}, **{step.group: None})
 
     def _make_vault(self) -> None:
@@ -252,8 +259,8 @@ class Story:
         number = self._record.data.get("vaults", 0) + 1
         name = f"Treasury {number}" if number > 1 else "Treasury"
         vault = self._api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
-        self._say(f"Vault {name}: {vault['vault_id']}")
-        self._api.put(f"/vaults/{vault['vault_id']}/policy", {"book": payments.BOOK.to_json()})
+        self._echo(f"Vault {name}: {vault['vault_id']}")
+        self._api.put(f"/vaults/{vault['vault_id']}/policy", {"book": payments.ADDRESS_BOOK.to_json()})
         self._record.update(vault_id=vault["vault_id"], vaults=number)
 
     def _make_group(self, key: str, kind: str, names: tuple[str, ...]) -> None:
@@ -276,28 +283,28 @@ class Story:
         }
         path = f"/wallets/mpc/vaults/{self._record.data['vault_id']}/key_share_holder_groups"
         group = self._api.post(path, body)
-        self._say(f"{kind}, 2 of {len(names)} ({', '.join(names)}): {group['key_share_holder_group_id']}")
+        self._echo(f"{kind}, 2 of {len(names)} ({', '.join(names)}): {group['key_share_holder_group_id']}")
         self._record.update(**{key: group["key_share_holder_group_id"]})
 
-    def _do(self, step: Step) -> None:
+    def _run_step(self, step: ScenarioStep) -> None:
         """Submit the step's request unless that was already done, and wait until it succeeds."""
         if any(result["step"] == step.name for result in self._record.data["results"]):
             return
         if step.name not in self._record.data.get("requests", {}):
-            self._say(step.title)
+            self._echo(step.title)
         started = time.monotonic()
         while True:
             requests = self._record.data.get("requests", {})
             if step.name not in requests:
-                requests = {**requests, step.name: self._ask(step)}
+                requests = {**requests, step.name: self._submit_request(step)}
                 self._record.update(requests=requests)
-            request = self._follow(requests[step.name], step)
+            request = self._wait_for_request(requests[step.name], step)
             if request["status"] == "Success":
                 break
             ended = f"The request ended as {request['state']}: {request['state_reason']}"
-            if request["state"] not in _CALLED_OFF:
-                raise StoryFailed(ended)
-            self._say(f"  {ended}. It is asked for again.")
+            if request["state"] not in _RETRY_STATES:
+                raise ScenarioFailed(ended)
+            self._echo(f"  {ended}. It is asked for again.")
             self._record.update(requests={name: id for name, id in requests.items() if name != step.name})
         self._check_group(step.group, step.holders)
         vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
@@ -311,7 +318,7 @@ class Story:
         }
         self._record.update(results=[*self._record.data["results"], result])
 
-    def _ask(self, step: Step) -> str:
+    def _submit_request(self, step: ScenarioStep) -> str:
         """Submit the step's request and return its ID, or the ID of somebody else's equivalent request."""
         while True:
             try:
@@ -323,14 +330,14 @@ class Story:
                 if error.body["error_code"] != _WRONG_STATE or newest is None:
                     raise
                 if step.title.startswith(f"{newest['type']}:") and newest["state"] in (*_OPEN, "Succeeded"):
-                    self._say(f"  Somebody else has asked for it already: {newest['tss_request_id']}")
+                    self._echo(f"  Somebody else has asked for it already: {newest['tss_request_id']}")
                     return str(newest["tss_request_id"])
                 if newest["state"] not in _OPEN:
                     raise
-                self._say(f"  Somebody else's {newest['type']} of the same group comes first.")
-                self._follow(newest["tss_request_id"], step)
+                self._echo(f"  Somebody else's {newest['type']} of the same group comes first.")
+                self._wait_for_request(newest["tss_request_id"], step)
 
-    def _hand_over_anchor(self) -> None:
+    def _distribute_anchor(self) -> None:
         """Pin the vault's trust anchor on the nodes that will join its key.
 
         The anchor comes from a holder and not from the coordinator (R6).
@@ -339,30 +346,30 @@ class Story:
             return
         anchor = self._nodes[MAIN[0]].export_anchor(self._record.data["vault_id"])
         joining = [node for name, node in self._nodes.items() if name not in MAIN]
-        self._say("Nodes that will join the key pin its anchor, taken from alice's own store ...")
+        self._echo("Nodes that will join the key pin its anchor, taken from alice's own store ...")
         in_parallel(lambda node: node.pin_anchor(anchor), joining)
         self._record.update(anchor_pinned=True)
 
     def _lose_a_node(self) -> None:
         if "lost_node" in self._record.data:
             return
-        self._say(f"{LOST}'s node is lost: its process is stopped and its state deleted.")
-        self._processes.end(f"node-{LOST}")
+        self._echo(f"{LOST}'s node is lost: its process is stopped and its state deleted.")
+        self._processes.kill(f"node-{LOST}")
         shutil.rmtree(self._nodes[LOST].folder)
         self._record.update(lost_node=LOST)
 
     # Methods that wait for requests and check their results.
 
-    def _follow(self, request_id: str, step: Step) -> dict[str, Any]:
+    def _wait_for_request(self, request_id: str, step: ScenarioStep) -> dict[str, Any]:
         """Print a request's progress until it ends, and return the request."""
-        if self._by_hand:
-            self._say_where_to_look(request_id, step)
-            self._say("  Approve it with each holder's node (see what it is with `show`):")
+        if self._manual_approval:
+            self._print_approval_help(request_id, step)
+            self._echo("  Approve it with each holder's node (see what it is with `show`):")
             for name in step.voters:
                 if name not in ("service", self._record.data.get("lost_node")):
-                    self._say(f"    {self._nodes[name].typed('approve', request_id)}")
+                    self._echo(f"    {self._nodes[name].shell_command('approve', request_id)}")
         shown = ""
-        patience = None if self._by_hand else time.monotonic() + _PATIENCE_S
+        patience = None if self._manual_approval else time.monotonic() + _TIMEOUT_S
         while True:
             self._processes.check()
             request: dict[str, Any] = self._api.get(f"/requests/{request_id}")
@@ -370,40 +377,40 @@ class Story:
             counts = (f"{vote['side']} {vote['received']} ({vote['needed']} needed)" for vote in votes)
             line = f"  {request['state']}, approvals: {', '.join(counts)}"
             if line != shown:
-                self._say(line)
+                self._echo(line)
                 shown = line
             if request["status"] in TERMINAL:
                 break
             if patience is not None and time.monotonic() > patience:
                 why = self._api.get(f"/requests/{request_id}/explain")["summary"]
-                raise StoryFailed(f"The request is still {request['state']} after two minutes: {why}")
+                raise ScenarioFailed(f"The request is still {request['state']} after two minutes: {why}")
             time.sleep(0.1)
         return request
 
-    def _say_where_to_look(self, request_id: str, step: Step) -> None:
+    def _print_approval_help(self, request_id: str, step: ScenarioStep) -> None:
         data = self._record.data
-        new = [name for name in step.voters if name in data["people"] and name not in self._told]
+        new = [name for name in step.voters if name in data["people"] and name not in self._users_with_links]
         for name in new:
-            self._say(f"  {name} comes in, once, by {data['recover_url']}#{self._way_in(name)}")
-        if new and not self._told:
-            card = self._nodes[new[0]].typed("card")
-            self._say(
+            self._echo(f"  {name} comes in, once, by {data['recover_url']}#{self._create_login_code(name)}")
+        if new and not self._users_with_links:
+            card = self._nodes[new[0]].shell_command("card")
+            self._echo(
                 "  Who wants to vote with a passkey adds one there, saves its file, and tells the node, for"
             )
-            self._say("  requests made from then on:")
-            self._say(f"    {card} add-passkey FILE")
-            self._say(f"    {card} method both")
-        self._told |= set(new)
-        self._say(
+            self._echo("  requests made from then on:")
+            self._echo(f"    {card} add-passkey FILE")
+            self._echo(f"    {card} method both")
+        self._users_with_links |= set(new)
+        self._echo(
             f"  Open {data['admin_url']}inbox/ as one of the holders, click the request and read what it"
         )
-        self._say("  would do. The words of its digest must be those that the holder's own node prints; its")
-        self._say("  link to the ceremony shows the rounds as they happen:")
-        self._say(f"    {self._nodes[step.voters[0]].typed('show', request_id)}")
+        self._echo("  would do. The words of its digest must be those that the holder's own node prints; its")
+        self._echo("  link to the ceremony shows the rounds as they happen:")
+        self._echo(f"    {self._nodes[step.voters[0]].shell_command('show', request_id)}")
 
     def _check_group(self, group: str, holders: tuple[str, ...]) -> None:
         """Check that each holder's store has the root keys that the coordinator claims (R3)."""
-        data, expected = self._record.data, self._claimed()
+        data, expected = self._record.data, self._coordinator_root_keys()
         path = f"/wallets/mpc/vaults/{data['vault_id']}/key_share_holder_groups/{data[group]}"
         epoch = self._api.get(path)["epoch"]
         deadline = time.monotonic() + 30
@@ -412,13 +419,13 @@ class Story:
             held = in_parallel(lambda node: node.root_public_keys(data[group], epoch), nodes)
             different = [keys for keys in held if keys and keys != expected]
             if different:
-                raise StoryFailed(f"A node holds {different[0]}, the coordinator shows {expected}")
+                raise ScenarioFailed(f"A node holds {different[0]}, the coordinator shows {expected}")
             if all(held):
                 return
             if time.monotonic() > deadline:
-                raise StoryFailed("A holder has not stored its share of the key for 30 seconds.")
+                raise ScenarioFailed("A holder has not stored its share of the key for 30 seconds.")
 
-    def _claimed(self) -> dict[str, str]:
+    def _coordinator_root_keys(self) -> dict[str, str]:
         """Return the vault's root public keys by curve, as the coordinator reports them."""
         vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
         return {entry["curve"]: entry["root_pubkey"] for entry in vault["root_pubkeys"]}

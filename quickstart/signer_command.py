@@ -18,13 +18,13 @@ from typing import NamedTuple
 
 import click
 
-from quickstart.processes import ROOT, die_with_parent, python
+from quickstart.processes import ROOT, die_with_parent, python_command
 
-_PATIENCE_S = 60
+_TIMEOUT_S = 60
 _starting = threading.Lock()
 
 
-class Finished(NamedTuple):
+class CommandResult(NamedTuple):
     """The exit status, standard output and standard error of a finished command."""
 
     status: int
@@ -32,10 +32,10 @@ class Finished(NamedTuple):
     errors: str
 
 
-def run(arguments: tuple[str, ...]) -> Finished:
+def run(arguments: tuple[str, ...]) -> CommandResult:
     """Run `signer` with `arguments` and return the result. The command is killed after a minute."""
     with _starting:
-        commands, _process = _reader()
+        commands, _process = _start_fork_server()
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:
@@ -43,12 +43,12 @@ def run(arguments: tuple[str, ...]) -> Finished:
         with ours.makefile("rb") as result:
             printed = result.read()
     if not printed:
-        return Finished(1, "", f"the command was killed, or took more than {_PATIENCE_S} seconds")
-    return Finished(*json.loads(printed))
+        return CommandResult(1, "", f"the command was killed, or took more than {_TIMEOUT_S} seconds")
+    return CommandResult(*json.loads(printed))
 
 
 @cache
-def _reader() -> "tuple[socket.socket, subprocess.Popen[bytes]]":
+def _start_fork_server() -> "tuple[socket.socket, subprocess.Popen[bytes]]":
     """Start the fork server on first use, and return its command socket and its process.
 
     The server exits when this process does.
@@ -59,7 +59,7 @@ def _reader() -> "tuple[socket.socket, subprocess.Popen[bytes]]":
         # multiprocessing is not used, because its children would inherit this process's sys.path and
         # packages.
         process = subprocess.Popen(
-            python("-c", f"from quickstart.signer_command import serve; serve({theirs.fileno()})"),
+            python_command("-c", f"from quickstart.signer_command import serve; serve({theirs.fileno()})"),
             cwd=ROOT,
             stdin=subprocess.DEVNULL,
             pass_fds=[theirs.fileno()],
@@ -85,13 +85,13 @@ def serve(descriptor: int) -> None:
             if os.fork() == 0:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 die_with_parent()
-                signal.alarm(_PATIENCE_S)
+                signal.alarm(_TIMEOUT_S)
                 commands.close()
-                result.sendall(json.dumps(_finish(main, json.loads(arguments))).encode())
+                result.sendall(json.dumps(_run_captured(main, json.loads(arguments))).encode())
                 os._exit(0)
 
 
-def _finish(main: click.Command, arguments: list[str]) -> Finished:
+def _run_captured(main: click.Command, arguments: list[str]) -> CommandResult:
     """Run a click command in this process, and capture its exit status and output."""
     status, output, errors = 0, io.StringIO(), io.StringIO()
     with contextlib.redirect_stdout(output), contextlib.redirect_stderr(errors):
@@ -102,4 +102,4 @@ def _finish(main: click.Command, arguments: list[str]) -> Finished:
         except Exception:  # noqa: BLE001 - print it, as the interpreter would
             traceback.print_exc()
             status = 1
-    return Finished(status, output.getvalue(), errors.getvalue())
+    return CommandResult(status, output.getvalue(), errors.getvalue())

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 
-class Record:
+class DemoStateFile:
     """A JSON file that is loaded into `data`. It is written atomically, and only its owner can read it."""
 
     def __init__(self, path: Path) -> None:

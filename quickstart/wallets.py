@@ -14,15 +14,15 @@ import urllib3
 
 import product
 from quickstart.nodes import DemoNode
-from quickstart.processes import Processes
-from quickstart.state_file import Record
+from quickstart.processes import ProcessSupervisor
+from quickstart.state_file import DemoStateFile
 
 USER = "demo-user"
 # The demo allows neither import nor export of private keys.
 OPERATIONS = ("create", "refresh", "reshare", "sign", "sign-digest")
-_PATIENCE_S = 60.0
+_TIMEOUT_S = 60.0
 # The coordinator returns this error code after it has waited in vain for the signer to start.
-_AWAY = b"wallet_service_connection_error"
+_SIGNER_UNAVAILABLE = b"wallet_service_connection_error"
 # The limit per token is high, because a demo token is valid for a day and is used for many experiments.
 _RULES = """\
 # Written by the quickstart: the site itself signs the tokens of this environment's users. For demos only.
@@ -41,7 +41,7 @@ public_key = \"\"\"
 """
 
 
-class WalletCallFailed(Exception):
+class WalletRequestFailed(Exception):
     """A failed request to the wallet API, or a failed run of the client's party."""
 
 
@@ -54,7 +54,7 @@ class DemoWallet(NamedTuple):
 
 
 @dataclass(frozen=True)
-class User:
+class DemoWalletUser:
     """A user of a wallet environment, who sends API requests and has a device with shares."""
 
     base_url: str
@@ -62,10 +62,10 @@ class User:
     token: str
     device: Path
 
-    def call(self, path: str, body: dict[str, Any] | None = None, method: str = "POST") -> Any:
+    def request(self, path: str, body: dict[str, Any] | None = None, method: str = "POST") -> Any:
         """Send a request to `path` under /waas and return the JSON response.
 
-        The request is retried while the wallet signer is starting. Raises `WalletCallFailed`.
+        The request is retried while the wallet signer is starting. Raises `WalletRequestFailed`.
         """
         headers = {
             "Authorization": f"Bearer {self.token}",
@@ -75,56 +75,56 @@ class User:
         }
         url = f"{self.base_url}/sdk/{self.environment_id}/waas/{path}"
         content = b"" if body is None else json.dumps(body).encode()
-        deadline = time.monotonic() + _PATIENCE_S
+        deadline = time.monotonic() + _TIMEOUT_S
         while True:
             # Use a new connection, because a server may close an idle one just as it is reused.
             with urllib3.PoolManager(retries=False) as pool:
                 response = pool.request(method, url, body=content, headers=headers, timeout=30.0)
             if response.status < 400:
                 return response.json() if response.data else None
-            if _AWAY not in response.data or time.monotonic() > deadline:
-                raise WalletCallFailed(f"{path}: {response.status} {response.data.decode()}")
+            if _SIGNER_UNAVAILABLE not in response.data or time.monotonic() > deadline:
+                raise WalletRequestFailed(f"{path}: {response.status} {response.data.decode()}")
 
-    def party(self, *arguments: str) -> tuple[str, ...]:
+    def party_command(self, *arguments: str) -> tuple[str, ...]:
         """Return the arguments that run the client's party on this device from any working directory."""
         relay_url = self.base_url.removesuffix("/api/v0")
         options = ("--state", str(self.device), "--key-file", f"{self.device}.key", "--relay", relay_url)
         return (*product.command_line("signer"), "wallet-party", *options, *arguments)
 
     def run_party(self, *arguments: str) -> Any:
-        """Run the client's party and return its JSON output. Raises `WalletCallFailed`."""
+        """Run the client's party and return its JSON output. Raises `WalletRequestFailed`."""
         result = subprocess.run(
-            self.party(*arguments), capture_output=True, text=True, timeout=120, check=False
+            self.party_command(*arguments), capture_output=True, text=True, timeout=120, check=False
         )
         if result.returncode != 0:
-            raise WalletCallFailed(result.stderr.strip())
+            raise WalletRequestFailed(result.stderr.strip())
         return json.loads(result.stdout)
 
     def create_wallet(self, chain: str = "EVM", shares: int = 1, **options: Any) -> "DemoWallet":
         """Create a wallet with `shares` shares on this device, and activate its share set."""
         parties = self.run_party("--new-parties", str(shares))
-        room = self.call("create", {"chain": chain, **parties, **options})
-        return self.finish(room)
+        room = self.request("create", {"chain": chain, **parties, **options})
+        return self.finish_ceremony(room)
 
-    def wallet(self, address: str) -> "DemoWallet":
+    def get_wallet(self, address: str) -> "DemoWallet":
         """Fetch the current state of the wallet with this address."""
-        credential = self.call(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
+        credential = self.request(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
         return DemoWallet(credential["id"], credential["wallet_properties"]["shareSetId"], address)
 
-    def finish(self, room: Any) -> "DemoWallet":
+    def finish_ceremony(self, room: Any) -> "DemoWallet":
         """Run the client's party in `room`, then activate the new share set."""
         address = self.run_party("--room", room["roomId"])["address"]
-        result = self.call(
+        result = self.request(
             f"{room['walletId']}/keyShares/backup/locations",
             {"shareSetId": room["shareSetId"], "locations": []},
         )
         return DemoWallet(result["walletId"], result["shareSetId"], address)
 
 
-class WalletService:
+class DemoWalletService:
     """The demo's wallet signer and its environment."""
 
-    def __init__(self, node: DemoNode, processes: Processes, manage: Callable[..., Any]) -> None:
+    def __init__(self, node: DemoNode, processes: ProcessSupervisor, manage: Callable[..., Any]) -> None:
         self._node, self._processes, self._manage = node, processes, manage
 
     def create(
@@ -157,16 +157,16 @@ class WalletService:
         )
 
 
-def show(
-    service: WalletService,
+def run_wallet_demo(
+    service: DemoWalletService,
     state: Path,
     setup: Mapping[str, Any],
-    record: Record,
+    record: DemoStateFile,
     echo: Callable[[str], None],
 ) -> None:
     """Start the wallet signer, create the user's wallet on the first run, and save its details in `record`.
 
-    Raises `NodeError` or `WalletCallFailed`.
+    Raises `NodeError` or `WalletRequestFailed`.
     """
     coordinator_url, saved = f"http://127.0.0.1:{record.data['port']}", record.data.get("waas")
     if saved:
@@ -178,20 +178,20 @@ def show(
         )
         environment_id, token = service.create(coordinator_url, setup)
     service.start(coordinator_url)
-    user = User(f"{coordinator_url}/api/v0", environment_id, token, state / "device")
-    wallet = user.wallet(saved["address"]) if saved else user.create_wallet()
+    user = DemoWalletUser(f"{coordinator_url}/api/v0", environment_id, token, state / "device")
+    wallet = user.get_wallet(saved["address"]) if saved else user.create_wallet()
     record.update(
         waas={
             "base_url": user.base_url,
             "environment_id": environment_id,
             "token": token,
             **wallet._asdict(),
-            "client_party_command": user.party("--room", "{room_id}"),
+            "client_party_command": user.party_command("--room", "{room_id}"),
         }
     )
 
 
-def how_to_refresh(record: Record) -> list[str]:
+def refresh_commands(record: DemoStateFile) -> list[str]:
     """Return the shell commands that refresh the shares of the demo's wallet."""
     waas = record.data["waas"]
 

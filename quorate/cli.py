@@ -74,10 +74,10 @@ def web(file: Path | None, host: str, port: int, workers: int, rest: tuple[str, 
 
     Other options are passed to uvicorn.
     """
-    _load_site(file)
+    _load_coordinator_settings(file)
     # A long poll stays open for up to 25 seconds. Without a limit, shutdown would wait for all of them.
     fixed = ("--workers", str(workers), "--timeout-graceful-shutdown", "30")
-    _serve("--host", host, "--port", str(port), *fixed, *rest)
+    _run_uvicorn("--host", host, "--port", str(port), *fixed, *rest)
 
 
 @main.command(context_settings=_PASS_ON)
@@ -88,8 +88,8 @@ def worker(file: Path | None, rest: tuple[str, ...]) -> None:
 
     Other options are passed to `celery worker`.
     """
-    _load_site(file)
-    _celery("worker", "--queues", "coordinator", "--loglevel", "INFO", *rest)
+    _load_coordinator_settings(file)
+    _run_celery("worker", "--queues", "coordinator", "--loglevel", "INFO", *rest)
 
 
 @main.command(context_settings=_PASS_ON)
@@ -100,8 +100,8 @@ def beat(file: Path | None, rest: tuple[str, ...]) -> None:
 
     Run one per coordinator. Other options are passed to `celery beat`.
     """
-    _load_site(file)
-    _celery("beat", "--loglevel", "INFO", *rest)
+    _load_coordinator_settings(file)
+    _run_celery("beat", "--loglevel", "INFO", *rest)
 
 
 @main.command(context_settings=_PASS_ON)
@@ -109,7 +109,7 @@ def beat(file: Path | None, rest: tuple[str, ...]) -> None:
 @_rest
 def manage(file: Path | None, rest: tuple[str, ...]) -> None:
     """Run a Django command: migrate, create_key and others."""
-    _load_site(file)
+    _load_coordinator_settings(file)
     from config.command_line import main as run
 
     run([product.command("manage"), *rest])
@@ -124,11 +124,11 @@ def relay(file: Path | None, rest: tuple[str, ...]) -> None:
     Other options are passed to uvicorn.
     """
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.relay"
-    _load(file)
+    _load_settings(file)
     from config.command_line import main as run
 
     run(["manage.py", "migrate", "--verbosity", "0"])
-    _serve("--host", "127.0.0.1", "--port", "8710", *rest)
+    _run_uvicorn("--host", "127.0.0.1", "--port", "8710", *rest)
 
 
 @main.command("service-signer", context_settings=_PASS_ON)
@@ -140,7 +140,7 @@ def service_signer(file: Path | None, rest: tuple[str, ...]) -> None:
     This is `signer run`, configured by the SERVICE_SIGNER_* variables. Other options are ignored.
     """
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.service_signer"
-    _load(file)
+    _load_settings(file)
     import_module("quorate.service_signer").run()
 
 
@@ -153,7 +153,7 @@ def signer(rest: tuple[str, ...]) -> None:
     run(rest, prog_name=product.command("signer"))
 
 
-def _serve(*arguments: str) -> None:
+def _run_uvicorn(*arguments: str) -> None:
     import uvicorn
 
     # Python's path also includes the working directory, which may contain another `config` package.
@@ -165,13 +165,13 @@ def _serve(*arguments: str) -> None:
     uvicorn.main(("config.asgi:application", *fixed, *keep_alive, *arguments), prog_name="uvicorn")
 
 
-def _celery(*arguments: str) -> None:
+def _run_celery(*arguments: str) -> None:
     from celery.bin.celery import celery
 
     celery(("-A", "config", *arguments), prog_name="celery", auto_envvar_prefix="CELERY")
 
 
-def _load_site(file: Path | None) -> None:
+def _load_coordinator_settings(file: Path | None) -> None:
     """Load the coordinator's settings from `file`, $QUORATE_ENV_FILE or the default environment file."""
     from quorate.setup.environment_file import DEFAULT
 
@@ -180,10 +180,10 @@ def _load_site(file: Path | None) -> None:
     elif file is None and os.access(DEFAULT, os.R_OK):
         file = DEFAULT
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.production")
-    _load(file)
+    _load_settings(file)
 
 
-def _load(file: Path | None) -> None:
+def _load_settings(file: Path | None) -> None:
     """Add the variables in `file` that are not set yet to the environment, and import the settings.
 
     Invalid settings then cause a single one-line error here, instead of one in every child process.

@@ -9,10 +9,10 @@ from celery import signals
 
 from config.settings import service_signer as settings
 from signers.cli import main as signer
-from signers.daemon import Stopped, stopping
+from signers.daemon import StopSignal, raise_on_stop_signal
 
 # The pause between attempts is long, because the key command may call a KMS that counts requests.
-_AGAIN_S = 10
+_RETRY_DELAY_S = 10
 
 
 def run() -> None:
@@ -26,14 +26,14 @@ def run() -> None:
         key = ("--key-command", settings.SERVICE_SIGNER_KEY_COMMAND)
     store = ("--state", settings.SERVICE_SIGNER_STATE, "--database", settings.SERVICE_SIGNER_DATABASE_URL)
     try:
-        while _fails(*store, *key, "run"):
-            with stopping():
-                time.sleep(_AGAIN_S)
-    except Stopped:
+        while _signer_failed(*store, *key, "run"):
+            with raise_on_stop_signal():
+                time.sleep(_RETRY_DELAY_S)
+    except StopSignal:
         return
 
 
-def _fails(*arguments: str) -> bool:
+def _signer_failed(*arguments: str) -> bool:
     """Run a `signer` command in this process, and return whether it exited with an error."""
     try:
         signer(arguments, prog_name="signer")
@@ -43,7 +43,7 @@ def _fails(*arguments: str) -> bool:
 
 
 @signals.celeryd_init.connect
-def _instead_of_a_worker(**_: Any) -> None:
+def _run_instead_of_worker(**_: Any) -> None:
     """Run the node in place of a Celery worker, since 0.1.0 starts it as `celery -A config worker`."""
     try:
         run()

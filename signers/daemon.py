@@ -14,14 +14,14 @@ from types import FrameType
 
 from signers import __version__
 from signers.errors import NodeError
-from signers.store.encryption import Secret
-from signers.store.store import Store
-from signers.workflow.node import Node
+from signers.store.encryption import UnlockSecret
+from signers.store.store import NodeStore
+from signers.workflow.node import SignerNode
 
 log = logging.getLogger("quorate.node")
 
 
-class Stopped(BaseException):
+class StopSignal(BaseException):
     """The exception that SIGTERM and SIGINT raise to stop the node.
 
     It is safe at any point, because an unfinished transaction rolls back just as it does after a kill (R23).
@@ -46,13 +46,13 @@ def log_to_stderr() -> None:
     )
 
 
-def run_node(store: Store, secret: Secret, state_dir: Path) -> None:
+def run_node(store: NodeStore, secret: UnlockSecret, state_dir: Path) -> None:
     """Unlock the node and process requests until it is stopped.
 
-    Raises NodeError `already_running`, or the errors of `Node.unlock`.
+    Raises NodeError `already_running`, or the errors of `SignerNode.unlock`.
     """
-    with serving(store, state_dir):
-        node = Node.unlock(store, secret, state_dir)
+    with node_process(store, state_dir):
+        node = SignerNode.unlock(store, secret, state_dir)
         log.info("event=started node=%s software=%s", node.identity.node_id, __version__)
         # The objects created so far live as long as the process, so the garbage collector can skip them.
         gc.freeze()
@@ -60,7 +60,7 @@ def run_node(store: Store, secret: Secret, state_dir: Path) -> None:
 
 
 @contextmanager
-def serving(store: Store, state_dir: Path) -> Iterator[None]:
+def node_process(store: NodeStore, state_dir: Path) -> Iterator[None]:
     """Run the block as the only process of this node, with logging and a PID file.
 
     SIGTERM or SIGINT ends the block cleanly. Raises NodeError `already_running`.
@@ -70,24 +70,24 @@ def serving(store: Store, state_dir: Path) -> Iterator[None]:
         raise NodeError("already_running", "another process runs this node")
     pid_file = state_dir / "node.pid"
     try:
-        with stopping():
+        with raise_on_stop_signal():
             pid_file.write_text(f"{os.getpid()}\n")
             yield
-    except Stopped:
+    except StopSignal:
         log.info("event=stopped_by_signal")
     finally:
         pid_file.unlink(missing_ok=True)
 
 
 @contextmanager
-def stopping() -> Iterator[None]:
-    """Make SIGTERM and SIGINT raise `Stopped` inside the block."""
+def raise_on_stop_signal() -> Iterator[None]:
+    """Make SIGTERM and SIGINT raise `StopSignal` inside the block."""
 
     def stop(signum: int, frame: FrameType | None) -> None:
         # A second signal must not interrupt the clean shutdown.
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.SIG_IGN)
-        raise Stopped
+        raise StopSignal
 
     previous_handlers = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
     try:

@@ -14,7 +14,7 @@ from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
 
-def plain(text: str, limit: int = 1 << 15) -> str:
+def sanitize(text: str, limit: int = 1 << 15) -> str:
     """Return untrusted `text` as at most `limit` characters that are safe in a terminal, log or database.
 
     Every invisible character becomes "?", because control characters, line breaks, direction marks and blank
@@ -35,11 +35,11 @@ class NodeError(Exception):
 
     def __init__(self, code: str, message: str) -> None:
         # Messages may quote untrusted text, such as a peer's reason or a response from the coordinator.
-        self.code, self.message = plain(code, 64), plain(message)
+        self.code, self.message = sanitize(code, 64), sanitize(message)
         super().__init__(self.message)
 
 
-class Refusal(NodeError):
+class RefusalError(NodeError):
     """The node's refusal to take part in a request. Its code and message are sent to the coordinator."""
 
 
@@ -56,7 +56,7 @@ class SessionAbort(NodeError):
 
 
 @contextmanager
-def contained() -> Iterator[None]:
+def refuse_on_error() -> Iterator[None]:
     """Turn any error about one request into a refusal of that request.
 
     The coordinator chooses what a node decodes, so a bug in a decoder must not stop the node or its other
@@ -67,15 +67,15 @@ def contained() -> Iterator[None]:
     except NodeError:
         raise
     except (CanonicalError, WireError, MPCError) as error:
-        raise Refusal("bad_intent", str(error)) from None
+        raise RefusalError("bad_intent", str(error)) from None
     except Exception as error:
         message = (
             f"this node cannot process the request ({type(error).__name__}): please report this as a bug"
         )
-        raise Refusal("internal_error", message) from error
+        raise RefusalError("internal_error", message) from error
 
 
-def utc(milliseconds: int) -> str:
+def format_utc(milliseconds: int) -> str:
     """Format a Unix time in milliseconds as a readable date and time in UTC."""
     try:
         return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from signers.errors import NodeError
 from wire.canonical_json import Json, parse_json
-from wire.user_input import TypedError, read_lines, read_text
+from wire.user_input import UserInputError, read_lines, read_text
 
 _MAX_BYTES = 1 << 16
 _MAX_PRIVATE_BYTES = 1 << 12
@@ -24,7 +24,7 @@ def read_file(path: Path, limit: int = _MAX_BYTES) -> bytes:
         raise NodeError("unreadable", f"{path.name}: {error.strerror}") from None
 
 
-def read_private(path: Path) -> bytes:
+def read_private_file(path: Path) -> bytes:
     """Return the first 4 KiB of a file, after checking that only its owner has access to it.
 
     Raises NodeError `file_not_private` or `file_unreadable`.
@@ -41,14 +41,14 @@ def read_private(path: Path) -> bytes:
         raise NodeError("file_unreadable", f"cannot read {path.name}: {error.strerror}") from None
 
 
-def text_of(data: bytes, name: str) -> str:
+def decode_text(data: bytes, name: str) -> str:
     """Decode a file's content as text, without its byte order mark.
 
     `name` identifies the file in error messages. Raises NodeError `bad_encoding`.
     """
     try:
         return read_text(data)
-    except TypedError as error:
+    except UserInputError as error:
         raise NodeError("bad_encoding", f"{name} {error}") from None
 
 
@@ -57,12 +57,12 @@ def read_json(path: Path, limit: int = _MAX_BYTES) -> Json:
     return parse_json(read_file(path, limit), max_bytes=limit)
 
 
-def lines_of(data: bytes, name: str) -> list[bytes]:
+def split_lines(data: bytes, name: str) -> list[bytes]:
     """Return the non-empty lines of an ASCII file, which may be large.
 
     `name` identifies the file in error messages. Raises NodeError `bad_encoding`.
     """
     try:
         return read_lines(data)
-    except TypedError as error:
+    except UserInputError as error:
         raise NodeError("bad_encoding", f"{name} {error}") from None

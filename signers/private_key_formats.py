@@ -16,20 +16,20 @@ from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import load_der_private_key, load_pem_private_key
 
-from chains.addresses import ethereum, p2pkh, p2tr, p2wpkh
+from chains.addresses import ethereum_address, p2pkh, p2tr, p2wpkh
 from mpc.base58 import b58decode, b58decode_check, b58encode, b58encode_check
 from mpc.curves import CURVE_NAMES, ED25519, SCALAR_SIZE, SECP256K1, curve_named
 from mpc.errors import EncodingError, InvalidScalar, MPCError
 from mpc.xprv import COBO_VERSION, VERSION, ExtendedPrivateKey
 from signers import hd_keys
 from signers.errors import NodeError
-from wire.user_input import MARK
+from wire.user_input import BYTE_ORDER_MARK
 
 # 64 hex digits of an Ed25519 key can be the RFC 8032 seed, which most wallets store, or the scalar derived
 # from a seed, which Quorate exports.
 SEED, SCALAR = ED25519_HEX = ("seed", "scalar")
 # The version bytes of xprv and of its SLIP-0132 variants for other address types and networks.
-_EXTENDED = {
+_EXTENDED_VERSIONS = {
     bytes.fromhex(version): name
     for name, version in {
         "xprv": VERSION.hex(),
@@ -46,14 +46,14 @@ _EXTENDED = {
 }
 # The size in bytes of each kind of Base58Check payload.
 _ADDRESS, _WIF_UNCOMPRESSED, _WIF, _BIP38, _EXTENDED_KEY = 21, 33, 34, 39, 78
-_ADDRESSES: Mapping[str, Mapping[str, Callable[[bytes], str]]] = {
-    SECP256K1.name: {"Ethereum": ethereum, "Bitcoin": p2wpkh, "taproot": p2tr, "legacy": p2pkh},
+_ADDRESS_ENCODERS: Mapping[str, Mapping[str, Callable[[bytes], str]]] = {
+    SECP256K1.name: {"Ethereum": ethereum_address, "Bitcoin": p2wpkh, "taproot": p2tr, "legacy": p2pkh},
     ED25519.name: {"Solana": b58encode},
 }
 
 
 @dataclass(frozen=True)
-class PrivateKey:
+class ParsedPrivateKey:
     """A private key that was parsed from text.
 
     `form` describes the detected format for the user. `secret` is the scalar on `curve`. `chain_code` has 32
@@ -69,18 +69,20 @@ class PrivateKey:
     def public_key(self) -> bytes:
         return curve_named(self.curve).base_multiply(self.secret).encoded
 
-    def shown(self) -> str:
+    def describe(self) -> str:
         """Return the format, public key and addresses, so that the user can recognize the key."""
-        return f"{self.curve}, from {self.form}: {shown_key(self.curve, self.public_key)}"
+        return f"{self.curve}, from {self.form}: {describe_public_key(self.curve, self.public_key)}"
 
 
-def shown_key(curve: str, public_key: bytes) -> str:
+def describe_public_key(curve: str, public_key: bytes) -> str:
     """Return one line of text with a public key and its addresses on common chains."""
-    addresses = (f"{name} {address(public_key)}" for name, address in _ADDRESSES[curve].items())
+    addresses = (f"{name} {address(public_key)}" for name, address in _ADDRESS_ENCODERS[curve].items())
     return f"public key {public_key.hex()}, {', '.join(addresses)}"
 
 
-def read_private_key(text: str, curve: str, *, ed25519_hex: str | None = None, path: str = "") -> PrivateKey:
+def parse_private_key(
+    text: str, curve: str, *, ed25519_hex: str | None = None, path: str = ""
+) -> ParsedPrivateKey:
     """Parse `text` as a private key on `curve`, ignoring surrounding white space and a byte order mark.
 
     The accepted formats are hex, WIF, extended private key, mnemonic, Solana's Base58 or id.json, PKCS#8, and
@@ -91,94 +93,98 @@ def read_private_key(text: str, curve: str, *, ed25519_hex: str | None = None, p
     Raises NodeError `bad_private_key`, whose message never quotes the key.
     """
     try:
-        key = _read(text.strip().removeprefix(MARK).strip(), curve, ed25519_hex, path)
+        key = _parse_any_format(text.strip().removeprefix(BYTE_ORDER_MARK).strip(), curve, ed25519_hex, path)
     except InvalidScalar:
-        raise _refusal("is out of the range of private keys") from None
+        raise _bad_key_error("is out of the range of private keys") from None
     except (MPCError, ValueError):
-        raise _refusal("is no private key that can be read: is all of it there, without a slip?") from None
+        raise _bad_key_error(
+            "is no private key that can be read: is all of it there, without a slip?"
+        ) from None
     if key.curve != curve:
-        raise _refusal(f"is {key.form}: a key of {key.curve}, not of {curve}")
+        raise _bad_key_error(f"is {key.form}: a key of {key.curve}, not of {curve}")
     return key
 
 
-def _refusal(problem: str) -> NodeError:
+def _bad_key_error(problem: str) -> NodeError:
     return NodeError("bad_private_key", f"this {problem}")
 
 
-def _read(text: str, curve: str, ed25519_hex: str | None, path: str) -> PrivateKey:
+def _parse_any_format(text: str, curve: str, ed25519_hex: str | None, path: str) -> ParsedPrivateKey:
     """Detect the format of `text` and parse it. The key may be on a curve other than `curve`."""
     if (start := text.find("-----BEGIN")) >= 0:
         # OpenSSL may print a description of the key above the PEM block.
-        return _read_pkcs8(text[start:])
+        return _parse_pkcs8(text[start:])
     if text.startswith("["):
-        return _read_pair(bytes(json.loads(text)))
+        return _parse_keypair(bytes(json.loads(text)))
     if text.startswith("{"):
-        raise _refusal("is JSON, perhaps a keystore under a password: open it with its wallet first")
+        raise _bad_key_error("is JSON, perhaps a keystore under a password: open it with its wallet first")
     words = text.split()
     if len(words) == 3 and words[0] in CURVE_NAMES and words[1].startswith("m"):
         # This is a line printed by `export open`. Its path only says where the key was derived.
         words = words[2:]
     subpath = words.pop() if len(words) > 1 and words[-1].split("/")[0] in ("m", "M") else ""
     if len(words) > 1:
-        return _read_mnemonic([part.lower() for part in words], curve, subpath or path)
+        return _parse_mnemonic([part.lower() for part in words], curve, subpath or path)
     (word,) = words or [""]
-    parsed = _read_word(word, curve, ed25519_hex)
-    if isinstance(parsed, PrivateKey):
+    parsed = _parse_single_word(word, curve, ed25519_hex)
+    if isinstance(parsed, ParsedPrivateKey):
         if subpath:
-            raise _refusal(f"is {parsed.form}, and that has no keys below it: leave the path out")
+            raise _bad_key_error(f"is {parsed.form}, and that has no keys below it: leave the path out")
         return parsed
     form = f"an extended private key{f' at {subpath}' if subpath else ''}"
-    key = hd_keys.descendant(parsed, hd_keys.parse_path(subpath or "m"))
-    return PrivateKey(key.public.curve, form, key.secret, key.public.chain_code)
+    key = hd_keys.derive_key(parsed, hd_keys.parse_hardened_path(subpath or "m"))
+    return ParsedPrivateKey(key.public.curve, form, key.secret, key.public.chain_code)
 
 
-def _read_word(word: str, curve: str, ed25519_hex: str | None) -> PrivateKey | ExtendedPrivateKey:
+def _parse_single_word(
+    word: str, curve: str, ed25519_hex: str | None
+) -> ParsedPrivateKey | ExtendedPrivateKey:
     """Parse a key that contains no spaces: hex, Base58, Base58Check or Base64."""
     digits = word.removeprefix("0x").removeprefix("0X")
     if digits and set(digits) <= set(hexdigits):
-        return _read_hex(digits, curve, ed25519_hex)
+        return _parse_hex(digits, curve, ed25519_hex)
     if word.lower().startswith(("bc1", "tb1")):
-        raise _refusal("is a Bitcoin address, no private key")
+        raise _bad_key_error("is a Bitcoin address, no private key")
     try:
         size = len(b58decode(word))
         if size == 2 * SCALAR_SIZE:
-            return _read_pair(b58decode(word))
+            return _parse_keypair(b58decode(word))
         if size == SCALAR_SIZE:
-            raise _refusal("is a Solana address or another public key; a seed is written in hex")
+            raise _bad_key_error("is a Solana address or another public key; a seed is written in hex")
         payload = b58decode_check(word)
     except EncodingError:
-        return _read_pkcs8(b64decode(word, validate=True))
-    return _read_checked(payload)
+        return _parse_pkcs8(b64decode(word, validate=True))
+    return _parse_base58check(payload)
 
 
-def _read_hex(digits: str, curve: str, ed25519_hex: str | None) -> PrivateKey:
+def _parse_hex(digits: str, curve: str, ed25519_hex: str | None) -> ParsedPrivateKey:
     """Parse hex digits as a scalar, a seed, an Ed25519 key pair or PKCS#8, depending on their length."""
     data = bytes.fromhex(digits) if len(digits) % 2 == 0 else b""
     if len(data) == SCALAR_SIZE:
         if curve == SECP256K1.name:
-            return PrivateKey(curve, "hex digits", SECP256K1.parse_scalar(data))
+            return ParsedPrivateKey(curve, "hex digits", SECP256K1.parse_scalar(data))
         if ed25519_hex == SCALAR:
-            return PrivateKey(curve, "a scalar", ED25519.parse_scalar(data))
+            return ParsedPrivateKey(curve, "a scalar", ED25519.parse_scalar(data))
         if not ed25519_hex and int.from_bytes(data, "little") < ED25519.order:
-            raise _refusal(
+            raise _bad_key_error(
                 "may be a seed, as wallets have it, or a scalar, as keys are exported here: say which with"
                 " --ed25519-hex seed or --ed25519-hex scalar"
             )
         # One seed in sixteen is also a valid public key, and the two cannot be told apart.
-        doubt = " (or is it a public key? Then this is not its address)" if _is_point(data) else ""
-        return _of_seed(data, f"a seed{doubt}")
+        doubt = " (or is it a public key? Then this is not its address)" if _is_ed25519_point(data) else ""
+        return _from_ed25519_seed(data, f"a seed{doubt}")
     if data[:1] == b"\x30" and len(data) > _WIF:
-        return _read_pkcs8(data)
+        return _parse_pkcs8(data)
     if len(data) == 2 * SCALAR_SIZE and curve == ED25519.name:
-        return _read_pair(data)
+        return _parse_keypair(data)
     if len(data) in (33, 64, 65):
-        raise _refusal("is a public key")
+        raise _bad_key_error("is a public key")
     if len(data) == 20:
-        raise _refusal("is an address, no private key")
-    raise _refusal(f"has {len(digits)} hex digits, and a private key has {2 * SCALAR_SIZE}")
+        raise _bad_key_error("is an address, no private key")
+    raise _bad_key_error(f"has {len(digits)} hex digits, and a private key has {2 * SCALAR_SIZE}")
 
 
-def _is_point(data: bytes) -> bool:
+def _is_ed25519_point(data: bytes) -> bool:
     try:
         ED25519.parse_point(data)
     except EncodingError:
@@ -186,42 +192,44 @@ def _is_point(data: bytes) -> bool:
     return True
 
 
-def _read_checked(payload: bytes) -> PrivateKey | ExtendedPrivateKey:
+def _parse_base58check(payload: bytes) -> ParsedPrivateKey | ExtendedPrivateKey:
     """Parse a decoded Base58Check payload, which must be an extended private key or a WIF."""
     size = len(payload)
     if size == _EXTENDED_KEY:
         if payload[:4] == COBO_VERSION:
             return ExtendedPrivateKey.parse(b58encode_check(payload), ED25519.name)
-        if payload[:4] not in _EXTENDED:
-            raise _refusal("is an extended public key; the private one begins with xprv")
+        if payload[:4] not in _EXTENDED_VERSIONS:
+            raise _bad_key_error("is an extended public key; the private one begins with xprv")
         curve = ED25519.name if payload[45] == 1 else SECP256K1.name
         return ExtendedPrivateKey.parse(b58encode_check(VERSION + payload[4:]), curve)
     # On every chain, the version byte of a private key is that of its addresses plus 128.
     if (size == _WIF_UNCOMPRESSED or (size == _WIF and payload[-1] == 1)) and payload[0] >= 0x80:
         form = "a WIF" if size == _WIF else "a WIF of an uncompressed key"
-        return PrivateKey(SECP256K1.name, form, SECP256K1.parse_scalar(payload[1 : 1 + SCALAR_SIZE]))
+        return ParsedPrivateKey(SECP256K1.name, form, SECP256K1.parse_scalar(payload[1 : 1 + SCALAR_SIZE]))
     if size == _ADDRESS:
-        raise _refusal("is an address, no private key")
+        raise _bad_key_error("is an address, no private key")
     if size == _BIP38 and payload[0] == 1:
-        raise _refusal("is under a password (BIP 38): open it with its wallet first")
+        raise _bad_key_error("is under a password (BIP 38): open it with its wallet first")
     raise ValueError("unknown payload")
 
 
-def _read_mnemonic(words: list[str], curve: str, path: str) -> PrivateKey:
+def _parse_mnemonic(words: list[str], curve: str, path: str) -> ParsedPrivateKey:
     if not hd_keys.is_mnemonic(words):
-        raise _refusal(f"has {len(words)} words, which are no mnemonic: is one misspelt, missing or moved?")
+        raise _bad_key_error(
+            f"has {len(words)} words, which are no mnemonic: is one misspelt, missing or moved?"
+        )
     if not path:
-        raise _refusal(
+        raise _bad_key_error(
             "mnemonic is a whole wallet: write the path of the key behind the last word, as m/44h/60h/0h"
         )
-    steps, form = hd_keys.parse_path(path), f"a mnemonic at {path}"
+    steps, form = hd_keys.parse_hardened_path(path), f"a mnemonic at {path}"
     if curve == ED25519.name:
-        return _of_seed(hd_keys.ed25519_seed(hd_keys.seed_of(words), steps), form)
-    key = hd_keys.descendant(hd_keys.master_key(hd_keys.seed_of(words)), steps)
-    return PrivateKey(curve, form, key.secret, key.public.chain_code)
+        return _from_ed25519_seed(hd_keys.derive_ed25519_seed(hd_keys.mnemonic_to_seed(words), steps), form)
+    key = hd_keys.derive_key(hd_keys.derive_master_key(hd_keys.mnemonic_to_seed(words)), steps)
+    return ParsedPrivateKey(curve, form, key.secret, key.public.chain_code)
 
 
-def _read_pkcs8(data: str | bytes) -> PrivateKey:
+def _parse_pkcs8(data: str | bytes) -> ParsedPrivateKey:
     """Parse a PKCS#8 key, given as PEM text or as DER bytes."""
     try:
         key = (
@@ -230,34 +238,36 @@ def _read_pkcs8(data: str | bytes) -> PrivateKey:
             else load_der_private_key(data, None)
         )
     except TypeError:
-        raise _refusal("is under a password: take that off first") from None
+        raise _bad_key_error("is under a password: take that off first") from None
     except UnsupportedAlgorithm:
         key = None
     except ValueError:
         if isinstance(data, str) and "PUBLIC KEY" in data:
-            raise _refusal("is a public key") from None
+            raise _bad_key_error("is a public key") from None
         raise
     if isinstance(key, Ed25519PrivateKey):
-        return _of_seed(key.private_bytes_raw(), "PKCS#8")
+        return _from_ed25519_seed(key.private_bytes_raw(), "PKCS#8")
     if isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, OID_SECP256K1):
         value = key.private_numbers().private_value
-        return PrivateKey(SECP256K1.name, "PKCS#8", value.to_bytes(SCALAR_SIZE, "big"))
-    raise _refusal(f"is a key of another curve than {' and '.join(CURVE_NAMES)}")
+        return ParsedPrivateKey(SECP256K1.name, "PKCS#8", value.to_bytes(SCALAR_SIZE, "big"))
+    raise _bad_key_error(f"is a key of another curve than {' and '.join(CURVE_NAMES)}")
 
 
-def _read_pair(data: bytes) -> PrivateKey:
+def _parse_keypair(data: bytes) -> ParsedPrivateKey:
     """Parse an Ed25519 seed followed by its public key, which is the format of Solana's tools."""
     if len(data) != 2 * SCALAR_SIZE:
         raise ValueError("no pair")
-    key = _of_seed(data[:SCALAR_SIZE], "a key pair")
+    key = _from_ed25519_seed(data[:SCALAR_SIZE], "a key pair")
     if key.public_key != data[SCALAR_SIZE:]:
-        raise _refusal("has two halves that do not belong together: is it two keys?")
+        raise _bad_key_error("has two halves that do not belong together: is it two keys?")
     return key
 
 
-def _of_seed(seed: bytes, form: str) -> PrivateKey:
+def _from_ed25519_seed(seed: bytes, form: str) -> ParsedPrivateKey:
     """Derive the Ed25519 scalar from a seed (RFC 8032, 5.1.5, steps 1 to 3), modulo the group order."""
     scalar = bytearray(hashlib.sha512(seed).digest()[:SCALAR_SIZE])
     scalar[0] &= 248
     scalar[31] = scalar[31] & 127 | 64
-    return PrivateKey(ED25519.name, form, ED25519.scalar_from_uniform(bytes(scalar) + bytes(SCALAR_SIZE)))
+    return ParsedPrivateKey(
+        ED25519.name, form, ED25519.scalar_from_uniform(bytes(scalar) + bytes(SCALAR_SIZE))
+    )

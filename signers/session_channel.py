@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterable, Mapping
 from mpc.protocol import BROADCAST
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
-from signers.errors import SessionAbort, plain
+from signers.errors import SessionAbort, sanitize
 from wire.abort import Abort
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
 
-_MAX_TEXT = 400
+_MAX_ABORT_MESSAGE = 400
 
 
 class Equivocation(SessionAbort):
@@ -36,7 +36,7 @@ class ForeignMessage(SessionAbort):
         self.envelope = envelope
 
 
-class Talk:
+class SessionChannel:
     """One participant's end of a session. Bodies are not encrypted unless a subclass does it.
 
     `keys` maps each participant's index to its verify key. The keys come from the manifest, which matches the
@@ -59,7 +59,7 @@ class Talk:
         self.session_id, self.protocol, self.index = session_id, protocol, index
         self._keys, self._sign = keys, sign
 
-    def say(self, round: int, to: int, body: bytes, type: int = ROUND_MESSAGE) -> Envelope:
+    def sign_envelope(self, round: int, to: int, body: bytes, type: int = ROUND_MESSAGE) -> Envelope:
         """Return a signed envelope that carries `body`. `to` is a participant's index or BROADCAST."""
         return Envelope.seal(
             self._sign,
@@ -69,32 +69,34 @@ class Talk:
             round=round,
             sender=self.index,
             recipient=to,
-            body=self._sealed(type, round, to, body),
+            body=self._encrypt_body(type, round, to, body),
         )
 
-    def say_abort(self, round: int, reason: SessionAbort) -> Envelope:
+    def sign_abort(self, round: int, reason: SessionAbort) -> Envelope:
         """Return a signed ABORT envelope that tells all other participants why this one leaves."""
-        abort = Abort(reason.code, plain(reason.message, _MAX_TEXT), reason.blamed, reason.proof)
-        return self.say(round, BROADCAST, abort.encode(), ABORT)
+        abort = Abort(reason.code, sanitize(reason.message, _MAX_ABORT_MESSAGE), reason.blamed, reason.proof)
+        return self.sign_envelope(round, BROADCAST, abort.encode(), ABORT)
 
-    def hear(self, envelopes: Iterable[bytes], round: int, recipient: int = BROADCAST) -> dict[int, Envelope]:
+    def verify_round(
+        self, envelopes: Iterable[bytes], round: int, recipient: int = BROADCAST
+    ) -> dict[int, Envelope]:
         """Parse and verify the envelopes of one round, and return them by sender. Duplicates count once.
 
         `recipient` is BROADCAST, or this participant's index in a round of point-to-point messages.
         """
         by_sender: dict[int, Envelope] = {}
         for data in envelopes:
-            envelope = self._open(data, ROUND_MESSAGE, recipient)
+            envelope = self._parse_and_verify(data, ROUND_MESSAGE, recipient)
             if envelope.round != round:
                 raise SessionAbort(
                     "wrong_round", f"an envelope of round {envelope.round} among those of round {round}"
                 )
-            check_same(by_sender.setdefault(envelope.sender, envelope), envelope)
+            check_no_equivocation(by_sender.setdefault(envelope.sender, envelope), envelope)
         return by_sender
 
-    def hear_abort(self, data: bytes) -> Envelope:
+    def verify_abort(self, data: bytes) -> Envelope:
         """Parse and verify another participant's ABORT envelope."""
-        return self._open(data, ABORT, BROADCAST)
+        return self._parse_and_verify(data, ABORT, BROADCAST)
 
     def check_sender(self, envelope: Envelope, *recipients: int) -> None:
         """Raise SessionAbort unless another participant signed `envelope` for one of `recipients`."""
@@ -112,11 +114,11 @@ class Talk:
                 "bad_signature", f"an envelope that participant {envelope.sender} has not signed"
             )
 
-    def is_meant(self, envelope: Envelope) -> bool:
+    def is_for_session(self, envelope: Envelope) -> bool:
         """Return whether `envelope` has the ID and protocol of this session."""
         return (envelope.session_id, envelope.protocol) == (self.session_id, self.protocol)
 
-    def _open(self, data: bytes, type: int, recipient: int) -> Envelope:
+    def _parse_and_verify(self, data: bytes, type: int, recipient: int) -> Envelope:
         try:
             envelope = Envelope.parse(data)
         except EnvelopeError as error:
@@ -125,12 +127,12 @@ class Talk:
             raise SessionAbort(
                 "wrong_envelope_type", f"an envelope of type {envelope.type} among those of type {type}"
             )
-        if not self.is_meant(envelope):
-            raise self._foreign(envelope)
+        if not self.is_for_session(envelope):
+            raise self._foreign_session_error(envelope)
         self.check_sender(envelope, recipient)
         return envelope
 
-    def _foreign(self, envelope: Envelope) -> SessionAbort:
+    def _foreign_session_error(self, envelope: Envelope) -> SessionAbort:
         """Return the abort for an envelope of another session or protocol."""
         code, message = "wrong_session", "an envelope of another session"
         if envelope.session_id == self.session_id:
@@ -140,17 +142,17 @@ class Talk:
             return ForeignMessage(code, message, envelope)
         return SessionAbort(code, message)
 
-    def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
+    def _encrypt_body(self, type: int, round: int, to: int, body: bytes) -> bytes:
         """Return `body` as it is sent. Subclasses override this to encrypt it."""
         return body
 
 
-def keys_of(context: SessionContext | SigningContext) -> dict[int, bytes]:
-    """Return each participant's verify key by index, as `Talk` expects them."""
+def participant_keys(context: SessionContext | SigningContext) -> dict[int, bytes]:
+    """Return each participant's verify key by index, as `SessionChannel` expects them."""
     return {participant.index: participant.verify_key for participant in context.participants}
 
 
-def check_same(first: Envelope, second: Envelope) -> None:
+def check_no_equivocation(first: Envelope, second: Envelope) -> None:
     """Raise Equivocation if two envelopes of the same sender, round and recipient differ."""
     if first is not second and first.signed_bytes() != second.signed_bytes():
         raise Equivocation(first, second)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from signers import systemd_quoting
 
-WRITTEN = "# Written by the signer's `unit`, which writes it anew: put changes into `systemctl edit"
+GENERATED_HEADER = "# Written by the signer's `unit`, which writes it anew: put changes into `systemctl edit"
 
 _UNIT = """\
 {written} {name}`.
@@ -56,15 +56,15 @@ WantedBy=timers.target
 """
 
 
-def state_of(unit: str) -> str:
+def parse_state_folder(unit: str) -> str:
     """Return the `--state` folder in the text of a generated service, or "" if the text has none."""
     match = re.search(r"^ExecStart=(.*)$", unit, re.MULTILINE)
-    arguments = systemd_quoting.read_command_line(match[1]) if match else []
+    arguments = systemd_quoting.parse_exec_start(match[1]) if match else []
     return arguments[arguments.index("--state") + 1] if "--state" in arguments else ""
 
 
 @dataclass(frozen=True)
-class Plan:
+class NodeUnits:
     """The settings from which a node's systemd units are generated.
 
     `run`, `back_up` and `page` are command lines, and an empty `page` omits that service. `user` is the
@@ -80,19 +80,23 @@ class Plan:
     environment_file: Path | None
     page: tuple[str, ...] = ()
 
-    def units(self) -> dict[str, str]:
+    def render(self) -> dict[str, str]:
         """Return the text of each unit by file name."""
         backup, page = f"{self.name}-backup", f"{self.name}-page"
-        pages = {f"{page}.service": self._kept(page, "the node's own page", self.page)} if self.page else {}
+        pages = (
+            {f"{page}.service": self._long_running_service(page, "the node's own page", self.page)}
+            if self.page
+            else {}
+        )
         return pages | {
-            f"{self.name}.service": self._kept(self.name, "signer node", self.run),
+            f"{self.name}.service": self._long_running_service(self.name, "signer node", self.run),
             f"{backup}.service": self._service(
                 backup, "encrypted backup of the node", "Type=oneshot", self.back_up
             ),
-            f"{backup}.timer": _TIMER.format(written=WRITTEN, name=f"{backup}.timer"),
+            f"{backup}.timer": _TIMER.format(written=GENERATED_HEADER, name=f"{backup}.timer"),
         }
 
-    def _kept(self, name: str, description: str, command: tuple[str, ...]) -> str:
+    def _long_running_service(self, name: str, description: str, command: tuple[str, ...]) -> str:
         """Return the text of a service that starts automatically and is always restarted."""
         target = "multi-user.target" if self.user else "default.target"
         service = self._service(name, description, "Restart=always\nRestartSec=5", command)
@@ -100,15 +104,15 @@ class Plan:
 
     def _service(self, name: str, description: str, kind: str, command: tuple[str, ...]) -> str:
         # The "-" prefix lets the program report a missing folder, instead of systemd with only a number.
-        writable = " ".join(systemd_quoting.quoted(f"-{path}") for path in self.writable)
+        writable = " ".join(systemd_quoting.quote(f"-{path}") for path in self.writable)
         file = self.environment_file
         return _UNIT.format(
-            written=WRITTEN,
+            written=GENERATED_HEADER,
             name=name,
             what=description,
             network=_NETWORK if self.user else "",
             kind=kind,
-            environment=f"EnvironmentFile={systemd_quoting.escaped(str(file))}\n" if file else "",
-            command=systemd_quoting.command_line(command),
+            environment=f"EnvironmentFile={systemd_quoting.escape_specifiers(str(file))}\n" if file else "",
+            command=systemd_quoting.format_exec_start(command),
             sandbox=_SANDBOX.format(user=self.user, writable=writable) if self.user else "",
         )

@@ -9,7 +9,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def start(function: Callable[[], T]) -> "Future[T]":
+def start_thread(function: Callable[[], T]) -> "Future[T]":
     """Run `function` in a new daemon thread, and return a future for its result."""
     future: Future[T] = Future()
 
@@ -23,14 +23,14 @@ def start(function: Callable[[], T]) -> "Future[T]":
     return future
 
 
-def start_all(functions: Sequence[Callable[[], T]]) -> "list[Future[T]]":
+def run_concurrently(functions: Sequence[Callable[[], T]]) -> "list[Future[T]]":
     """Run all `functions` concurrently, and return their futures once all have finished."""
-    futures = [start(function) for function in functions]
+    futures = [start_thread(function) for function in functions]
     for future in futures:
         future.exception()
     return futures
 
 
-async def in_thread(function: Callable[[], T]) -> T:
+async def run_in_thread(function: Callable[[], T]) -> T:
     """Run `function` in a new daemon thread, and await its result."""
-    return await asyncio.wrap_future(start(function))
+    return await asyncio.wrap_future(start_thread(function))

@@ -17,13 +17,13 @@ from django.urls import reverse
 from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
 
-from config.middleware.static_files import StaticFile, StaticFiles, WhiteNoiseMiddleware
+from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFile, WhiteNoiseMiddleware
 from mpc.session import PairSetup, pair_setup_for
 from quorate.runtime import rate_limiter
 from signers.backups import backup_restore as backups
 from signers.store.encryption import KdfCost
 from tests import fixture_cache
-from tests.scheduling import Scheduling, place
+from tests.scheduling import Scheduling, sort_key
 from wire import ceremony_context
 
 # No test fails because it is slow: on a busy machine, the first example in a fresh clone takes seconds,
@@ -38,9 +38,9 @@ def pytest_configure() -> None:
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     # Make the passwords of nodes and backups cheap too, unless a test sets the cost.
     KdfCost.__init__.__defaults__ = 1, 8192
-    backups.make.__defaults__ = (10,)
+    backups.create_backup.__defaults__ = (10,)
     # Every test client instantiates the middleware again, which would search for static files each time.
-    StaticFiles.add_files_from_finders = _same_files
+    AsyncStaticFilesMiddleware.add_files_from_finders = _add_cached_static_files
 
     ceremony_context.pair_setup_for = _pair_setup
 
@@ -61,7 +61,7 @@ def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
 _files: dict[str, StaticFile] = {}
 
 
-def _same_files(static_files: StaticFiles) -> None:
+def _add_cached_static_files(static_files: AsyncStaticFilesMiddleware) -> None:
     if not _files:
         # Otherwise each URL resolver leaves a context variable in the tests' context, which every request
         # copies.
@@ -81,7 +81,7 @@ def pytest_collection(session: pytest.Session) -> Generator[None, object, object
     """Disable garbage collection while pytest collects tests, where it took a third of the time."""
     gc.disable()
     try:
-        _import_the_second_half(session.config)
+        _precompile_test_modules(session.config)
         return (yield)
     finally:
         gc.freeze()
@@ -90,7 +90,7 @@ def pytest_collection(session: pytest.Session) -> Generator[None, object, object
         gc.enable()
 
 
-def _import_the_second_half(config: pytest.Config) -> None:
+def _precompile_test_modules(config: pytest.Config) -> None:
     """Import the second half of the test modules in every second worker.
 
     In a fresh clone most of the collection time is spent compiling. The other workers compile the first half
@@ -122,7 +122,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: place(item.nodeid))
+    items.sort(key=lambda item: sort_key(item.nodeid))
 
 
 @pytest.fixture(scope="session")
@@ -145,9 +145,9 @@ def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any)
 
 
 @pytest.fixture
-def own_rates(monkeypatch: pytest.MonkeyPatch) -> None:
+def isolated_rate_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give the test its own rate limit counters, because user ids repeat between tests."""
-    monkeypatch.setattr(rate_limiter, "_local", rate_limiter._Local())
+    monkeypatch.setattr(rate_limiter, "_local", rate_limiter._LocalBuckets())
     monkeypatch.setattr(rate_limiter, "_PREFIX", f"{rate_limiter._PREFIX}{secrets.token_hex(4)}:")
 
 

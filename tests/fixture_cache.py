@@ -19,26 +19,26 @@ Statement = tuple[str, Any]
 _FILLED_BY_MIGRATIONS = (ContentType, Permission)
 # Whether new keys can sign ECDSA. It is set from the running test's `paired` marker.
 PAIRED = False
-_kept: dict[Hashable, tuple[Any, list[Statement]]] = {}
+_cache: dict[Hashable, tuple[Any, list[Statement]]] = {}
 
 
-def standing(make: Callable[..., T], *arguments: Hashable) -> T:
+def cached_setup(make: Callable[..., T], *arguments: Hashable) -> T:
     """Return the result of `make(*arguments)` and restore the rows that it wrote. The database must be
     empty.
     """
     key = PAIRED, make, *arguments
-    if key not in _kept:
+    if key not in _cache:
         made = make(*arguments)
-        _kept[key] = copy.deepcopy(made), _as_one(list(_inserts()))
+        _cache[key] = copy.deepcopy(made), _merge_statements(list(_inserts()))
         return made
-    made, statements = _kept[key]
+    made, statements = _cache[key]
     with transaction.atomic(), connection.cursor() as cursor:
         for statement in statements:
             cursor.execute(*statement)
     return copy.deepcopy(made)
 
 
-def _as_one(statements: list[Statement]) -> list[Statement]:
+def _merge_statements(statements: list[Statement]) -> list[Statement]:
     """Merge the statements into one SQL text on Postgres, because the round trips took most of the time."""
     if connection.vendor != "postgresql":
         return statements

@@ -24,7 +24,7 @@ class Stage(NamedTuple):
     environment: dict[str, str]
 
 
-class Result(NamedTuple):
+class StageResult(NamedTuple):
     passed: bool
     seconds: float
 
@@ -36,7 +36,7 @@ class Lane:
     """
 
     def __init__(self, stages: Iterable[Stage], *, quiet: bool = False) -> None:
-        self.results: dict[str, Result] = {}
+        self.results: dict[str, StageResult] = {}
         self._waiting = iter(stages)
         self._kept = tempfile.TemporaryFile("w+") if quiet else None  # noqa: SIM115 - ends with this object
         self._now: tuple[str, subprocess.Popen[bytes], float] | None = None
@@ -48,7 +48,7 @@ class Lane:
             if process.poll() is None:
                 return True
             # pytest's exit code 5, no test at all, is a failure like any other.
-            self.results[name] = Result(process.returncode == 0, time.monotonic() - began)
+            self.results[name] = StageResult(process.returncode == 0, time.monotonic() - began)
         stage = next(self._waiting, None)
         self._now = None if stage is None else (stage.name, self._start(stage), time.monotonic())
         return self._now is not None
@@ -80,7 +80,7 @@ class Lane:
             process.kill()
 
 
-def run(lanes: Sequence[Lane]) -> dict[str, Result]:
+def run(lanes: Sequence[Lane]) -> dict[str, StageResult]:
     """Run all lanes in parallel, and return the result of each stage by name."""
     try:
         while [lane for lane in lanes if lane.go_on()]:

@@ -21,7 +21,7 @@ from pathlib import Path
 import psutil
 
 from bin._bootstrap import ROOT
-from tests.lanes import Lane, Result, Stage, run
+from tests.lanes import Lane, Stage, StageResult, run
 from tests.services import ServiceError, provide_postgres, provide_redis
 
 TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embedded"
@@ -48,7 +48,7 @@ def main(arguments: list[str]) -> int:
     began = time.monotonic()
     try:
         with contextlib.ExitStack() as services:
-            if (memory := _memory()) is not None:
+            if (memory := _memory_backed_folder()) is not None:
                 folder = services.enter_context(tempfile.TemporaryDirectory(prefix="tests-", dir=memory))
                 # Postgres runs as another user.
                 Path(folder).chmod(0o711)
@@ -70,7 +70,7 @@ def main(arguments: list[str]) -> int:
     return _report("bin/stories" if options.stories else "bin/test", results, time.monotonic() - began)
 
 
-def _memory() -> Path | None:
+def _memory_backed_folder() -> Path | None:
     """Return an in-memory folder for temporary files if it has room, because nodes sync at each commit."""
     shared = Path("/dev/shm")
     if os.environ.get("TMPDIR") or not shared.is_dir():
@@ -119,16 +119,18 @@ def _embedded(env: dict[str, str]) -> Stage:
     }
     del own["DATABASE_URL"], own["REDIS_URL"]
     marked = "embedded and not campaign and not story"
-    return Stage("pytest, embedded settings", ["-m", "pytest", "-m", marked, *_marked("embedded")], own)
+    return Stage(
+        "pytest, embedded settings", ["-m", "pytest", "-m", marked, *_files_with_marker("embedded")], own
+    )
 
 
-def _marked(marker: str) -> list[str]:
+def _files_with_marker(marker: str) -> list[str]:
     """Return the test files that use the marker. Collecting all the other files would be slow."""
     files = sorted((ROOT / "tests").rglob("test_*.py"))
     return [str(file) for file in files if f"pytest.mark.{marker}" in file.read_text()]
 
 
-def _report(command: str, results: dict[str, Result], seconds: float) -> int:
+def _report(command: str, results: dict[str, StageResult], seconds: float) -> int:
     print()
     for name, (passed, duration) in results.items():
         print(f"{'ok    ' if passed else 'FAILED'} {duration:7.1f} s  {name}")

@@ -21,14 +21,14 @@ _LONG = (
 )
 
 
-def together(test: str) -> str:
+def work_unit_of(test: str) -> str:
     """Return the test's work unit: its file, or its folder in tests/live/, whose tests share processes."""
     file = test.partition("::")[0]
     folder = file.rpartition("/")[0]
     return folder if folder.startswith(LIVE) else file
 
 
-def place(test: str) -> int:
+def sort_key(test: str) -> int:
     """Return the test's position in the run order. Long tests come first."""
     return next((number for number, path in enumerate(_LONG) if test.startswith(path)), len(_LONG))
 
@@ -39,7 +39,7 @@ class Scheduling(LoadScopeScheduling):
     """
 
     def _split_scope(self, nodeid: str) -> str:
-        return together(nodeid)
+        return work_unit_of(nodeid)
 
     def _assign_work_unit(self, node: WorkerController) -> None:
         live = self.nodes.index(node) == 0

@@ -132,7 +132,7 @@ def test_what_runs_after_a_commit_fails_nobody() -> None:
         for path in modules(package):
             text = path.read_text()
             for node in ast.walk(ast.parse(text)) if "on_commit" in text else ():
-                if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("on_commit"):
+                if isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] == "on_commit":
                     given = {keyword.arg: ast.unparse(keyword.value) for keyword in node.keywords}
                     where = f"{path.relative_to(ROOT)}:{node.lineno}"
                     assert given.get("robust") == "True", where

@@ -24,21 +24,21 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 import product
 from client import AsyncQuorate, Quorate, steps
-from client.signing import _hash
-from quickstart.wallets import User
+from client.signing import _double_sha256
+from quickstart.wallets import DemoWalletUser
 from quorate import cli
-from quorate.rpc.provider import Chain
+from quorate.rpc.provider import RpcProvider
 from quorate.setup import smoke_test
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
 from signers.rooms.relay_client import HttpRelay
-from signers.store.encryption import Secret
+from signers.store.encryption import UnlockSecret
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.workflow import notification_transport
 from signers.workflow.node import create_node, open_store
 
 BODY = b'{"room_id":"room","purpose":"test","result":"0x1","public_key":"key"}'
 RESPONSE_KEY = SigningKey(bytes(32))
-HEADERS = [(b"biz-resp-signature", RESPONSE_KEY.sign(_hash(BODY + b"|")).signature.hex().encode())]
+HEADERS = [(b"biz-resp-signature", RESPONSE_KEY.sign(_double_sha256(BODY + b"|")).signature.hex().encode())]
 
 
 class Server:
@@ -70,7 +70,7 @@ class Server:
 
 
 @pytest.fixture(scope="module")
-def running():
+def running_server():
     server = Server()
     thread = threading.Thread(target=server.uvicorn.run, args=([server.socket],))
     thread.start()
@@ -80,9 +80,9 @@ def running():
 
 
 @pytest.fixture
-def server(running):
-    running.counts.clear()
-    return running
+def server(running_server):
+    running_server.counts.clear()
+    return running_server
 
 
 def test_a_plain_connection_pool_fails_with_remote_disconnected(server):
@@ -94,17 +94,17 @@ def test_a_plain_connection_pool_fails_with_remote_disconnected(server):
 
 
 def wallet_user(server, folder):
-    user = User(server.url, "environment", "token", folder)
-    return lambda: user.call("create", {})
+    user = DemoWalletUser(server.url, "environment", "token", folder)
+    return lambda: user.request("create", {})
 
 
 def notification(server, folder):
-    send = notification_transport.sender(server.url)
+    send = notification_transport.make_sender(server.url)
     return lambda: send("text")
 
 
-def rule_question(server, folder):
-    secret, store = Secret("key-file", bytes(32)), open_store(folder / "node")
+def rule_server_request(server, folder):
+    secret, store = UnlockSecret("key-file", bytes(32)), open_store(folder / "node")
     create_node(store, secret, "api")
     servers = RuleServerClient(store, store.keyring().unlock(secret), store.card().node_id)
     store.close()
@@ -118,7 +118,7 @@ def new_room(server, folder):
 
 def enrolment(server, folder):
     store = open_store(folder / "node")
-    create_node(store, Secret("key-file", bytes(32)), "api")
+    create_node(store, UnlockSecret("key-file", bytes(32)), "api")
     card = store.card()
     store.close()
     transport = HttpTransport(server.url, card.node_id, lambda message: bytes(64))
@@ -132,11 +132,11 @@ def enrolment(server, folder):
 
 
 def setup_check(server, folder):
-    return lambda: smoke_test.response_key(server.port, "localhost")
+    return lambda: smoke_test.fetch_response_key(server.port, "localhost")
 
 
 @pytest.mark.parametrize(
-    "client", [wallet_user, notification, rule_question, new_room, enrolment, setup_check]
+    "client", [wallet_user, notification, rule_server_request, new_room, enrolment, setup_check]
 )
 def test_a_request_that_is_not_resent_never_takes_an_idle_connection(server, tmp_path, client):
     call = client(server, tmp_path)
@@ -145,7 +145,7 @@ def test_a_request_that_is_not_resent_never_takes_an_idle_connection(server, tmp
     assert server.counts == {"answered": 2}
 
 
-def node_call(server):
+def node_request(server):
     transport = HttpTransport(server.url, "node", lambda message: bytes(64))
     return lambda: transport.call("/node/v1/sync", {}, 0)["result"]
 
@@ -155,13 +155,13 @@ def node_stream(server):
     return lambda: list(transport.listen()) == []
 
 
-def relay_call(server):
+def relay_request(server):
     relay = HttpRelay(server.url)
-    return lambda: relay.purpose("room")
+    return lambda: relay.fetch_purpose("room")
 
 
 def rpc_provider(server):
-    return lambda: Chain(1).number("eth_blockNumber")
+    return lambda: RpcProvider(1).call_int("eth_blockNumber")
 
 
 def python_client(server):
@@ -171,7 +171,7 @@ def python_client(server):
     return lambda: api.post("/anything")
 
 
-@pytest.mark.parametrize("client", [node_call, node_stream, relay_call, rpc_provider, python_client])
+@pytest.mark.parametrize("client", [node_request, node_stream, relay_request, rpc_provider, python_client])
 def test_a_request_that_is_safe_to_repeat_is_resent(server, monkeypatch, client):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: server.url})
     monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0)
@@ -223,5 +223,5 @@ def test_the_web_process_keeps_idle_connections_longer_than_caddy(monkeypatch, a
     started = {}
     monkeypatch.setattr(uvicorn.main, "callback", lambda **options: started.update(options))
     with pytest.raises(SystemExit):
-        cli._serve(*arguments)
+        cli._run_uvicorn(*arguments)
     assert started["timeout_keep_alive"] == seconds

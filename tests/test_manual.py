@@ -8,9 +8,9 @@ import pytest
 
 from config.settings.base import QUORATE
 from signers.store.schema import STEPS
-from tests.campaigns.releases import RELEASES, TODAY, documented_way_back
+from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
 from wire import node_api_limits
-from wire.software_version import version_of
+from wire.software_version import parse_version
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
@@ -21,7 +21,8 @@ PROTOCOL, SECURITY, DEVELOPMENT = (
 PRODUCT = ("chains", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, site and relay, and the modules that raise them.
 _REFUSALS = (
-    r"(?:Refusal|SessionAbort|PasskeyError|ItemRefused|EnvelopeError|\w*(?:Fault|Participant|Coordinator))"
+    r"(?:RefusalError|SessionAbort|PasskeyError|ItemRefused|EnvelopeError"
+    r"|\w*(?:Fault|Participant|Coordinator))"
 )
 _RAISED = re.compile(_REFUSALS + r'\(\s*(?:[\w.]+,\s*)?"([a-z_]+)"')
 _SPEAK = (
@@ -86,13 +87,13 @@ def test_the_protocol_has_every_code_and_tag() -> None:
 def test_the_protocol_has_the_limits_of_a_call() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {
-        **node_api_limits.MAX_ITEMS,
+        **node_api_limits.MAX_SYNC_ITEMS,
         "wait_ms": node_api_limits.MAX_WAIT_MS,
-        "known": node_api_limits.MAX_KNOWN,
-        "passkeys": node_api_limits.MAX_KNOWN,
+        "known": node_api_limits.MAX_KNOWN_REQUESTS,
+        "passkeys": node_api_limits.MAX_KNOWN_REQUESTS,
         "sessions": node_api_limits.MAX_CEREMONIES,
         "epochs": node_api_limits.MAX_EPOCHS,
-        "audit": node_api_limits.MAX_WORDS,
+        "audit": node_api_limits.MAX_WITNESS_STATEMENTS,
         "backups": node_api_limits.MAX_BACKED_UP,
     }
     assert shown == {name: str(limit) for name, limit in sizes.items()}
@@ -124,13 +125,14 @@ def test_the_way_back_takes_every_later_migration_back(version: str) -> None:
     newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
     released = dict.fromkeys(newest, "0001") | RELEASED_MIGRATIONS[version]
     needed = {app: target for app, target in released.items() if target != newest[app]}
-    assert dict(documented_way_back(version)) == needed
+    assert dict(documented_downgrade_steps(version)) == needed
 
 
 def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
     page = " ".join((DOCS / "upgrading.md").read_text().split())
     later = {
-        version: sum(version_of(step.since) > version_of(version) for step in STEPS) for version in RELEASES
+        version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
+        for version in RELEASES
     }
     assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
     assert all(step.only_adds for step in STEPS)

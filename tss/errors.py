@@ -6,7 +6,7 @@ from wire.envelope import EnvelopeError
 from wire.fields import WireError
 
 
-class Stale(Exception):
+class StaleRowError(Exception):
     """Another transaction changed the row first, so the whole step must be retried with fresh state."""
 
 
@@ -20,4 +20,4 @@ class ItemRefused(ValueError):
 
 
 # These errors refuse a single item of a node's request without affecting the other items.
-REFUSALS = (ItemRefused, EnvelopeError, WireError, CanonicalError, ServiceError)
+ITEM_ERRORS = (ItemRefused, EnvelopeError, WireError, CanonicalError, ServiceError)

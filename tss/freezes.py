@@ -10,73 +10,75 @@ from django.utils import timezone
 from quorate.db import BoundQuery, CompiledQuery
 from quorate.webhooks import outbox
 from tss.models import Freeze, ShareSet
-from tss.proofs import path_of, to_base64
+from tss.proofs import load_certificate_chain, to_base64
 from vaults.errors import wrong_state
 from vaults.models import Group, Node, Vault
 
-_OF_VAULT = CompiledQuery(
+_VAULT_FREEZES = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
 )
 # This query runs in every sync request.
-_STANDING = CompiledQuery(
+_NODE_FREEZES = CompiledQuery(
     lambda node: Freeze.objects.filter(lifted_at=None, vault__groups__holders__node=node).distinct()
 )
 
 
-def lift(vault: Vault, requested_at: datetime) -> None:
+def lift_freezes(vault: Vault, requested_at: datetime) -> None:
     """Lift the freezes that are older than `requested_at`, the creation time of an approved PolicyChange.
 
     Call it in the transaction that changes the policy.
     """
     active = Freeze.objects.filter(vault=vault, lifted_at=None, time__lt=requested_at)
     if active.update(lifted_at=timezone.now()):
-        announce(vault, "quorate.vault.unfrozen", "", None)
+        emit_freeze_event(vault, "quorate.vault.unfrozen", "", None)
 
 
-def holders(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
+def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
     """Select the nodes that may freeze these vaults: the holders of all groups that are not retired."""
     groups = Group.objects.filter(vault__in=vaults, retired_at=None)
     return Node.objects.filter(holders__group__in=groups).distinct()
 
 
-def of_vault(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `standing` runs, for `preload`."""
-    return _OF_VAULT.bind(vault=vault_id)
+def vault_freezes_query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `find_active_freeze` runs, for `preload`."""
+    return _VAULT_FREEZES.bind(vault=vault_id)
 
 
-def standing(vault_id: uuid.UUID) -> Freeze | None:
+def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:
     """Return the vault's oldest active freeze, or None if the vault is not frozen."""
-    return next(iter(of_vault(vault_id)()), None)
+    return next(iter(vault_freezes_query(vault_id)()), None)
 
 
 def check_not_frozen(vault: Vault) -> None:
     """Raise ServiceError 2029 if the vault is frozen."""
-    if (freeze := standing(vault.pk)) is not None:
+    if (freeze := find_active_freeze(vault.pk)) is not None:
         raise wrong_state(
             f"{freeze.node.name} has frozen the vault: a PolicyChange that its MainGroup approves lifts that"
         )
 
 
-def query(node: Node) -> BoundQuery:
-    """Return the query that `news` runs, for `preload`."""
-    return _STANDING.bind(node=node.pk)
+def node_freezes_query(node: Node) -> BoundQuery:
+    """Return the query that `list_freezes_for_node` runs, for `preload`."""
+    return _NODE_FREEZES.bind(node=node.pk)
 
 
-def news(node: Node) -> list[dict[str, Any]]:
+def list_freezes_for_node(node: Node) -> list[dict[str, Any]]:
     """Return the active freezes of the node's vaults, each with certificates proving that its signer is a
     holder.
     """
-    rows = _STANDING(node=node.pk)
-    return [{"freeze": row.word, "certificates": list(map(to_base64, _proof(row)))} for row in rows]
+    rows = _NODE_FREEZES(node=node.pk)
+    return [
+        {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
+    ]
 
 
-def _proof(row: Freeze) -> tuple[bytes, ...]:
+def _load_holder_proof(row: Freeze) -> tuple[bytes, ...]:
     sets = ShareSet.objects.filter(group__vault=row.vault_id, active=True, group__holders__node=row.node_id)
     tip = sets.values_list("certificate_hash", flat=True).first()
-    return path_of([tip]) if tip else ()
+    return load_certificate_chain([tip]) if tip else ()
 
 
-def announce(vault: Vault, type: str, reason: str, node: Node | None) -> None:
+def emit_freeze_event(vault: Vault, type: str, reason: str, node: Node | None) -> None:
     """Emit the webhook event for a frozen or unfrozen vault, in the transaction of the change."""
     data = {
         "data_type": "Freeze",

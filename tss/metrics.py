@@ -10,7 +10,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Metric
 from redis.exceptions import RedisError
 
-from quorate.runtime import heartbeats as runtime_heartbeats
+from quorate.runtime import heartbeats
 from tss import jobs
 from tss.models import (
     OPEN_STATES,
@@ -34,29 +34,29 @@ _BUCKETS = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 3600.0
 
 def collect() -> Iterator[Metric]:
     """Yield the metrics for heartbeats, jobs, requests, backups, decisions and ceremony phases."""
-    yield _alive()
-    yield from _jobs()
-    yield from _requests()
-    yield from _backups()
-    yield _decisions()
-    yield _phases()
+    yield _collect_heartbeats()
+    yield from _collect_jobs()
+    yield from _collect_requests()
+    yield from _collect_backups()
+    yield _collect_decisions()
+    yield _collect_phases()
 
 
-def _alive() -> Metric:
+def _collect_heartbeats() -> Metric:
     gauge = GaugeMetricFamily(
         "quorate_alive", "1 while worker, beat and sweeps give signs of life that Redis has.", labels=["part"]
     )
     try:
-        heartbeats = runtime_heartbeats.alive()
+        alive = heartbeats.check_alive()
     except RedisError:
-        heartbeats = dict.fromkeys(runtime_heartbeats.FRESH_S, False)
-    for part, is_alive in heartbeats.items():
+        alive = dict.fromkeys(heartbeats.MAX_AGE_S, False)
+    for part, is_alive in alive.items():
         gauge.add_metric([part], is_alive)
     return gauge
 
 
-def _jobs() -> Iterator[Metric]:
-    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", jobs.count())
+def _collect_jobs() -> Iterator[Metric]:
+    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", jobs.count_open_jobs())
     oldest = jobs.oldest_due_s()
     yield GaugeMetricFamily(
         "quorate_job_oldest_due_seconds",
@@ -65,26 +65,26 @@ def _jobs() -> Iterator[Metric]:
     )
 
 
-def _requests() -> Iterator[Metric]:
+def _collect_requests() -> Iterator[Metric]:
     still_open = TssRequest.objects.filter(state__in=OPEN_STATES)
-    yield _by_state("quorate_requests_open", "Open requests by state.", still_open, OPEN_STATES)
-    recent = TssRequest.objects.filter(pk__gte=_first_id(_DAY))
-    yield _by_state(
+    yield _count_by_state("quorate_requests_open", "Open requests by state.", still_open, OPEN_STATES)
+    recent = TssRequest.objects.filter(pk__gte=_lowest_request_id(_DAY))
+    yield _count_by_state(
         "quorate_requests_day", "Requests made in the last 24 hours by state.", recent, tuple(State)
     )
 
 
-def _backups() -> Iterator[Metric]:
+def _collect_backups() -> Iterator[Metric]:
     keyed = groups_in_use().values("vault").distinct().count()
-    safe = backup_status.recoverable().values("vault").distinct().count()
+    safe = backup_status.select_recoverable_groups().values("vault").distinct().count()
     vaults = GaugeMetricFamily(
         "quorate_vaults", "Vaults with a key, by whether backups would give it back.", labels=["recoverable"]
     )
     vaults.add_metric(["yes"], safe)
     vaults.add_metric(["no"], keyed - safe)
     yield vaults
-    late = Q(drilled_at=None) | Q(drilled_at__lt=backup_status.drill_limit())
-    counts = backup_status.holders().aggregate(
+    late = Q(drilled_at=None) | Q(drilled_at__lt=backup_status.get_restore_test_cutoff())
+    counts = backup_status.select_holders_with_backups().aggregate(
         missing=Count("pk", filter=Q(backed_up_at=None)), late=Count("node", filter=late, distinct=True)
     )
     yield GaugeMetricFamily(
@@ -95,7 +95,7 @@ def _backups() -> Iterator[Metric]:
     )
 
 
-def _by_state(name: str, help_text: str, rows: QuerySet[TssRequest], states: Iterable[State]) -> Metric:
+def _count_by_state(name: str, help_text: str, rows: QuerySet[TssRequest], states: Iterable[State]) -> Metric:
     counts = dict(rows.order_by().values_list("state").annotate(Count("pk")))
     gauge = GaugeMetricFamily(name, help_text, labels=["state"])
     for state in states:
@@ -103,17 +103,17 @@ def _by_state(name: str, help_text: str, rows: QuerySet[TssRequest], states: Ite
     return gauge
 
 
-def _decisions() -> Metric:
+def _collect_decisions() -> Metric:
     gauge = GaugeMetricFamily(
         "quorate_decisions_day", "Holders' decisions on requests of the last 24 hours.", labels=["decision"]
     )
-    recent = Approval.objects.filter(request_id__gte=_first_id(_DAY)).order_by()
+    recent = Approval.objects.filter(request_id__gte=_lowest_request_id(_DAY)).order_by()
     for decision, count in recent.values_list("decision").annotate(Count("pk")):
         gauge.add_metric([decision], count)
     return gauge
 
 
-def _phases() -> Metric:
+def _collect_phases() -> Metric:
     """Return a histogram of the phase durations of recent successful ceremonies.
 
     `approval` lasts from creation to approval, and `queue` until the ceremony starts. `round_k` lasts until
@@ -124,15 +124,15 @@ def _phases() -> Metric:
         "Phases of ceremonies that succeeded, of requests made in the last hour.",
         labels=["phase"],
     )
-    for phase, seconds in sorted(_durations().items()):
+    for phase, seconds in sorted(_measure_phases().items()):
         buckets = [(str(limit), sum(each <= limit for each in seconds)) for limit in _BUCKETS]
         family.add_metric([phase], [*buckets, ("+Inf", len(seconds))], sum(seconds))
     return family
 
 
-def _durations() -> dict[str, list[float]]:
+def _measure_phases() -> dict[str, list[float]]:
     """Return the durations in seconds of each phase of recent successful ceremonies, by phase name."""
-    recent = Ceremony.objects.filter(request_id__gte=_first_id(_HOUR), state=CeremonyState.SUCCEEDED)
+    recent = Ceremony.objects.filter(request_id__gte=_lowest_request_id(_HOUR), state=CeremonyState.SUCCEEDED)
     ceremonies = list(recent.order_by("-request_id").select_related("request")[:_MAX_CEREMONIES])
     ids = [row.request_id for row in ceremonies]
     approved = dict(
@@ -158,7 +158,7 @@ def _durations() -> dict[str, list[float]]:
     return durations
 
 
-def _first_id(age: timedelta) -> str:
+def _lowest_request_id(age: timedelta) -> str:
     """Return the lower bound of the ids of requests that are younger than `age`.
 
     A request id starts with its creation time, so the primary key serves as an index by time.

@@ -5,14 +5,14 @@ from django.urls import path
 from tss.nodes import handlers, history, http_views, introductions, policies, stream
 
 urlpatterns = [
-    path("node/v1/anchor", http_views.answering(handlers.anchor)),
-    path("node/v1/enrol", http_views.answering(handlers.enrol)),
-    path("node/v1/freeze", http_views.answering(handlers.freeze)),
-    path("node/v1/history", http_views.answering(history.compare)),
-    path("node/v1/introductions", http_views.answering(introductions.exchange)),
+    path("node/v1/anchor", http_views.make_threaded_view(handlers.handle_anchor)),
+    path("node/v1/enrol", http_views.make_threaded_view(handlers.handle_enrol)),
+    path("node/v1/freeze", http_views.make_threaded_view(handlers.handle_freeze)),
+    path("node/v1/history", http_views.make_threaded_view(history.handle_history)),
+    path("node/v1/introductions", http_views.make_threaded_view(introductions.handle_introductions)),
     path("node/v1/items", http_views.items),
-    path("node/v1/peers", http_views.answering(handlers.peers)),
-    path("node/v1/policies", http_views.answering(policies.exchange)),
-    path("node/v1/stream", stream.listen),
+    path("node/v1/peers", http_views.make_threaded_view(handlers.handle_peers)),
+    path("node/v1/policies", http_views.make_threaded_view(policies.handle_policies)),
+    path("node/v1/stream", stream.stream_events),
     path("node/v1/sync", http_views.sync),
 ]

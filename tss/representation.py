@@ -9,7 +9,7 @@ from django.urls import get_script_prefix, reverse
 
 from tss.models import Decision, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
-from tss.vote_tally import Tally, decisions_of, tallies
+from tss.vote_tally import Tally, get_holder_decisions, tally_votes
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
@@ -75,7 +75,7 @@ def _source(request: TssRequest) -> SourceGroup | None:
 
 
 def _approvals(request: TssRequest) -> ApprovalSummary:
-    decisions = decisions_of(request)
+    decisions = get_holder_decisions(request)
     received = sorted(node_id for node_id, decision in decisions.items() if decision == Decision.APPROVE)
     return {
         "needed": request.approvals_needed,
@@ -101,6 +101,6 @@ def tallies_or_empty(request: TssRequest, decisions: Mapping[str, str] | None = 
     A request with corrupt documents must still be able to end, and ending it serializes it.
     """
     try:
-        return tallies(request, decisions)
+        return tally_votes(request, decisions)
     except (CanonicalError, WireError):
         return ()

@@ -20,15 +20,15 @@ def prune() -> dict[str, int]:
     retention = timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
     event_retention = timedelta(seconds=settings.QUORATE["WEBHOOK_RETENTION_S"])
     return {
-        "signed_requests": _delete(SignedRequest.objects.filter(keep_until__lt=now)),
+        "signed_requests": _delete_in_batches(SignedRequest.objects.filter(keep_until__lt=now)),
         # A stalled ceremony needs its messages until it is completed or abandoned (R26).
-        "messages": _delete(
+        "messages": _delete_in_batches(
             Message.objects.filter(ceremony__finished_at__lt=now - retention).exclude(
                 ceremony__state=CeremonyState.STALLED
             )
         ),
         # Deleting an event also deletes its deliveries and their logs.
-        "events": _delete(
+        "events": _delete_in_batches(
             OutboxEvent.objects.filter(created_at__lt=now - event_retention, sequence__lt=_newest_sequence())
         ),
     }
@@ -43,7 +43,7 @@ def _newest_sequence() -> int:
     return newest or 0
 
 
-def _delete(rows: "QuerySet[Any]") -> int:
+def _delete_in_batches(rows: "QuerySet[Any]") -> int:
     deleted = 0
     while ids := list(rows.values_list("pk", flat=True)[:_BATCH]):
         deleted += rows.model._default_manager.filter(pk__in=ids).delete()[0]

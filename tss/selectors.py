@@ -13,7 +13,7 @@ from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Node, Organisation, Vault
 
-_ONE = CompiledQuery(
+_REQUEST = CompiledQuery(
     lambda organisation, request: TssRequest.objects.filter(organisation=organisation, pk=request)
 )
 
@@ -23,27 +23,30 @@ def count_scope(group_id: uuid.UUID | str) -> str:
     return f"tss_requests:{group_id}"
 
 
-def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
+def select_requests(organisation: Organisation) -> "QuerySet[TssRequest]":
     """Select the organisation's requests, prefetching what `tss.representation.serialize_request` reads."""
     rows = TssRequest.objects.filter(organisation=organisation)
     return rows.prefetch_related("approvals", "voters")
 
 
-def queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
+def request_queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
     """Return the queries that `get_request` runs, for `preload`."""
-    return [_ONE.bind(organisation=organisation.pk, request=request_id), approval_cache.query([request_id])]
+    return [
+        _REQUEST.bind(organisation=organisation.pk, request=request_id),
+        approval_cache.approvals_query([request_id]),
+    ]
 
 
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
     """Return a request of any type, with its approvals cached. Raises ServiceError 2028."""
-    bound_queries = queries(organisation, request_id)
+    bound_queries = request_queries(organisation, request_id)
     with preload(*bound_queries):
         found, approval_rows = (query() for query in bound_queries)
     if not found:
         raise not_found("TSS request")
     request: TssRequest = found[0]
     # The voters are loaded later, because they matter only if a member created the request (R14).
-    approval_cache.know_approvals(request, approval_rows)
+    approval_cache.cache_approvals(request, approval_rows)
     return request
 
 
@@ -55,17 +58,19 @@ def get_compatible_request(*, vault: Vault, request_id: str) -> TssRequest:
     return request
 
 
-def compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> "QuerySet[TssRequest]":
+def select_compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> "QuerySet[TssRequest]":
     """Select the requests that target the group and whose type exists in Cobo's API."""
-    return requests(vault.organisation).filter(vault=vault, target_group=group_id, type__in=COMPATIBLE_TYPES)
+    return select_requests(vault.organisation).filter(
+        vault=vault, target_group=group_id, type__in=COMPATIBLE_TYPES
+    )
 
 
-def number_of_group(group_id: uuid.UUID | str) -> int:
+def count_compatible_requests(group_id: uuid.UUID | str) -> int:
     """Return the number of the group's Cobo-compatible requests, from a stored counter."""
-    return row_counts.total(count_scope(group_id))
+    return row_counts.get_total(count_scope(group_id))
 
 
-def first_set(node: Node, vault_id: str) -> ShareSet | None:
+def find_first_share_set(node: Node, vault_id: str) -> ShareSet | None:
     """Return the vault's first share set, or None unless the vault belongs to the node's organisation."""
     sets = ShareSet.objects.filter(group__vault__organisation=node.organisation_id, previous_hash="")
     try:
@@ -74,7 +79,7 @@ def first_set(node: Node, vault_id: str) -> ShareSet | None:
         return None
 
 
-def described(rows: "QuerySet[TssRequest]", text: str) -> "QuerySet[TssRequest]":
+def filter_by_description(rows: "QuerySet[TssRequest]", text: str) -> "QuerySet[TssRequest]":
     """Filter requests by a case-insensitive search for `text` in their description.
 
     SQLite has no trigram index, so it matches only the start of the description. Migration 0002 creates the
@@ -82,14 +87,14 @@ def described(rows: "QuerySet[TssRequest]", text: str) -> "QuerySet[TssRequest]"
     """
     if connection.vendor != "postgresql":
         return rows.filter(description__istartswith=text)
-    if numbers := _five_digits(text):
+    if numbers := _extract_digit_runs(text):
         # LIKE is avoided, because the planner would then read the trigram index as well.
         rows = rows.alias(place=StrIndex(Upper("description"), Upper(Value(text))))
-        return rows.filter(_HoldsNumbers("description", Value(numbers)), place__gt=0)
+        return rows.filter(_ContainsDigitRuns("description", Value(numbers)), place__gt=0)
     return rows.filter(description__icontains=text)
 
 
-class _HoldsNumbers(Func):
+class _ContainsDigitRuns(Func):
     """An SQL condition that is true if a text contains all the given runs of five digits."""
 
     template = "five_digits(%(expressions)s::integer[]"
@@ -97,7 +102,7 @@ class _HoldsNumbers(Func):
     output_field = BooleanField()
 
 
-def _five_digits(text: str) -> list[int]:
+def _extract_digit_runs(text: str) -> list[int]:
     """Return every run of five digits in the text, as the SQL function `five_digits` does."""
     runs = (text[at : at + 5] for at in range(len(text) - 4))
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]

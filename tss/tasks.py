@@ -11,7 +11,7 @@ from tss.services import scheduled_refresh
 @shared_task(name=jobs.DO_JOB)
 def do_job(kind: str, reference: str) -> None:
     """Run the step that is due for a request or a ceremony."""
-    driver.run(jobs.JobKind(kind), reference)
+    driver.run_due_step(jobs.JobKind(kind), reference)
 
 
 @shared_task(name="tss.tasks.run_job")
@@ -22,11 +22,11 @@ def run_job(job_id: int) -> None:
 @shared_task(name="tss.tasks.sweep")
 def sweep() -> None:
     """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""
-    for kind, reference in jobs.due():
-        jobs.deliver(kind, reference)
+    for kind, reference in jobs.list_due_jobs():
+        jobs.enqueue_job(kind, reference)
     services.expire_overdue()
-    scheduled_refresh.refresh_due()
-    heartbeats.give(heartbeats.SWEEP)
+    scheduled_refresh.request_due_refreshes()
+    heartbeats.record(heartbeats.SWEEP)
 
 
 @shared_task(name="tss.tasks.prune")

@@ -3,13 +3,13 @@
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from tss.approval_cache import approvals_of, voters_of
-from tss.documents import need_passkey, votes_of
+from tss.approval_cache import get_approvals, get_voters
+from tss.documents import find_passkey_holders, get_required_votes
 from tss.models import Decision, SignedBy, TssRequest
 from wire.approval import REJECT, WITHDRAW
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.required_approvals import SOURCE, Vote
+from wire.required_approvals import SOURCE, RequiredVote
 
 
 @dataclass(frozen=True)
@@ -20,7 +20,7 @@ class Tally:
     and holders that rejected or withdrew. `received` has those among them that approved.
     """
 
-    vote: Vote
+    vote: RequiredVote
     counting: tuple[str, ...]
     received: tuple[str, ...]
 
@@ -29,16 +29,16 @@ class Tally:
         return len(self.received) >= self.vote.needed
 
 
-def decisions_of(request: TssRequest) -> dict[str, str]:
+def get_holder_decisions(request: TssRequest) -> dict[str, str]:
     """Return each holder's effective decision, by node id. Reads the request's approvals.
 
     An approval is effective once it has every signature that the holder's card requires. A rejection or
     withdrawal needs only one signature (R13).
     """
     by_node: dict[str, dict[str, str]] = {}
-    for row in approvals_of(request):
+    for row in get_approvals(request):
         by_node.setdefault(row.node_id, {})[row.kind] = row.decision
-    by_passkey = _need_passkey(request)
+    by_passkey = _get_passkey_holders(request)
     decisions = {}
     for node_id, by_kind in by_node.items():
         vetoes = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
@@ -50,13 +50,13 @@ def decisions_of(request: TssRequest) -> dict[str, str]:
     return decisions
 
 
-def lacking_signatures(request: TssRequest) -> dict[str, str]:
+def find_missing_signatures(request: TssRequest) -> dict[str, str]:
     """Return the missing kind of signature (`SignedBy`) of each half-signed approval, by node id."""
     approved_kinds: dict[str, set[str]] = {}
-    for row in approvals_of(request):
+    for row in get_approvals(request):
         if row.decision == Decision.APPROVE:
             approved_kinds.setdefault(row.node_id, set()).add(row.kind)
-    by_passkey = _need_passkey(request)
+    by_passkey = _get_passkey_holders(request)
     return {
         node_id: str(SignedBy.NODE if kinds == {SignedBy.PASSKEY} else SignedBy.PASSKEY)
         for node_id, kinds in approved_kinds.items()
@@ -64,19 +64,22 @@ def lacking_signatures(request: TssRequest) -> dict[str, str]:
     }
 
 
-def tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
+def tally_votes(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
     """Return the tally of each vote that the request must win. Reads the voters if a member made the request.
 
-    `decisions` is the result of `decisions_of`, if the caller already has it. Raises CanonicalError or
-    WireError if the stored documents are corrupt.
+    `decisions` is the result of `get_holder_decisions`, if the caller already has it. Raises CanonicalError
+    or WireError if the stored documents are corrupt.
     """
     if decisions is None:
-        decisions = decisions_of(request)
+        decisions = get_holder_decisions(request)
     refused = {node_id for node_id, decision in decisions.items() if decision != Decision.APPROVE}
-    return tuple(_tally(vote, refused | _own(request, vote), decisions) for vote in votes_of(request))
+    return tuple(
+        _tally_vote(vote, refused | _find_requester_nodes(request, vote), decisions)
+        for vote in get_required_votes(request)
+    )
 
 
-def least_voters(votes: Collection[Vote]) -> int:
+def count_minimum_voters(votes: Collection[RequiredVote]) -> int:
     """Return the fewest distinct holders that can win all votes, where a holder may count in two votes."""
     total = sum(vote.needed for vote in votes)
     if len(votes) < 2:
@@ -86,24 +89,24 @@ def least_voters(votes: Collection[Vote]) -> int:
     return total - min(both, first.needed, second.needed)
 
 
-def _tally(vote: Vote, excluded: Collection[str], decisions: Collection[str]) -> Tally:
+def _tally_vote(vote: RequiredVote, excluded: Collection[str], decisions: Collection[str]) -> Tally:
     counting = tuple(node_id for node_id in vote.node_ids if node_id not in excluded)
     return Tally(vote, counting, tuple(node_id for node_id in counting if node_id in decisions))
 
 
-def _need_passkey(request: TssRequest) -> Collection[str]:
+def _get_passkey_holders(request: TssRequest) -> Collection[str]:
     try:
-        return need_passkey(request.manifest, request.source_manifest)
+        return find_passkey_holders(request.manifest, request.source_manifest)
     except (CanonicalError, WireError):
         return set()  # The documents are corrupt, so no vote on this request counts anyway.
 
 
-def _own(request: TssRequest, vote: Vote) -> set[str]:
+def _find_requester_nodes(request: TssRequest, vote: RequiredVote) -> set[str]:
     """Return the requester's own nodes among the source holders (R14). A service account owns no nodes."""
     if vote.side != SOURCE or request.requester_member_id is None:
         return set()
     return {
         node_id
-        for node_id, voter in voters_of(request).items()
+        for node_id, voter in get_voters(request).items()
         if voter.source and not voter.counts_as_source
     }

@@ -8,18 +8,18 @@ from quorate.webhooks import outbox
 from tss.models import Approval, Decision, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 
-_DECIDED = {
+_DECISION_EVENTS = {
     Decision.APPROVE: "quorate.approval.approved",
     Decision.REJECT: "quorate.approval.rejected",
     Decision.WITHDRAW: "quorate.approval.withdrawn",
 }
 
 
-def decided(request: TssRequest, approval: Approval) -> None:
+def emit_decision(request: TssRequest, approval: Approval) -> None:
     """Emit the event for a holder's approval, rejection or withdrawal."""
     outbox.emit(
         organisation_id=str(request.organisation_id),
-        type=_DECIDED[Decision(approval.decision)],
+        type=_DECISION_EVENTS[Decision(approval.decision)],
         data={
             "data_type": "Approval",
             "tss_request_id": request.id,
@@ -32,17 +32,17 @@ def decided(request: TssRequest, approval: Approval) -> None:
     )
 
 
-def set_activated(share_set: ShareSet) -> None:
+def emit_set_activated(share_set: ShareSet) -> None:
     """Emit the event for a certified share set that has become active."""
-    _set(share_set, "activated")
+    _emit_share_set_event(share_set, "activated")
 
 
-def set_superseded(share_set: ShareSet) -> None:
+def emit_set_superseded(share_set: ShareSet) -> None:
     """Emit the event for a share set that is no longer active."""
-    _set(share_set, "superseded")
+    _emit_share_set_event(share_set, "superseded")
 
 
-def set_stated(statement: SetStatement) -> None:
+def emit_share_statement(statement: SetStatement) -> None:
     """Emit the event for a holder's statement that it erased or abandoned its share."""
     request = statement.ceremony.request
     outbox.emit(
@@ -58,7 +58,7 @@ def set_stated(statement: SetStatement) -> None:
     )
 
 
-def group_updated(group: Group) -> None:
+def emit_group_updated(group: Group) -> None:
     """Emit the event for a group that has new shares or a new role, or was superseded."""
     group = Group.objects.select_related("vault").get(pk=group.pk)
     outbox.emit(
@@ -79,7 +79,7 @@ def group_updated(group: Group) -> None:
     )
 
 
-def _set(share_set: ShareSet, action: str) -> None:
+def _emit_share_set_event(share_set: ShareSet, action: str) -> None:
     group = share_set.group
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),

@@ -36,7 +36,7 @@ class Actor:
     def system(cls, name: str) -> "Actor":
         return cls(f"system:{name}")
 
-    def did(
+    def record_audit_event(
         self, act: str, subject: str, detail: Mapping[str, object], organisation_id: UUID | str | None = None
     ) -> None:
         """Record an action of this actor in the audit log.

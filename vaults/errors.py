@@ -27,7 +27,7 @@ class ErrorCode(IntEnum):
     IDEMPOTENCY_MISMATCH = 12009
 
 
-STATUS = {
+HTTP_STATUS = {
     ErrorCode.INTERNAL: 500,
     ErrorCode.METHOD_UNSUPPORTED: 405,
     ErrorCode.MISSING: 400,
@@ -59,10 +59,10 @@ class ServiceError(Exception):
 
     @property
     def status(self) -> int:
-        return STATUS[self.code]
+        return HTTP_STATUS[self.code]
 
 
-class TooMany(ServiceError):
+class RateLimitError(ServiceError):
     """The client has exceeded a limit. `retry_after` is the value of the Retry-After header, in whole
     seconds.
     """

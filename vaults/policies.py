@@ -7,16 +7,16 @@ from django.conf import settings
 
 from vaults.errors import invalid
 from vaults.models import Vault
-from wire.address_book import EMPTY
+from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.fields import WireError
-from wire.intent import ERASE, EXPORT, IMPORT, TYPES
+from wire.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
 from wire.vault_policy import VaultPolicy
 
 # Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
-_FIRST_CREATORS = ("admin", "operator", "robot")
+_DEFAULT_CREATORS = ("admin", "operator", "robot")
 # Nobody may create these request types until a policy change enables them. Nodes older than 0.3.0 cannot
 # parse a policy that mentions Erase.
-_OFF = (IMPORT, EXPORT, ERASE)
+_DISABLED_BY_DEFAULT = (IMPORT, EXPORT, ERASE)
 # Users may change these fields. The other fields identify the vault and the previous policy. `book` is the
 # address book.
 RULES = (
@@ -29,14 +29,16 @@ RULES = (
     "book",
     "spending",
 )
-_SPANS = ("request_lifetime", "erase_grace")
+_DURATION_RULES = ("request_lifetime", "erase_grace")
 
 
-def first(vault_id: str) -> VaultPolicy:
+def initial_policy(vault_id: str) -> VaultPolicy:
     """Return the policy of a new vault, with defaults from the settings."""
     return VaultPolicy(
         vault_id=vault_id,
-        creators=dict.fromkeys((type for type in TYPES if type not in _OFF), _FIRST_CREATORS),
+        creators=dict.fromkeys(
+            (type for type in REQUEST_TYPES if type not in _DISABLED_BY_DEFAULT), _DEFAULT_CREATORS
+        ),
         request_lifetime=settings.QUORATE["REQUEST_LIFETIME_MS"],
         required_approvals=settings.QUORATE["REQUIRED_APPROVALS"],
         erase_grace=settings.QUORATE["ERASE_GRACE_MS"],
@@ -44,12 +46,12 @@ def first(vault_id: str) -> VaultPolicy:
     )
 
 
-def current(vault: Vault) -> VaultPolicy:
+def current_policy(vault: Vault) -> VaultPolicy:
     """Return the vault's current policy."""
     return VaultPolicy.parse(vault.policy.encode())
 
 
-def amended(
+def apply_changes(
     policy: VaultPolicy, changes: Mapping[str, Any], *, predecessor: bytes, path: str = "policy"
 ) -> VaultPolicy:
     """Return a copy of `policy` with `changes` applied.
@@ -68,7 +70,7 @@ def amended(
     if unknown := sorted(set(changes) - set(RULES)):
         raise invalid(at(unknown[0]), f"is none of {', '.join(RULES)}")
     updates = {name: changes[name] for name in RULES if changes.get(name) is not None}
-    for name in _SPANS:
+    for name in _DURATION_RULES:
         # This detects a value in seconds: whole hours in seconds are rarely also whole minutes in
         # milliseconds.
         if isinstance(value := updates.get(name), int) and value % 3600 == 0 and value % 60_000:
@@ -79,7 +81,7 @@ def amended(
         }
     document = policy.to_json() | updates | {"predecessor": predecessor.hex()}
     # The canonical form, which is hashed, omits an empty address book and empty spending limits.
-    if document.get("book") == EMPTY.to_json():
+    if document.get("book") == EMPTY_ADDRESS_BOOK.to_json():
         del document["book"]
     if document.get("spending") == []:
         del document["spending"]

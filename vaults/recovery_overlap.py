@@ -7,7 +7,7 @@ from vaults.models import Group, GroupStatus, GroupType
 from wire.manifest import Manifest
 
 
-def overlap(recovery: Manifest, main: Manifest) -> str:
+def overlap_warning(recovery: Manifest, main: Manifest) -> str:
     """Return a warning if at most one Recovery holder is outside the Main group, and otherwise ""."""
     others = len(set(recovery.node_ids) - set(main.node_ids))
     if others > 1:
@@ -18,7 +18,7 @@ def overlap(recovery: Manifest, main: Manifest) -> str:
     )
 
 
-def overlap_of(group: Group) -> str:
+def overlap_warning_for_group(group: Group) -> str:
     """Return the warning if `group` is a Recovery group that overlaps the active Main group, and otherwise
     "".
     """
@@ -26,8 +26,8 @@ def overlap_of(group: Group) -> str:
         vault=group.vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
     )
     main = active.first() if group.type == GroupType.RECOVERY else None
-    return overlap(_roster(group), _roster(main)) if main is not None else ""
+    return overlap_warning(_parse_manifest(group), _parse_manifest(main)) if main is not None else ""
 
 
-def _roster(group: Group) -> Manifest:
+def _parse_manifest(group: Group) -> Manifest:
     return Manifest.parse(group.manifest.encode())

@@ -9,10 +9,10 @@ from django.utils import timezone
 from mpc.xpub import ExtendedPublicKey
 from vaults import policies, responses
 from vaults.models import ApiKey, Group, GroupStatus, Holder, HolderStatus, Node, NodeKind, Project, Vault
-from wire.address_list import Wanted, address_list
+from wire.address_list import AddressQuery, list_addresses
 
 
-def milliseconds(time: datetime) -> int:
+def to_milliseconds(time: datetime) -> int:
     """Return the time in Unix milliseconds."""
     return int(time.timestamp() * 1000)
 
@@ -24,7 +24,7 @@ def project(row: Project) -> responses.Project:
         "name": row.name,
         "participants": row.participants,
         "threshold": row.threshold,
-        "created_timestamp": milliseconds(row.created_at),
+        "created_timestamp": to_milliseconds(row.created_at),
     }
 
 
@@ -37,12 +37,12 @@ def vault(row: Vault) -> responses.Vault:
         "name": row.name,
         "type": row.type,
         "root_pubkeys": [{"root_pubkey": key.root_extended_public_key, "curve": key.curve} for key in keys],
-        "created_timestamp": milliseconds(row.created_at),
-        "exported_timestamp": milliseconds(exported) if (exported := exported_at(row)) else None,
+        "created_timestamp": to_milliseconds(row.created_at),
+        "exported_timestamp": to_milliseconds(exported) if (exported := exported_at(row)) else None,
     }
 
 
-def addresses(row: Vault, query: Wanted) -> responses.AddressList:
+def addresses(row: Vault, query: AddressQuery) -> responses.AddressList:
     """Derive the vault's addresses. Like its root keys, they are only the coordinator's claim (R3).
 
     Raises WireError.
@@ -50,7 +50,7 @@ def addresses(row: Vault, query: Wanted) -> responses.AddressList:
     keys = row.root_keys.all()
     roots = [ExtendedPublicKey.parse(key.root_extended_public_key, key.curve.lower()) for key in keys]
     # Nodes print the same list, so `wire` builds it, and `wire` cannot import the response type.
-    return cast(responses.AddressList, address_list(roots, query))
+    return cast(responses.AddressList, list_addresses(roots, query))
 
 
 def exported_at(row: Vault) -> datetime | None:
@@ -67,13 +67,13 @@ def group(row: Group) -> responses.KeyShareHolderGroup:
         "participants": row.participants,
         "threshold": row.threshold,
         "status": row.status,
-        "created_timestamp": milliseconds(row.created_at),
+        "created_timestamp": to_milliseconds(row.created_at),
         "vault_id": str(row.vault_id),
         "manifest_hash": row.manifest_hash,
         "epoch": row.epoch,
         "retired": row.retired_at is not None,
         "refresh_every_days": row.refresh_every.days if row.refresh_every else None,
-        "next_refresh_timestamp": milliseconds(row.next_refresh_at) if row.next_refresh_at else None,
+        "next_refresh_timestamp": to_milliseconds(row.next_refresh_at) if row.next_refresh_at else None,
     }
     if row.status != GroupStatus.NEW:
         result["tss_key_share_groups"] = [
@@ -92,7 +92,7 @@ def holder(row: Holder) -> responses.KeyShareHolder:
         "name": row.name,
         "tss_node_id": row.node_id,
         "type": holder_type(row.node),
-        "online": online(row.node),
+        "online": is_online(row.node),
         "signer": row.signer,
         "status": row.status,
         "replacement_tss_node_id": row.replacement_id,
@@ -122,7 +122,7 @@ def membership(row: Holder) -> responses.GroupMembership:
 
 def policy(row: Vault) -> responses.Policy:
     """Serialize the vault's current policy (R12)."""
-    document = policies.current(row)
+    document = policies.current_policy(row)
     return {
         "vault_id": str(row.id),
         "policy": document.to_json(),
@@ -137,7 +137,7 @@ def service_holder(node: Node) -> responses.KeyShareHolder:
         "name": node.name,
         "tss_node_id": node.tss_node_id,
         "type": holder_type(node),
-        "online": online(node),
+        "online": is_online(node),
         "signer": True,
         "status": HolderStatus.VALID,
         "replacement_tss_node_id": None,
@@ -149,7 +149,7 @@ def holder_type(node: Node) -> str:
     return "Cobo" if node.kind == NodeKind.SERVICE else "API"
 
 
-def online(node: Node) -> bool:
+def is_online(node: Node) -> bool:
     """Return whether the node has contacted the coordinator in the last NODE_ONLINE_S seconds."""
     seen = node.last_seen_at
     return seen is not None and (timezone.now() - seen).total_seconds() <= settings.QUORATE["NODE_ONLINE_S"]
@@ -162,9 +162,9 @@ def api_key(row: ApiKey) -> responses.ApiKey:
         "key": row.public_key,
         "callback_url": "",
         "valid_ips": list(row.valid_ips),
-        "created_timestamp": milliseconds(row.created_at),
-        "updated_timestamp": milliseconds(row.updated_at),
-        "expired_timestamp": milliseconds(row.expires_at) if row.expires_at else None,
+        "created_timestamp": to_milliseconds(row.created_at),
+        "updated_timestamp": to_milliseconds(row.updated_at),
+        "expired_timestamp": to_milliseconds(row.expires_at) if row.expires_at else None,
         "role_scopes": [],
         "scopes": list(row.scopes),
     }

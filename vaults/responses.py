@@ -9,7 +9,7 @@ from typing import Annotated, Any, Generic, NotRequired, TypedDict, TypeVar
 
 from msgspec import Meta
 
-from chains.address_types import KINDS
+from chains.address_types import ADDRESS_TYPES
 from vaults import models
 
 T = TypeVar("T")
@@ -98,7 +98,7 @@ class AddressAttestation(TypedDict):
 
 
 class AddressList(TypedDict):
-    chain: Annotated[str, one_of(*KINDS)]
+    chain: Annotated[str, one_of(*ADDRESS_TYPES)]
     type: str
     descriptors: Annotated[list[str], doc("Bitcoin only: one for both receiving and change, then one each")]
     addresses: list[DerivedAddress]

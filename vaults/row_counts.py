@@ -6,7 +6,7 @@ from django.db.models import F
 from vaults.models import RowCount
 
 
-def count(scope: str, by: int = 1) -> None:
+def increment(scope: str, by: int = 1) -> None:
     """Add `by` to the counter of `scope`, inside the transaction that adds or removes the rows."""
     rows = RowCount.objects.filter(scope=scope)
     if rows.update(count=F("count") + by):
@@ -18,7 +18,7 @@ def count(scope: str, by: int = 1) -> None:
         rows.update(count=F("count") + by)
 
 
-def total(scope: str) -> int:
+def get_total(scope: str) -> int:
     """Return the number of rows in the list that `scope` identifies."""
     row = RowCount.objects.filter(scope=scope).first()
     return row.count if row else 0

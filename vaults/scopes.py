@@ -25,7 +25,7 @@ READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 # Members with these roles may vote with a passkey for the holders that they own.
 VOTING_ROLES = (Role.ADMIN, Role.OPERATOR, Role.APPROVER)
 
-_OF_ROLE: dict[str, tuple[str, ...]] = {
+_SCOPES_BY_ROLE: dict[str, tuple[str, ...]] = {
     Role.ADMIN: ALL_SCOPES,
     Role.OPERATOR: ALL_SCOPES,
     # Approvers vote with their nodes and passkeys, not through the API.
@@ -34,7 +34,7 @@ _OF_ROLE: dict[str, tuple[str, ...]] = {
 }
 
 
-def allowed(api_key: ApiKey, scope: str) -> bool:
+def has_scope(api_key: ApiKey, scope: str) -> bool:
     """Return whether the API key has `scope` and its member's current role allows it.
 
     The key of a service account has no member, so only its own scopes count.
@@ -46,4 +46,4 @@ def allowed(api_key: ApiKey, scope: str) -> bool:
 
 def role_allows(role: str, scope: str) -> bool:
     """Return whether a member with `role` may use `scope`, through an API key or in the dashboard."""
-    return scope in _OF_ROLE[role]
+    return scope in _SCOPES_BY_ROLE[role]

@@ -28,7 +28,7 @@ def parse_id(text: str) -> uuid.UUID | None:
     return value if str(value) == text.lower() else None
 
 
-def _by_id(rows: QuerySet[M], text: str) -> M | None:
+def _find_by_id(rows: QuerySet[M], text: str) -> M | None:
     key = parse_id(text)
     return None if key is None else rows.filter(pk=key).first()
 
@@ -39,7 +39,7 @@ def projects(*, organisation: Organisation) -> "QuerySet[Project]":
 
 def get_project(*, organisation: Organisation, project_id: str) -> Project:
     """Return the organisation's project with this id. Raises ServiceError 2028 if there is none."""
-    project = _by_id(projects(organisation=organisation), project_id)
+    project = _find_by_id(projects(organisation=organisation), project_id)
     if project is None:
         raise not_found("project")
     return project
@@ -73,7 +73,7 @@ def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:
 
 def groups(*, vault: Vault, types: Collection[str] = ()) -> "QuerySet[Group]":
     """Return the vault's groups that are neither deleted nor superseded, optionally filtered by `types`."""
-    rows = _groups(vault).filter(retired_at=None)
+    rows = _groups_with_holders(vault).filter(retired_at=None)
     return rows.filter(type__in=types) if types else rows
 
 
@@ -87,24 +87,24 @@ def get_group(*, vault: Vault, group_id: str) -> Group:
 
     A superseded Main group is still returned, with the status Unavailable.
     """
-    group = _by_id(known_groups(vault), group_id)
+    group = _find_by_id(addressable_groups(vault), group_id)
     if group is None:
         raise not_found("key share holder group")
     return group
 
 
-def known_groups(vault: Vault) -> "QuerySet[Group]":
+def addressable_groups(vault: Vault) -> "QuerySet[Group]":
     """Return the vault's groups that can be fetched by id, which includes superseded Main groups."""
-    return _groups(vault).filter(Q(retired_at=None) | Q(status=GroupStatus.UNAVAILABLE))
+    return _groups_with_holders(vault).filter(Q(retired_at=None) | Q(status=GroupStatus.UNAVAILABLE))
 
 
-def _groups(vault: Vault) -> "QuerySet[Group]":
+def _groups_with_holders(vault: Vault) -> "QuerySet[Group]":
     return Group.objects.filter(vault=vault).prefetch_related(
         Prefetch("holders", Holder.objects.select_related("node")), "key_share_groups"
     )
 
 
-def get_member(*, group: Group, tss_node_id: str) -> Holder:
+def get_group_holder(*, group: Group, tss_node_id: str) -> Holder:
     """Return the node's holder row in `group`. Raises ServiceError 2028 if there is none."""
     holder = Holder.objects.filter(group=group, node=tss_node_id).first()
     if holder is None:
@@ -175,13 +175,13 @@ def holders_scope(vault_id: uuid.UUID) -> str:
     return f"holders:{vault_id}"
 
 
-def number_of_holders(*, vault: Vault, groups: list[Group] | None = None) -> int:
+def count_holders(*, vault: Vault, groups: list[Group] | None = None) -> int:
     """Return the number of rows that `holders` returns for the same arguments.
 
     A filter lists only a few groups, so their sizes are added up instead of using a counter.
     """
     if groups is None:
-        return row_counts.total(holders_scope(vault.id))
+        return row_counts.get_total(holders_scope(vault.id))
     ids = [group.id for group in groups]
     listed = Group.objects.filter(pk__in=ids, retired_at=None)
     return listed.aggregate(total=Sum("participants"))["total"] or 0

@@ -10,25 +10,25 @@ from vaults.errors import invalid, missing
 _SPACES = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
 
 
-def read_name(value: str, *, field: str, max_length: int) -> str:
-    """Validate a name and return its normalized form (see `same_name`).
+def validate_name(value: str, *, field: str, max_length: int) -> str:
+    """Validate a name and return its normalized form (see `normalize_name`).
 
     Raises ServiceError unless the name has 1 to `max_length` visible characters and no leading or trailing
     space.
     """
     if not value:
         raise missing(field)
-    name = same_name(value)
+    name = normalize_name(value)
     if len(name) > max_length:
         raise invalid(field, f"must have at most {max_length} characters")
     if name != name.strip():
         raise invalid(field, "must not begin or end with a space")
-    if any(_invisible(before, character) for before, character in pairwise(f" {name}")):
+    if any(_is_invisible(before, character) for before, character in pairwise(f" {name}")):
         raise invalid(field, "must not contain control characters, or others that nobody sees")
     return name
 
 
-def same_name(value: str) -> str:
+def normalize_name(value: str) -> str:
     """Return a name in the form that is stored and searched: Unicode NFC, with single ASCII spaces."""
     return _SPACES.sub(" ", unicodedata.normalize("NFC", value))
 
@@ -46,12 +46,12 @@ def check_text(value: str, *, field: str, max_length: int) -> str:
     return value
 
 
-def read_list(text: str) -> list[str]:
+def split_commas(text: str) -> list[str]:
     """Split `text` at commas, strip each item and drop the empty items."""
     return [entry for item in text.split(",") if (entry := item.strip())]
 
 
-def _invisible(before: str, character: str) -> bool:
+def _is_invisible(before: str, character: str) -> bool:
     """Return whether `character` is invisible when it follows the character `before`."""
     # Cc are control characters, Cf are bidirectional overrides and zero-width characters, Cs are surrogates,
     # and Zl and Zp are line and paragraph separators.

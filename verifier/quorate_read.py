@@ -32,14 +32,14 @@ else:
 NETWORK = "the network"
 
 
-class Unclear(Exception):
+class DecodeError(Exception):
     """The bytes are not valid in the format that the decoder expects."""
 
 
 def expect(condition: bool) -> None:
-    """Raise `Unclear` unless `condition` is true."""
+    """Raise `DecodeError` unless `condition` is true."""
     if not condition:
-        raise Unclear
+        raise DecodeError
 
 
 # --- What a signature can do --------------------------------------------------------------------------------
@@ -71,7 +71,7 @@ class Effect:
 
 
 @dataclass(frozen=True)
-class Pay(Effect):
+class PaymentEffect(Effect):
     """A payment.
 
     An empty `payer` means the signing key, as do an empty `owner` and `caller` in the classes below.
@@ -89,11 +89,11 @@ class Pay(Effect):
 
 
 @dataclass(frozen=True)
-class Allow(Effect):
+class AllowanceEffect(Effect):
     """An allowance that lets `spender` take an asset.
 
     `amount` is None for an unlimited allowance. With `more`, it is added to the existing allowance. `until`
-    is the expiry in Unix seconds, or None for no expiry. `deadline` is as in `Pay`.
+    is the expiry in Unix seconds, or None for no expiry. `deadline` is as in `PaymentEffect`.
     """
 
     asset: Asset
@@ -107,7 +107,7 @@ class Allow(Effect):
 
 
 @dataclass(frozen=True)
-class Call(Effect):
+class ContractCallEffect(Effect):
     """A contract call whose effect is unknown."""
 
     chain: str
@@ -118,7 +118,7 @@ class Call(Effect):
 
 
 @dataclass(frozen=True)
-class Owners(Effect):
+class OwnerChangeEffect(Effect):
     """A change of a Safe's owners. `threshold` is None if the threshold does not change."""
 
     chain: str
@@ -130,14 +130,14 @@ class Owners(Effect):
 
 
 @dataclass(frozen=True)
-class Text(Effect):
+class TextEffect(Effect):
     """A human-readable text that is signed."""
 
     text: str
 
 
 @dataclass(frozen=True)
-class Unknown(Effect):
+class UnknownEffect(Effect):
     """Something that cannot be decoded. `takeover` means that it may give away control of a Safe."""
 
     why: str
@@ -158,7 +158,7 @@ CHAINS = {
 }
 
 
-def spoken(chain: str) -> str:
+def chain_name(chain: str) -> str:
     """Return the display name of a chain."""
     return CHAINS.get(chain, (chain, ""))[0]
 
@@ -167,11 +167,11 @@ def spoken(chain: str) -> str:
 class Book:
     """The address book in the vault's policy.
 
-    Both mappings are keyed by (chain, address). `payees` gives a recipient's name, and `tokens` gives a
+    Both mappings are keyed by (chain, address). `recipients` gives a recipient's name, and `tokens` gives a
     token's symbol and decimals.
     """
 
-    payees: Mapping[tuple[str, str], str]
+    recipients: Mapping[tuple[str, str], str]
     tokens: Mapping[tuple[str, str], tuple[str, int]]
 
     @classmethod
@@ -185,25 +185,25 @@ class Book:
         }
         return cls(payees, tokens)
 
-    def named(self, chain: str, address: str, token: str = "") -> str:
+    def describe_address(self, chain: str, address: str, token: str = "") -> str:
         """Return the full address with its recipient's name, or with a warning if it only resembles a
         recipient.
 
         `token` is the contract of the token that is paid, which identifies a recipient's Solana token
         account.
         """
-        for (listed_chain, owner), name in self.payees.items():
+        for (listed_chain, owner), name in self.recipients.items():
             if token and chain == listed_chain == "Solana" and address[14:] in token_accounts(owner, token):
                 return f"{name} ({address})"
-        if (chain, address) in self.payees:
-            return f"{self.payees[chain, address]} ({address})"
-        for (_, listed_address), name in reversed(list(self.payees.items())):
-            if ends(listed_address) == ends(address):
+        if (chain, address) in self.recipients:
+            return f"{self.recipients[chain, address]} ({address})"
+        for (_, listed_address), name in reversed(list(self.recipients.items())):
+            if address_ends(listed_address) == address_ends(address):
                 warning = f" (MIND: this only looks like {name}, which is {listed_address})"
                 return address + warning * (listed_address != address)
         return address
 
-    def money(self, asset: Asset) -> tuple[str, int] | None:
+    def symbol_and_decimals(self, asset: Asset) -> tuple[str, int] | None:
         """Return the asset's symbol and decimals, or None if they are unknown."""
         if asset.number is not None:
             return None
@@ -216,21 +216,29 @@ class Book:
 NO_BOOK = Book({}, {})
 
 
-def ends(address: str) -> tuple[str, str]:
+def address_ends(address: str) -> tuple[str, str]:
     """Return the characters that users compare: three after the common prefix, and the last three."""
     rest = re.sub("^(0x|bc1.|[a-z]{2,20}1)", "", address).lower()
     return rest[:3], rest[-3:]
 
 
-def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[Reading]) -> int:
+def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[DecodedPayload]) -> int:
     """Return the approvals that the policy's spending tiers require for these payloads together, or 0."""
     book, paid = Book.of(policy), dict[str, Fraction]()
     unknown = False
     for effect in (effect for payload in payloads for effect in payload.effects):
-        if isinstance(effect, Text):
+        if isinstance(effect, TextEffect):
             continue
-        token_info = book.money(effect.asset) if isinstance(effect, (Pay, Allow)) else None
-        if token_info is None or not isinstance(effect, (Pay, Allow)) or effect.amount is None:
+        token_info = (
+            book.symbol_and_decimals(effect.asset)
+            if isinstance(effect, (PaymentEffect, AllowanceEffect))
+            else None
+        )
+        if (
+            token_info is None
+            or not isinstance(effect, (PaymentEffect, AllowanceEffect))
+            or effect.amount is None
+        ):
             unknown = True
             continue
         paid[token_info[0]] = paid.get(token_info[0], Fraction(0)) + Fraction(
@@ -246,83 +254,89 @@ def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[Reading]) -> 
 
 def say(effect: Effect, book: Book = NO_BOOK) -> str:
     """Describe an effect in one sentence, with exact amounts and full addresses."""
-    phrase, chain, actor = phrase_of(effect, book), "", ""
-    if isinstance(effect, (Pay, Allow)):
-        chain, actor = effect.asset.chain, effect.payer if isinstance(effect, Pay) else effect.owner
-    elif isinstance(effect, (Call, Owners)):
-        chain, actor = effect.chain, effect.caller if isinstance(effect, Call) else effect.safe
-    elif isinstance(effect, Unknown):
+    phrase, chain, actor = describe_effect(effect, book), "", ""
+    if isinstance(effect, (PaymentEffect, AllowanceEffect)):
+        chain, actor = effect.asset.chain, effect.payer if isinstance(effect, PaymentEffect) else effect.owner
+    elif isinstance(effect, (ContractCallEffect, OwnerChangeEffect)):
+        chain, actor = effect.chain, effect.caller if isinstance(effect, ContractCallEffect) else effect.safe
+    elif isinstance(effect, UnknownEffect):
         actor = effect.why
     unnamed = [
-        f"Safe {book.named(chain, address)}" for address in dict.fromkeys(effect.via) if address not in actor
+        f"Safe {book.describe_address(chain, address)}"
+        for address in dict.fromkeys(effect.via)
+        if address not in actor
     ]
     if unnamed:
         phrase = f"through {', '.join(unnamed)}, {phrase}"
     return f"{phrase[0].upper()}{phrase[1:]}."
 
 
-def phrase_of(effect: Effect, book: Book) -> str:
+def describe_effect(effect: Effect, book: Book) -> str:
     """Describe an effect as a lower-case phrase, without the Safes that lead to it."""
-    if isinstance(effect, Pay):
+    if isinstance(effect, PaymentEffect):
         chain = effect.asset.chain
-        payer = f" from {book.named(chain, effect.payer)}" if effect.payer else ""
-        paid = in_units(effect.asset, effect.amount, book)
+        payer = f" from {book.describe_address(chain, effect.payer)}" if effect.payer else ""
+        paid = format_amount(effect.asset, effect.amount, book)
         if effect.to == NETWORK:
             return f"fee at most {paid}{payer}"
-        whom = f"{book.named(chain, effect.to, effect.asset.contract)} on {spoken(chain)}{payer}"
+        whom = (
+            f"{book.describe_address(chain, effect.to, effect.asset.contract)} on {chain_name(chain)}{payer}"
+        )
         if effect.rent:
             return f"pay at most {paid} to {whom}, as rent for its token account"
-        return f"pay {paid} to {whom}{handed_in(effect.deadline)}"
-    if isinstance(effect, Allow):
+        return f"pay {paid} to {whom}{describe_deadline(effect.deadline)}"
+    if isinstance(effect, AllowanceEffect):
         chain = effect.asset.chain
-        owner = f" from {book.named(chain, effect.owner)}" if effect.owner else ""
-        taken = ("another " if effect.more else "") + in_units(effect.asset, effect.amount, book)
-        long = "at any time" if effect.until is None else f"until {moment(1000 * effect.until)}"
-        whom = f"{book.named(chain, effect.spender)} take {taken} on {spoken(chain)}{owner}"
-        return f"let {whom}, {long}{handed_in(effect.deadline)}"
-    if isinstance(effect, Call):
-        caller = f" by {book.named(effect.chain, effect.caller)}" if effect.caller else ""
-        what = f"{book.named(effect.chain, effect.contract)} on {spoken(effect.chain)}{caller}"
+        owner = f" from {book.describe_address(chain, effect.owner)}" if effect.owner else ""
+        taken = ("another " if effect.more else "") + format_amount(effect.asset, effect.amount, book)
+        long = "at any time" if effect.until is None else f"until {format_time(1000 * effect.until)}"
+        whom = f"{book.describe_address(chain, effect.spender)} take {taken} on {chain_name(chain)}{owner}"
+        return f"let {whom}, {long}{describe_deadline(effect.deadline)}"
+    if isinstance(effect, ContractCallEffect):
+        caller = f" by {book.describe_address(effect.chain, effect.caller)}" if effect.caller else ""
+        what = f"{book.describe_address(effect.chain, effect.contract)} on {chain_name(effect.chain)}{caller}"
         return f"call {what} (0x{effect.selector}): what that does nobody here can tell"
-    if isinstance(effect, Owners):
+    if isinstance(effect, OwnerChangeEffect):
         owners = {"add": effect.added, "remove": effect.removed}
-        steps = [f"{verb} owner {book.named(effect.chain, who)}" for verb, who in owners.items() if who]
+        steps = [
+            f"{verb} owner {book.describe_address(effect.chain, who)}" for verb, who in owners.items() if who
+        ]
         if effect.threshold is not None:
             steps.append(f"set the threshold to {effect.threshold}")
-        where = f"{book.named(effect.chain, effect.safe)} on {spoken(effect.chain)}"
+        where = f"{book.describe_address(effect.chain, effect.safe)} on {chain_name(effect.chain)}"
         return f"CHANGE WHO CONTROLS Safe {where}: {' and '.join(steps)}"
-    if isinstance(effect, Unknown):
+    if isinstance(effect, UnknownEffect):
         return f"do what nobody here can tell: {effect.why}"
     return "sign a text"
 
 
-def handed_in(deadline: int | None) -> str:
+def describe_deadline(deadline: int | None) -> str:
     """Return the phrase for a submission deadline, or "" if there is none."""
-    return "" if deadline is None else f" (if handed in by {moment(1000 * deadline)})"
+    return "" if deadline is None else f" (if handed in by {format_time(1000 * deadline)})"
 
 
-def in_units(asset: Asset, amount: int | None, book: Book) -> str:
+def format_amount(asset: Asset, amount: int | None, book: Book) -> str:
     """Format an `amount` of base units with the asset's symbol and decimals, as far as they are known."""
-    token_info = book.money(asset)
+    token_info = book.symbol_and_decimals(asset)
     if token_info is not None:
         if amount is None or amount == 2**256 - 1:
             return f"any amount of {token_info[0]}"
-        return f"{decimal(amount, token_info[1])} {token_info[0]}"
+        return f"{format_decimal(amount, token_info[1])} {token_info[0]}"
     if not asset.contract:
-        return f"{decimal(amount or 0, asset.decimals or 0)} coins"
+        return f"{format_decimal(amount or 0, asset.decimals or 0)} coins"
     if amount is None:
         return f"everything of {asset.contract}"
     if asset.number is not None:
         return f"{amount:,} of item {asset.number} of {asset.contract}"
     if asset.decimals is not None:
-        return f"{decimal(amount, asset.decimals)} of token {asset.contract}"
+        return f"{format_decimal(amount, asset.decimals)} of token {asset.contract}"
     if amount == 2**256 - 1:
         return f"any amount of token {asset.contract}"
     either = f" (or item {amount}, if that is a collection)" if asset.unsure else ""
     return f"{amount:,} base units of token {asset.contract}{either}"
 
 
-def decimal(amount: int, decimals: int) -> str:
+def format_decimal(amount: int, decimals: int) -> str:
     """Format an `amount` of base units as an exact decimal number with thousands separators."""
     digits = str(amount).rjust(decimals + 1, "0")
     point = len(digits) - decimals
@@ -333,7 +347,7 @@ def decimal(amount: int, decimals: int) -> str:
 # --- Ethereum's transactions --------------------------------------------------------------------------------
 
 
-def unpack(data: bytes) -> list[tuple[bool, bytes]]:
+def split_rlp(data: bytes) -> list[tuple[bool, bytes]]:
     """Split `data` into RLP items (Yellow Paper, appendix B), each as (is a list, content).
 
     Only the shortest encoding of an item is accepted. With two encodings, one transaction could be displayed
@@ -358,11 +372,11 @@ def unpack(data: bytes) -> list[tuple[bool, bytes]]:
     return items
 
 
-class Items:
+class RlpReader:
     """A reader that consumes RLP items in order and checks the type of each."""
 
     def __init__(self, data: bytes) -> None:
-        self.rest = unpack(data)
+        self.rest = split_rlp(data)
 
     def take(self, is_list: bool = False) -> bytes:
         """Return the next item's content. The item must be a list if `is_list` is set, else bytes."""
@@ -382,28 +396,28 @@ class Items:
 
     def entries(self) -> list[bytes]:
         """Return the contents of the inner lists in the next item, which must be a list of lists."""
-        entries = unpack(self.take(is_list=True))
+        entries = split_rlp(self.take(is_list=True))
         expect(all(is_list for is_list, _ in entries))
         return [content for _, content in entries]
 
     def hashes(self) -> list[bytes]:
         """Return the next item, which must be a list of 32-byte strings."""
-        inner = Items(self.take(is_list=True))
+        inner = RlpReader(self.take(is_list=True))
         return [inner.data(32) for _ in range(len(inner.rest))]
 
     def end(self) -> None:
         expect(not self.rest)
 
 
-def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Yield the effects of an unsigned EVM transaction, with the fee last.
 
     This decodes legacy transactions with or without EIP-155, and types 1 to 4 (EIP-2930, 1559, 4844 and
     7702).
     """
     kind = message[0] if message[:1] in (b"\1", b"\2", b"\3", b"\4") else 0
-    outer = Items(message[1:] if kind else message)
-    fields = Items(outer.take(is_list=True))
+    outer = RlpReader(message[1:] if kind else message)
+    fields = RlpReader(outer.take(is_list=True))
     outer.end()
     chain_id = fields.number() if kind else None
     fields.number()  # nonce
@@ -415,7 +429,7 @@ def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
     delegates = []
     if kind:
         for entry in fields.entries():
-            account = Items(entry)
+            account = RlpReader(entry)
             account.data(20)
             account.hashes()
             account.end()
@@ -423,7 +437,7 @@ def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
         blob_price, blobs = fields.number(), fields.hashes()
     if kind == 4:
         for entry in fields.entries():
-            authorization = Items(entry)
+            authorization = RlpReader(entry)
             authorization.take()  # chain
             delegates.append(authorization.data(20))
             for _ in ("nonce", "parity", "r", "s"):
@@ -436,31 +450,33 @@ def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
     fields.end()
 
     chain = "any chain" if chain_id is None else f"chain {chain_id}"
-    coin = coin_of(chain)
+    coin = native_coin(chain)
     if chain_id is None:
-        yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
+        yield UnknownEffect("it names no chain, so that it can be sent on every one (EIP-155)")
     if to:
-        yield from call(chain, "", 0, to, value, data, old)
+        yield from decode_call(chain, "", 0, to, value, data, old)
     else:
-        yield Unknown(f"a new contract on {spoken(chain)}, which has {len(data)} bytes of code")
+        yield UnknownEffect(f"a new contract on {chain_name(chain)}, which has {len(data)} bytes of code")
         if value:
-            yield Pay(coin, value, "that contract")
+            yield PaymentEffect(coin, value, "that contract")
     for contract in delegates:
         delegate = public.ethereum_address(contract)
-        yield Unknown(f"an account on {spoken(chain)} is handed to the contract {delegate} (EIP-7702)")
+        yield UnknownEffect(
+            f"an account on {chain_name(chain)} is handed to the contract {delegate} (EIP-7702)"
+        )
     if blobs:
-        yield Unknown(f"{len(blobs)} blobs of data, of which it has only the hashes (EIP-4844)")
-    yield Pay(coin, gas * price + len(blobs) * 2**17 * blob_price, NETWORK)
+        yield UnknownEffect(f"{len(blobs)} blobs of data, of which it has only the hashes (EIP-4844)")
+    yield PaymentEffect(coin, gas * price + len(blobs) * 2**17 * blob_price, NETWORK)
 
 
-def coin_of(chain: str) -> Asset:
+def native_coin(chain: str) -> Asset:
     return Asset(chain, symbol=CHAINS.get(chain, ("", ""))[1], decimals=18)
 
 
 # --- Calls of contracts -------------------------------------------------------------------------------------
 
 
-def call(
+def decode_call(
     chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes, old: bool = False
 ) -> Iterator[Effect]:
     """Yield the effects of a call from `caller` to the address `to`.
@@ -470,27 +486,29 @@ def call(
     """
     contract = public.ethereum_address(to)
     if value or not data:
-        yield Pay(TRX if chain == "Tron" and not old else coin_of(chain), value, contract, caller)
+        yield PaymentEffect(
+            TRX if chain == "Tron" and not old else native_coin(chain), value, contract, caller
+        )
     if not data:
         return
     name, values = FUNCTIONS.get(data[:4].hex(), ""), None
-    with suppress(Unclear):
-        values = arguments(name, data[4:]) if name else None
+    with suppress(DecodeError):
+        values = decode_abi_arguments(name, data[4:]) if name else None
     if values is None:
-        yield Call(chain, contract, data[:4].hex(), caller)
-        yield from dangers(chain, contract, depth, data)
-    elif data[:4].hex() in OF_SAFES:
-        yield from of_safe(chain, contract, depth, name.partition("(")[0], values, old)
+        yield ContractCallEffect(chain, contract, data[:4].hex(), caller)
+        yield from find_safe_dangers(chain, contract, depth, data)
+    elif data[:4].hex() in SAFE_FUNCTIONS:
+        yield from decode_safe_function(chain, contract, depth, name.partition("(")[0], values, old)
     else:
-        yield from token(Asset(chain, contract), caller, name.partition("(")[0], values, old)
+        yield from decode_token_call(Asset(chain, contract), caller, name.partition("(")[0], values, old)
 
 
-def dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effect]:
+def find_safe_dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effect]:
     """Yield takeovers and owner changes in a call that is not fully decoded.
 
     Arguments are found as Solidity's old decoder finds them: at any offset, and without their unused bits.
     """
-    name, rest = {**OF_SAFES, **SEARCHED}.get(data[:4].hex()), data[4:]
+    name, rest = {**SAFE_FUNCTIONS, **DANGEROUS_FUNCTIONS}.get(data[:4].hex()), data[4:]
     if name is None:
         return
     function, _, types = name[:-1].partition("(")
@@ -503,41 +521,47 @@ def dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effec
             continue
         last = number + 32 + int.from_bytes(rest[number : number + 32], "big")
         if last > len(rest):
-            yield Unknown(f"a malformed transaction may take Safe {account} and all that it has", True)
+            yield UnknownEffect(f"a malformed transaction may take Safe {account} and all that it has", True)
             return
         values.append(rest[number + 32 : last])
-    for effect in of_safe(chain, account, depth, function, values, False):
-        if isinstance(effect, Owners) or (isinstance(effect, Unknown) and effect.takeover):
+    for effect in decode_safe_function(chain, account, depth, function, values, False):
+        if isinstance(effect, OwnerChangeEffect) or (isinstance(effect, UnknownEffect) and effect.takeover):
             yield effect
 
 
-def of_safe(
+def decode_safe_function(
     chain: str, account: str, depth: int, function: str, values: Sequence[Any], old: bool
 ) -> Iterator[Effect]:
-    """Yield the effects of a function in `OF_SAFES` or `SEARCHED` on the Safe at `account`."""
+    """Yield the effects of a function in `SAFE_FUNCTIONS` or `DANGEROUS_FUNCTIONS` on the Safe at
+    `account`.
+    """
     if function.startswith("exec"):
         # Modules pass only the first four arguments and get no gas refund.
-        yield from safe(chain, account, depth + 1, [*values, *[0] * (10 - len(values))], old)
+        yield from decode_safe_transaction(
+            chain, account, depth + 1, [*values, *[0] * (10 - len(values))], old
+        )
         return
     if function in ("approveHash", "signMessage"):
-        yield Unknown(f"an approved hash may stand for any transaction of Safe {account}", True)
+        yield UnknownEffect(f"an approved hash may stand for any transaction of Safe {account}", True)
         return
     addresses = [public.ethereum_address(value) for value in values if isinstance(value, bytes)]
     if function in TAKEOVERS:
-        yield Unknown(
+        yield UnknownEffect(
             f"{TAKEOVERS[function]} {addresses[0]} may take Safe {account} and all that it has", True
         )
     elif function == "setGuard":
         if any(values[0]):
-            yield Unknown(f"guard {addresses[0]} may lock Safe {account} for ever", True)
+            yield UnknownEffect(f"guard {addresses[0]} may lock Safe {account} for ever", True)
     else:
         added = addresses[-1] if function in ("addOwnerWithThreshold", "swapOwner") else ""
         removed = addresses[1] if function in ("removeOwner", "swapOwner") else ""
-        yield Owners(chain, account, added, removed, None if function == "swapOwner" else values[-1])
+        yield OwnerChangeEffect(
+            chain, account, added, removed, None if function == "swapOwner" else values[-1]
+        )
 
 
 # The functions of a Safe that are decoded, by selector.
-OF_SAFES = {
+SAFE_FUNCTIONS = {
     "6a761202": "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
     "610b5925": "enableModule(address)",
     "f08a0323": "setFallbackHandler(address)",
@@ -550,7 +574,7 @@ OF_SAFES = {
     "694e80c3": "changeThreshold(uint256)",
 }
 # These functions are reported as unknown calls, and are only searched for takeovers and owner changes.
-SEARCHED = {
+DANGEROUS_FUNCTIONS = {
     "e19a9dd9": "setGuard(address)",
     "468721a7": "execTransactionFromModule(address,uint256,bytes,uint8)",
     "5229073f": "execTransactionFromModuleReturnData(address,uint256,bytes,uint8)",
@@ -575,7 +599,7 @@ FUNCTIONS = {
     "2eb2c2d6": "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)",
     "a22cb465": "setApprovalForAll(address,bool)",
     "d505accf": "permit(address,address,uint256,uint256,uint8,bytes32,bytes32)",
-    **OF_SAFES,
+    **SAFE_FUNCTIONS,
 }
 MULTI_SEND = "8d80ff0a"
 # Safe's official MultiSend contracts: version 1.3.0 has two contracts at two addresses each, and 1.4.1 has
@@ -590,7 +614,7 @@ NEW_MULTI_SENDS = ("218543288004cd07832472d464648173c77d7eb7", "a83c336b20401af7
 MAX_DEPTH = 4
 
 
-def arguments(function: str, data: bytes) -> list[Any]:
+def decode_abi_arguments(function: str, data: bytes) -> list[Any]:
     """Decode the arguments of `function` by the Solidity ABI in strict mode.
 
     The results are 20-byte addresses, numbers, bytes and lists of numbers. Strict mode requires all dynamic
@@ -624,7 +648,9 @@ def arguments(function: str, data: bytes) -> list[Any]:
     return values
 
 
-def token(asset: Asset, caller: str, function: str, values: Sequence[Any], old: bool) -> Iterator[Effect]:
+def decode_token_call(
+    asset: Asset, caller: str, function: str, values: Sequence[Any], old: bool
+) -> Iterator[Effect]:
     """Yield the effects of an ERC-20, ERC-721 or ERC-1155 function.
 
     In `transferFrom` and `approve`, the number may be a token amount or the id of an item in a collection.
@@ -633,20 +659,20 @@ def token(asset: Asset, caller: str, function: str, values: Sequence[Any], old: 
     either = Asset(chain, contract, unsure=True)
     first = public.ethereum_address(values[0])
     if function == "transfer":
-        yield Pay(asset, values[1], first, caller)
+        yield PaymentEffect(asset, values[1], first, caller)
     elif function == "approve":
-        yield Allow(either, values[1], first, caller)
+        yield AllowanceEffect(either, values[1], first, caller)
     elif function == "increaseAllowance":
-        yield Allow(asset, values[1], first, caller, more=True)
+        yield AllowanceEffect(asset, values[1], first, caller, more=True)
     elif function == "permit":
         spender = public.ethereum_address(values[1])
-        yield Allow(asset, values[2], spender, first, deadline=end(values[3] or FOR_EVER))
+        yield AllowanceEffect(asset, values[2], spender, first, deadline=time_limit(values[3] or FOREVER))
     elif function == "setApprovalForAll":
-        yield Allow(asset, None if values[1] else 0, first, caller)
+        yield AllowanceEffect(asset, None if values[1] else 0, first, caller)
     else:
         to = public.ethereum_address(values[1])
         if function == "transferFrom":
-            yield Pay(either, values[2], to, first)
+            yield PaymentEffect(either, values[2], to, first)
             return
         # The arguments of a transfer of items are both accounts, the item id, the amount (ERC-1155 only), and
         # data for the recipient.
@@ -655,49 +681,53 @@ def token(asset: Asset, caller: str, function: str, values: Sequence[Any], old: 
         if function == "safeBatchTransferFrom":
             numbers, amounts = values[2], values[3]
         if len(numbers) != len(amounts):
-            yield Unknown(f"a transfer in collection {contract} with more items than amounts, or fewer")
+            yield UnknownEffect(f"a transfer in collection {contract} with more items than amounts, or fewer")
             return
         if not numbers and not old:
-            yield Unknown(f"a call of collection {contract} that transfers no item")
+            yield UnknownEffect(f"a call of collection {contract} that transfers no item")
         for at, number in enumerate(numbers):
-            yield Pay(Asset(chain, contract, number=number), amounts[at], to, first)
+            yield PaymentEffect(Asset(chain, contract, number=number), amounts[at], to, first)
         if data:
-            yield Unknown(f"{len(data)} bytes that {to} gets with it")
+            yield UnknownEffect(f"{len(data)} bytes that {to} gets with it")
 
 
-def safe(chain: str, account: str, depth: int, values: Sequence[Any], old: bool) -> Iterator[Effect]:
+def decode_safe_transaction(
+    chain: str, account: str, depth: int, values: Sequence[Any], old: bool
+) -> Iterator[Effect]:
     """Yield the effects of a Safe's execTransaction, whose arguments are in `values`.
 
     The Safe makes either a call or a delegatecall. A delegatecall lets foreign code do anything with the
     Safe, so it is decoded only if its target is Safe's own MultiSend contract.
     """
     if depth > MAX_DEPTH:
-        yield Unknown(f"a transaction of Safe {account} within too many others", True)
+        yield UnknownEffect(f"a transaction of Safe {account} within too many others", True)
         return
     to, value, data, operation, _, _, gas_price, _, refund_to, _ = values
     steps = [(operation, to, value, data)]
     is_new = to.hex() in NEW_MULTI_SENDS and not old
     if operation and (is_new or to.hex() in MULTI_SENDS) and data[:4].hex() == MULTI_SEND:
-        with suppress(Unclear):
-            steps = several(arguments("multiSend(bytes)", data[4:])[0])
+        with suppress(DecodeError):
+            steps = split_multi_send(decode_abi_arguments("multiSend(bytes)", data[4:])[0])
     for kind, target, amount, content in steps:
         if is_new and not any(target):
             target = bytes.fromhex(account[2:])
         code = public.ethereum_address(target)
         why = f"DELEGATECALL: code of {code} may take Safe {account} and all that it has"
         effects: Any = (
-            [Unknown(why, True)] if kind else call(chain, account, depth, target, amount, content, old)
+            [UnknownEffect(why, True)]
+            if kind
+            else decode_call(chain, account, depth, target, amount, content, old)
         )
         for effect in effects:
             yield replace(effect, via=(account, *effect.via))
     if not steps and not old:
-        yield Unknown(f"a call of Safe {account} with an empty batch")
+        yield UnknownEffect(f"a call of Safe {account} with an empty batch")
     if gas_price:
         recipient = public.ethereum_address(refund_to) if any(refund_to) else "whoever sends it"
-        yield Unknown(f"Safe {account} pays {recipient} for gas, and nothing here says how much")
+        yield UnknownEffect(f"Safe {account} pays {recipient} for gas, and nothing here says how much")
 
 
-def several(data: bytes) -> list[tuple[int, bytes, int, bytes]]:
+def split_multi_send(data: bytes) -> list[tuple[int, bytes, int, bytes]]:
     """Split the packed calls of a MultiSend into (operation, address, value, data)."""
     steps, at = [], 0
     while at < len(data):
@@ -723,7 +753,7 @@ MAX_STRUCTS, MAX_NESTED = 32, 16
 
 
 @dataclass(frozen=True)
-class Typed:
+class TypedData:
     """Parsed EIP-712 typed data.
 
     `signed` holds the bytes whose Keccak hash is signed. `kind` is the encodeType text of the message, which
@@ -737,29 +767,29 @@ class Typed:
     lines: Sequence[str]
 
 
-def typed(data: bytes) -> Typed:
-    """Parse and hash typed data in the JSON form that wallets receive. Raises `Unclear`.
+def parse_typed_data(data: bytes) -> TypedData:
+    """Parse and hash typed data in the JSON form that wallets receive. Raises `DecodeError`.
 
     A value that the types do not declare is rejected, because it would be displayed but not signed.
     """
     try:
         document = public.parse_json(data.decode(), "typed data")
     except (UnicodeDecodeError, public.Fault):
-        raise Unclear from None
+        raise DecodeError from None
     expect(isinstance(document, dict) and set(document) == {"types", "domain", "primaryType", "message"})
     types, domain, primary = document["types"], document["domain"], document["primaryType"]
     expect(isinstance(types, dict) and isinstance(domain, dict) and len(types) <= MAX_STRUCTS)
     domain_fields = [{"name": name, "type": kind} for name, kind in DOMAIN_TYPES.items() if name in domain]
-    structs = Structs({"EIP712Domain": domain_fields, **types})
+    structs = StructTypes({"EIP712Domain": domain_fields, **types})
     expect(all(DOMAIN_TYPES.get(name) == kind for name, kind in structs.fields["EIP712Domain"].items()))
     expect(isinstance(primary, str) and primary != "EIP712Domain" and primary in structs.fields)
-    shown_domain, domain_hash = structs.value("", "EIP712Domain", domain, 0)
-    message, message_hash = structs.value("", primary, document["message"], 0)
+    shown_domain, domain_hash = structs.encode_value("", "EIP712Domain", domain, 0)
+    message, message_hash = structs.encode_value("", primary, document["message"], 0)
     signed = b"\x19\x01" + domain_hash + message_hash
-    return Typed(signed, shown_domain, structs.text(primary), message, structs.lines)
+    return TypedData(signed, shown_domain, structs.encode_type(primary), message, structs.lines)
 
 
-class Structs:
+class StructTypes:
     """The struct types of an EIP-712 document, with their encoder.
 
     `fields` maps each struct to its field names and types. `lines` collects the encoded values for display.
@@ -785,7 +815,7 @@ class Structs:
                 base = kind.partition("[")[0]
                 expect(is_atom(base) or base in self.fields)
 
-    def text(self, struct: str) -> str:
+    def encode_type(self, struct: str) -> str:
         """Return encodeType of `struct`: its definition, then those of its dependencies by name."""
         needed, seen = [struct], {struct}
         for dependency in needed:
@@ -799,26 +829,26 @@ class Structs:
             parts.append(f"{dependency}({members})")
         return "".join(parts)
 
-    def value(self, name: str, kind: str, json_value: Any, depth: int) -> tuple[Any, bytes]:
+    def encode_value(self, name: str, kind: str, json_value: Any, depth: int) -> tuple[Any, bytes]:
         """Validate a JSON value of type `kind`, and return it with its 32-byte encoding (encodeData)."""
         expect(depth <= MAX_NESTED)
         if kind.endswith("]"):
             inner, size = kind[: kind.rindex("[")], kind[kind.rindex("[") + 1 : -1]
             expect(isinstance(json_value, list) and (size == "" or int(size) == len(json_value)))
-            self.say(depth, name, "" if json_value else "none")
+            self.add_line(depth, name, "" if json_value else "none")
             elements = [
-                self.value(str(at), inner, element, depth + 1)
+                self.encode_value(str(at), inner, element, depth + 1)
                 for at, element in enumerate(json_value, start=1)
             ]
             return [element for element, _ in elements], public.keccak256(
                 b"".join(word for _, word in elements)
             )
         if kind not in self.fields:
-            value, word, shown = atom(kind, json_value)
-            self.say(depth, name, shown)
+            value, word, shown = encode_atom(kind, json_value)
+            self.add_line(depth, name, shown)
             return value, word
         fields = self.fields[kind]
-        self.say(depth, name or kind, "")
+        self.add_line(depth, name or kind, "")
         expect(isinstance(json_value, dict))
         if (
             kind == "SafeTx"
@@ -829,14 +859,14 @@ class Structs:
             json_value = {name: value for name, value in json_value.items() if name != "dataGas"}
         expect(set(json_value) == set(fields))
         if kind not in self.hashes:
-            self.hashes[kind] = public.keccak256(self.text(kind).encode())
+            self.hashes[kind] = public.keccak256(self.encode_type(kind).encode())
         values, words = {}, [self.hashes[kind]]
         for field, type in fields.items():
-            values[field], word = self.value(field, type, json_value[field], depth + 1)
+            values[field], word = self.encode_value(field, type, json_value[field], depth + 1)
             words.append(word)
         return values, public.keccak256(b"".join(words))
 
-    def say(self, depth: int, name: str, shown: str) -> None:
+    def add_line(self, depth: int, name: str, shown: str) -> None:
         self.lines.append("  " * depth + (f"{name}: {shown}" if shown else f"{name}:"))
 
 
@@ -846,7 +876,7 @@ def is_atom(kind: str) -> bool:
     return parts is not None and (parts[2] is None or (int(parts[2]) % 8 == 0 and int(parts[2]) <= 256))
 
 
-def atom(kind: str, value: Any) -> tuple[Any, bytes, str]:
+def encode_atom(kind: str, value: Any) -> tuple[Any, bytes, str]:
     """Validate a JSON value of a built-in type, and return the value, its 32-byte encoding and its text."""
     if kind == "bool":
         expect(isinstance(value, bool))
@@ -856,8 +886,8 @@ def atom(kind: str, value: Any) -> tuple[Any, bytes, str]:
         try:
             hashed = public.keccak256(value.encode())
         except UnicodeEncodeError:
-            raise Unclear from None
-        return value, hashed, quoted(value)
+            raise DecodeError from None
+        return value, hashed, quote_text(value)
     if "int" in kind:
         if isinstance(value, str):
             digits = re.fullmatch(r"-?[0-9]{1,78}|0x[0-9a-fA-F]{1,64}", value)
@@ -879,7 +909,7 @@ def atom(kind: str, value: Any) -> tuple[Any, bytes, str]:
     return data, data + bytes(32 - len(data)), f"0x{data.hex()}"
 
 
-def quoted(text: str) -> str:
+def quote_text(text: str) -> str:
     """Quote `text` as a JSON string in which all invisible characters are escaped."""
     return "".join(
         character.encode("unicode_escape").decode()
@@ -903,7 +933,7 @@ ALLOWANCE = re.compile(
     r"PermitDetails\(address token,uint160 amount,uint48 expiration,uint48 nonce\)"
 )
 # Permit2's single-use permits, with or without witness fields for the spender's contract.
-ONCE = re.compile(
+SIGNATURE_TRANSFER = re.compile(
     r"Permit(Batch)?(Witness)?TransferFrom\(TokenPermissions(\[\])? permitted,address spender,uint256 nonce,"
     r"uint256 deadline(,[^)]*)?\)(.*\))?TokenPermissions\(address token,uint256 amount\).*"
 )
@@ -913,7 +943,7 @@ SAFE = re.compile(
 )
 
 
-def authorized(typed_data: Typed, signer: str, old: bool = False) -> Iterator[Effect]:
+def decode_typed_data(typed_data: TypedData, signer: str, old: bool = False) -> Iterator[Effect]:
     """Yield the effects that signed typed data authorizes. `signer` is the address of the signing key.
 
     The domain's name is free text, so only its contract and chain identify what the signature is for.
@@ -928,65 +958,70 @@ def authorized(typed_data: Typed, signer: str, old: bool = False) -> Iterator[Ef
 
     if kind == PERMIT:
         # Some tokens treat a deadline of 0 as no deadline.
-        by, until = owner(message["owner"]), end(message["deadline"] or FOR_EVER)
+        by, until = owner(message["owner"]), time_limit(message["deadline"] or FOREVER)
         asset = Asset(chain, contract)
-        effects.append(Allow(asset, message["value"], message["spender"], by, deadline=until))
+        effects.append(AllowanceEffect(asset, message["value"], message["spender"], by, deadline=until))
     elif kind == DAI_PERMIT:
-        by, until = owner(message["holder"]), end(message["expiry"] or FOR_EVER)
+        by, until = owner(message["holder"]), time_limit(message["expiry"] or FOREVER)
         amount = 2**256 - 1 if message["allowed"] else 0
-        effects.append(Allow(Asset(chain, contract), amount, message["spender"], by, deadline=until))
+        effects.append(
+            AllowanceEffect(Asset(chain, contract), amount, message["spender"], by, deadline=until)
+        )
     elif kind in (f"Transfer{AUTHORIZATION}", f"Receive{AUTHORIZATION}"):
-        by, until = owner(message["from"]), end(message["validBefore"])
-        effects.append(Pay(Asset(chain, contract), message["value"], message["to"], by, until))
+        by, until = owner(message["from"]), time_limit(message["validBefore"])
+        effects.append(PaymentEffect(Asset(chain, contract), message["value"], message["to"], by, until))
     elif contract == PERMIT2 and ALLOWANCE.fullmatch(kind):
-        for entry in listed(message["details"]):
+        for entry in as_list(message["details"]):
             amount = 2**256 - 1 if entry["amount"] == 2**160 - 1 else entry["amount"]
             # An expiration of 0 means the block in which the permit is used, which may be any block up to the
             # deadline.
-            asset, until = Asset(chain, entry["token"]), end(entry["expiration"] or message["sigDeadline"])
-            deadline = end(message["sigDeadline"])
-            effects.append(Allow(asset, amount, message["spender"], until=until, deadline=deadline))
-    elif contract == PERMIT2 and ONCE.fullmatch(kind):
-        for entry in listed(message["permitted"]):
-            asset, until = Asset(chain, entry["token"]), end(message["deadline"])
-            effects.append(Allow(asset, entry["amount"], message["spender"], until=until))
+            asset, until = (
+                Asset(chain, entry["token"]),
+                time_limit(entry["expiration"] or message["sigDeadline"]),
+            )
+            deadline = time_limit(message["sigDeadline"])
+            effects.append(AllowanceEffect(asset, amount, message["spender"], until=until, deadline=deadline))
+    elif contract == PERMIT2 and SIGNATURE_TRANSFER.fullmatch(kind):
+        for entry in as_list(message["permitted"]):
+            asset, until = Asset(chain, entry["token"]), time_limit(message["deadline"])
+            effects.append(AllowanceEffect(asset, entry["amount"], message["spender"], until=until))
         if more := list(message)[4:]:
-            effects.append(Unknown(f"what {message['spender']} has to do for it ({', '.join(more)})"))
+            effects.append(UnknownEffect(f"what {message['spender']} has to do for it ({', '.join(more)})"))
     elif contract and SAFE.fullmatch(kind):
         accounts = {name: bytes.fromhex(message[name][2:]) for name in ("to", "gasToken", "refundReceiver")}
-        effects += safe(chain, contract, 1, list({**message, **accounts}.values()), old)
+        effects += decode_safe_transaction(chain, contract, 1, list({**message, **accounts}.values()), old)
     if not effects or not contract:
-        where = f"{contract or 'any contract'} on {spoken(chain)}"
+        where = f"{contract or 'any contract'} on {chain_name(chain)}"
         values = [*message.values()]
         name, hides = kind.partition("(")[0], ""
         if len(values) == 1 and isinstance(values[0], bytes):
             if len(values[0]) == 32:
                 hides = ": 32 bytes, as a digest has"
-            elif name == "SafeMessage" and text_of(values[0], "none") is None:
+            elif name == "SafeMessage" and readable_text(values[0], "none") is None:
                 hides = f": {len(values[0])} bytes that may stand for any transaction"
-        yield Unknown(f"typed data ({name}) for {where}{hides}", bool(hides))
+        yield UnknownEffect(f"typed data ({name}) for {where}{hides}", bool(hides))
         # This is an ERC-4337 operation. Without the second condition, a string could pass as the Safe's
         # address.
         if name == "SafeOp" and re.search(r"[(,]address safe[,)]", kind[: kind.index(")") + 1]):
             data = message.get("callData")
-            yield from dangers(chain, message["safe"], 0, data) if isinstance(data, bytes) else ()
+            yield from find_safe_dangers(chain, message["safe"], 0, data) if isinstance(data, bytes) else ()
         return
     if "chainId" not in typed_data.domain:
-        yield Unknown("it names no chain, so that it counts on every one")
+        yield UnknownEffect("it names no chain, so that it counts on every one")
     yield from effects
 
 
-def listed(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
 # This is the year 10000, which counts as no limit.
-FOR_EVER = 253_402_300_800
+FOREVER = 253_402_300_800
 
 
-def end(seconds: int) -> int | None:
+def time_limit(seconds: int) -> int | None:
     """Return a Unix time limit, or None if it is so far away that it is no limit."""
-    return seconds if seconds < FOR_EVER else None
+    return seconds if seconds < FOREVER else None
 
 
 # --- Solana's messages --------------------------------------------------------------------------------------
@@ -1014,18 +1049,18 @@ def token_account(owner: str, program: str, token: str) -> str:
 
     The address is the first candidate hash that is not a point on the curve.
     """
-    seeds = b"".join(map(key_of, (owner, program, token)))
-    end = key_of(ACCOUNT_PROGRAM) + b"ProgramDerivedAddress"
+    seeds = b"".join(map(decode_solana_key, (owner, program, token)))
+    end = decode_solana_key(ACCOUNT_PROGRAM) + b"ProgramDerivedAddress"
     for number in range(255, -1, -1):
         candidate = hashlib.sha256(seeds + bytes([number]) + end).digest()
         try:
             public.ED25519.decode(candidate, "")
         except public.Fault:
             return public.base58(candidate)
-    raise Unclear
+    raise DecodeError
 
 
-def key_of(address: str) -> bytes:
+def decode_solana_key(address: str) -> bytes:
     """Decode a Base58 Solana address to 32 bytes."""
     number = 0
     for character in address:
@@ -1033,7 +1068,7 @@ def key_of(address: str) -> bytes:
     return number.to_bytes(32, "big")
 
 
-class Packed:
+class SolanaReader:
     """A byte reader for Solana messages.
 
     Sizes are compact-u16: seven bits in each byte, lowest bits first, in the shortest form only.
@@ -1055,7 +1090,7 @@ class Packed:
             if byte < 128:
                 expect(byte > 0 or place == 0)
                 return size
-        raise Unclear
+        raise DecodeError
 
     def sized(self) -> bytes:
         """Read a size and then that many bytes."""
@@ -1065,7 +1100,9 @@ class Packed:
         expect(not self.data)
 
 
-def newer(rest: Packed, size: int, signers: int) -> tuple[list[str], list[tuple[int, bytes, bytes]], int]:
+def parse_solana_v1(
+    rest: SolanaReader, size: int, signers: int
+) -> tuple[list[str], list[tuple[int, bytes, bytes]], int]:
     """Parse a version 1 message (SIMD-0385) into accounts, instructions and the priority fee in lamports.
 
     The size limit includes the signatures, which follow the message.
@@ -1083,14 +1120,14 @@ def newer(rest: Packed, size: int, signers: int) -> tuple[list[str], list[tuple[
     return keys, steps, int.from_bytes(settings[:8], "little") if mask & 3 else 0
 
 
-def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Yield the effects of a Solana message (legacy, version 0 or version 1), with the fee last."""
     version = message[0] if message[:1] in (b"\x80", b"\x81") else 0
-    rest = Packed(message[1:] if version else message)
+    rest = SolanaReader(message[1:] if version else message)
     signers, signers_read, others_read = rest.take(3)
     tables, tip = list[tuple[bytes, bytes]](), None
     if version == 0x81:
-        accounts, steps, tip = newer(rest, len(message), signers)
+        accounts, steps, tip = parse_solana_v1(rest, len(message), signers)
     else:
         # The size limit is for the whole transaction: the number of signatures, the signatures and the
         # message.
@@ -1111,7 +1148,7 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     if tables:
         programs = ", ".join(dict.fromkeys(accounts[program] for program, _, _ in steps))
         why = "it works with accounts that are not in the message, but in tables on Solana"
-        yield Unknown(f"{why}, and calls {programs}" if programs else why)
+        yield UnknownEffect(f"{why}, and calls {programs}" if programs else why)
     units, unit_price = list[int](), list[int]()
     owners = {}
     for program, account_indices, data in steps if not tables else ():
@@ -1133,7 +1170,7 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
             pass
         elif name == SYSTEM_PROGRAM and data[:4] == b"\2\0\0\0" and shape == (12, 2):
             amount = int.from_bytes(data[4:], "little")
-            yield Pay(SOL, amount, accounts[account_indices[1]], payer(account_indices[0]))
+            yield PaymentEffect(SOL, amount, accounts[account_indices[1]], payer(account_indices[0]))
         elif at == 0 and name == SYSTEM_PROGRAM and data == b"\4\0\0\0" and len(account_indices) == 3:
             pass  # advances the durable nonce that replaces the recent blockhash
         elif name in TOKEN_PROGRAMS and data[:1] == b"\x0c" and shape == (10, 4):
@@ -1142,19 +1179,23 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
             asset = Asset("Solana", accounts[account_indices[1]], decimals=data[9])
             amount = int.from_bytes(data[1:9], "little")
             to = accounts[account_indices[2]]
-            yield Pay(asset, amount, owners.get(to, f"token account {to}"), payer(account_indices[3]))
+            yield PaymentEffect(
+                asset, amount, owners.get(to, f"token account {to}"), payer(account_indices[3])
+            )
         elif (
             name == ACCOUNT_PROGRAM
             and len(account_indices) == 6
             and data in (b"", b"\0", b"\1")
             and accounts[account_indices[5]] in TOKEN_PROGRAMS
         ):
-            yield Pay(SOL, DEPOSIT, accounts[account_indices[2]], payer(account_indices[0]), rent=True)
+            yield PaymentEffect(
+                SOL, DEPOSIT, accounts[account_indices[2]], payer(account_indices[0]), rent=True
+            )
             # The deposit may be higher with the newer token program (Token-2022).
             if accounts[account_indices[5]] != TOKEN_PROGRAMS[0]:
-                yield Call("Solana", name, data[:8].hex())
+                yield ContractCallEffect("Solana", name, data[:8].hex())
         else:
-            yield Call("Solana", name, data[:8].hex())
+            yield ContractCallEffect("Solana", name, data[:8].hex())
     # The price is in micro-lamports for each compute unit, and there are at most 1.4 million units
     # (solana.com/docs/core/fees).
     unit_limit = min(max(units, default=1_400_000), 1_400_000)
@@ -1162,7 +1203,7 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     if tip is not None:
         # Version 1 should ignore a price in an instruction, but not every runtime does.
         price = tip if old else max(tip, price)
-    yield Pay(SOL, 5000 * signers + price, NETWORK, payer(0))
+    yield PaymentEffect(SOL, 5000 * signers + price, NETWORK, payer(0))
 
 
 # --- Tron's transactions ------------------------------------------------------------------------------------
@@ -1176,7 +1217,7 @@ TRON_TYPES = {
 }
 
 
-def buffers(data: bytes, kinds: str) -> list[Any]:
+def parse_protobuf(data: bytes, kinds: str) -> list[Any]:
     """Parse a Protocol Buffers message strictly, and return its fields in the order of their numbers.
 
     `kinds` has one character for each field number, starting at 1: "n" for a number, "b" for bytes, "m" for
@@ -1195,7 +1236,7 @@ def buffers(data: bytes, kinds: str) -> list[Any]:
             if byte < 128:
                 expect((byte > 0 or place == 0) and value < 2**63)
                 return value
-        raise Unclear
+        raise DecodeError
 
     while rest:
         field, kind = divmod(number(), 8)
@@ -1210,60 +1251,60 @@ def buffers(data: bytes, kinds: str) -> list[Any]:
     return values
 
 
-def tron(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_tron(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Yield the effects of a Tron payment or EVM-style contract call, with the fee last."""
-    raw = buffers(message, "b--b---n--b--n---n")
-    number, wrapped = buffers(raw[10], "nb")
-    name, content = buffers(wrapped, "bb")
+    raw = parse_protobuf(message, "b--b---n--b--n---n")
+    number, wrapped = parse_protobuf(raw[10], "nb")
+    name, content = parse_protobuf(wrapped, "bb")
     expect((number, name) in TRON_TYPES)
-    owner, to, value, *rest = buffers(content, TRON_TYPES[number, name])
+    owner, to, value, *rest = parse_protobuf(content, TRON_TYPES[number, name])
     expect(all(len(each) == 21 and each[0] == 0x41 for each in (owner, to)))
     payer, data = public.base58check(owner), b"".join(rest)
     if value or not data:
-        yield Pay(TRX, value, public.base58check(to), payer)
-    for effect in call("Tron", payer, 0, to[1:], 0, data, old) if data else ():
-        yield on_tron(effect)
+        yield PaymentEffect(TRX, value, public.base58check(to), payer)
+    for effect in decode_call("Tron", payer, 0, to[1:], 0, data, old) if data else ():
+        yield with_tron_addresses(effect)
     # The bound adds bandwidth for each byte, including signature and result, and the activation of a new
     # account.
     fee = raw[17] + 1000 * (len(message) + 134) + 1_100_000
-    yield Pay(TRX, fee, NETWORK, payer)
+    yield PaymentEffect(TRX, fee, NETWORK, payer)
 
 
 COSMOS_SEND = b"/cosmos.bank.v1beta1.MsgSend"
 COSMOS_ACCOUNT = re.compile(b"[a-z]{1,20}1[qpzry9x8gf2tvdw0s3jn54khce6mua7l]{38,58}")
 
 
-def cosmos(message: bytes) -> Iterator[Effect]:
+def decode_cosmos(message: bytes) -> Iterator[Effect]:
     """Yield the payments of a Cosmos SignDoc (cosmos/tx/v1beta1/tx.proto), with the fees last."""
-    body, auth, chain_id, _ = buffers(message, "bbbn")
-    steps, memo, _ = buffers(body, "mbn")
-    signers, fee = buffers(auth, "mb")
-    fees, _, payer, granter = buffers(fee, "mnbb")
+    body, auth, chain_id, _ = parse_protobuf(message, "bbbn")
+    steps, memo, _ = parse_protobuf(body, "mbn")
+    signers, fee = parse_protobuf(auth, "mb")
+    fees, _, payer, granter = parse_protobuf(fee, "mnbb")
     expect(bool(re.fullmatch(b"[A-Za-z0-9][A-Za-z0-9_.-]{0,49}", chain_id)) and bool(steps and signers))
     expect(not payer and not granter)
     chain, first = f"{chain_id.decode()} (Cosmos)", ""
     for step in steps:
-        name, content = buffers(step, "bb")
-        sender, to, coins = buffers(content, "bbm")
+        name, content = parse_protobuf(step, "bb")
+        sender, to, coins = parse_protobuf(content, "bbm")
         accounts = [COSMOS_ACCOUNT.fullmatch(each) for each in (sender, to)]
         expect(name == COSMOS_SEND and all(accounts) and bool(coins))
         first = first or sender.decode()
         for coin in coins:
-            yield Pay(*cosmos_coin(chain, coin), to.decode(), sender.decode())
+            yield PaymentEffect(*parse_cosmos_coin(chain, coin), to.decode(), sender.decode())
     if memo:
-        memo_text = text_of(memo, "none")
+        memo_text = readable_text(memo, "none")
         expect(memo_text is not None)
-        yield Text(memo_text or "")
+        yield TextEffect(memo_text or "")
     for coin in fees:
-        yield Pay(*cosmos_coin(chain, coin), NETWORK, first)
+        yield PaymentEffect(*parse_cosmos_coin(chain, coin), NETWORK, first)
 
 
-def cosmos_coin(chain: str, coin: bytes) -> tuple[Asset, int]:
+def parse_cosmos_coin(chain: str, coin: bytes) -> tuple[Asset, int]:
     """Parse a protobuf Coin into its asset and amount."""
-    return named_coin(chain, *buffers(coin, "bb"))
+    return validate_cosmos_coin(chain, *parse_protobuf(coin, "bb"))
 
 
-def named_coin(chain: str, name: bytes, amount: bytes) -> tuple[Asset, int]:
+def validate_cosmos_coin(chain: str, name: bytes, amount: bytes) -> tuple[Asset, int]:
     """Validate a Cosmos denomination and its decimal amount, and return the asset and the amount."""
     expect(bool(re.fullmatch(b"[A-Za-z][A-Za-z0-9/:._-]{2,127}", name)))
     expect(bool(re.fullmatch(b"[1-9][0-9]{0,77}", amount)))
@@ -1277,52 +1318,52 @@ def is_amino(text: str) -> bool:
     return text.lstrip()[:1] == "{" and '"account_number"' in text and '"chain_id"' in text
 
 
-def members(value: Any, kinds: Mapping[str, type]) -> list[Any]:
+def json_members(value: Any, kinds: Mapping[str, type]) -> list[Any]:
     """Return the members of a JSON object, which must have exactly these names and types."""
     expect(isinstance(value, dict) and set(value) == set(kinds))
     expect(all(isinstance(value[name], kind) for name, kind in kinds.items()))
     return [value[name] for name in kinds]
 
 
-def amino(text: str) -> Iterator[Effect]:
+def decode_amino(text: str) -> Iterator[Effect]:
     """Yield the payments of a StdSignDoc (SIGN_MODE_LEGACY_AMINO_JSON). The fees come last."""
     try:
         document = json.loads(text)
         canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     except (ValueError, RecursionError):
-        raise Unclear from None
+        raise DecodeError from None
     expect(canonical.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e") == text)
     document.pop("timeout_height", None)
     kinds = {"chain_id": str, "msgs": list, "memo": str, "fee": dict}
-    chain_id, steps, memo, fee, _, _ = members(
+    chain_id, steps, memo, fee, _, _ = json_members(
         document, {**kinds, "account_number": object, "sequence": object}
     )
     expect(bool(steps) and bool(re.fullmatch("[A-Za-z0-9][A-Za-z0-9_.-]{0,49}", chain_id)))
 
     def coins(entries: list[Any]) -> Iterator[tuple[Asset, int]]:
         for each in entries:
-            name, amount = members(each, {"denom": str, "amount": str})
-            yield named_coin(f"{chain_id} (Cosmos)", name.encode(), amount.encode())
+            name, amount = json_members(each, {"denom": str, "amount": str})
+            yield validate_cosmos_coin(f"{chain_id} (Cosmos)", name.encode(), amount.encode())
 
     for step in steps:
-        name, value = members(step, {"type": str, "value": dict})
-        sender, to, amounts = members(value, {"from_address": str, "to_address": str, "amount": list})
+        name, value = json_members(step, {"type": str, "value": dict})
+        sender, to, amounts = json_members(value, {"from_address": str, "to_address": str, "amount": list})
         accounts = [COSMOS_ACCOUNT.fullmatch(each.encode()) for each in (sender, to)]
         expect(name == "cosmos-sdk/MsgSend" and all(accounts) and bool(amounts))
-        yield from (Pay(*coin, to, sender) for coin in coins(amounts))
+        yield from (PaymentEffect(*coin, to, sender) for coin in coins(amounts))
     if memo:
-        expect(text_of(memo.encode(), "none") is not None)
-        yield Text(memo)
-    fees, _ = members(fee, {"amount": list, "gas": object})
-    yield from (Pay(*coin, NETWORK, steps[0]["value"]["from_address"]) for coin in coins(fees))
+        expect(readable_text(memo.encode(), "none") is not None)
+        yield TextEffect(memo)
+    fees, _ = json_members(fee, {"amount": list, "gas": object})
+    yield from (PaymentEffect(*coin, NETWORK, steps[0]["value"]["from_address"]) for coin in coins(fees))
 
 
-def buffered(message: bytes, old: bool = False) -> Iterator[Effect]:
+def decode_protobuf_transaction(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Yield the effects of a Tron or Cosmos transaction. No message is valid as both."""
     try:
-        yield from list(tron(message, old))
-    except Unclear:
-        yield from cosmos(message)
+        yield from list(decode_tron(message, old))
+    except DecodeError:
+        yield from decode_cosmos(message)
 
 
 def tron_addresses(text: str) -> str:
@@ -1330,12 +1371,12 @@ def tron_addresses(text: str) -> str:
     return re.sub("0x([0-9a-fA-F]{40})", lambda each: public.base58check(bytes.fromhex(f"41{each[1]}")), text)
 
 
-def on_tron(effect: Any) -> Effect:
+def with_tron_addresses(effect: Any) -> Effect:
     """Return the effect with all addresses in Tron's format."""
     changes = dict[str, Any]()
     for name, value in vars(effect).items():
         if name == "asset":
-            changes[name] = on_tron(value)
+            changes[name] = with_tron_addresses(value)
         elif name == "via":
             changes[name] = tuple(map(tron_addresses, value))
         elif isinstance(value, str):
@@ -1348,13 +1389,13 @@ def on_tron(effect: Any) -> Effect:
 
 BTC = Asset("Bitcoin", symbol="BTC", decimals=8)
 TEST_BTC = Asset("Bitcoin's test networks", symbol="test BTC", decimals=8)
-MOST_SATOSHIS = 21 * 10**14
-Form = tuple[Sequence[int], Any, Any]
+MAX_SATOSHIS = 21 * 10**14
+FieldFormat = tuple[Sequence[int], Any, Any]
 LOCK = ((0,), (4,), 2)
 # These tables map a PSBT field type to the allowed lengths of its key data, the allowed lengths of its value
 # (None for any), and the only PSBT version that has the field (None for both). A type with "!" is required in
 # version 2.
-COMMON_FIELDS: Mapping[str, Form] = {
+COMMON_FIELDS: Mapping[str, FieldFormat] = {
     "00": ((0,), None, 0),
     "01": ((78,), None, None),
     "02!": ((0,), (4,), 2),
@@ -1364,7 +1405,7 @@ COMMON_FIELDS: Mapping[str, Form] = {
     "06": ((0,), (1,), 2),
     "fb": ((0,), (4,), None),
 }
-INPUT_FIELDS: Mapping[str, Form] = {
+INPUT_FIELDS: Mapping[str, FieldFormat] = {
     **dict.fromkeys(("00", "01", "04", "05", "07", "08"), ((0,), None, None)),
     "02": ((33, 65), None, None),
     "03": ((0,), (4,), None),
@@ -1379,7 +1420,7 @@ INPUT_FIELDS: Mapping[str, Form] = {
     "17": ((0,), (32,), None),
     "18": ((0,), (32,), None),
 }
-OUTPUT_FIELDS: Mapping[str, Form] = {
+OUTPUT_FIELDS: Mapping[str, FieldFormat] = {
     **dict.fromkeys(("00", "01", "06"), ((0,), None, None)),
     "02": ((33, 65), None, None),
     "03!": ((0,), (8,), 2),
@@ -1389,7 +1430,7 @@ OUTPUT_FIELDS: Mapping[str, Form] = {
 }
 
 
-def little(number: int, size: int = 4) -> bytes:
+def to_little(number: int, size: int = 4) -> bytes:
     return number.to_bytes(size, "little")
 
 
@@ -1397,7 +1438,7 @@ def from_little(data: bytes) -> int:
     return int.from_bytes(data, "little")
 
 
-class Coded(Packed):
+class BitcoinReader(SolanaReader):
     """A byte reader for Bitcoin's formats. Sizes are CompactSize, in the shortest form only."""
 
     def size(self) -> int:
@@ -1411,16 +1452,16 @@ class Coded(Packed):
         return from_little(self.take(size))
 
 
-def coded(data: bytes) -> bytes:
+def with_compact_size(data: bytes) -> bytes:
     """Return `data` prefixed with its length as a CompactSize."""
-    return compact(len(data)) + data
+    return compact_size(len(data)) + data
 
 
-def compact(size: int) -> bytes:
+def compact_size(size: int) -> bytes:
     if size < 0xFD:
         return bytes([size])
     first, width = (b"\xfd", 2) if size < 2**16 else (b"\xfe", 4)
-    return first + little(size, width)
+    return first + to_little(size, width)
 
 
 @dataclass(frozen=True)
@@ -1431,11 +1472,11 @@ class Output:
     script: bytes
 
     @classmethod
-    def take(cls, rest: Coded) -> Output:
+    def take(cls, rest: BitcoinReader) -> Output:
         return cls(rest.number(8), rest.sized())
 
     def encode(self) -> bytes:
-        return little(self.amount, 8) + coded(self.script)
+        return to_little(self.amount, 8) + with_compact_size(self.script)
 
 
 @dataclass(frozen=True)
@@ -1448,7 +1489,7 @@ class Input:
 
 
 @dataclass(frozen=True)
-class Coins:
+class BitcoinTransaction:
     """A Bitcoin transaction without its witnesses (BIP 141)."""
 
     version: int
@@ -1457,9 +1498,9 @@ class Coins:
     lock_time: int
 
     @classmethod
-    def read(cls, data: bytes, *, signed: bool = True) -> Coins:
+    def read(cls, data: bytes, *, signed: bool = True) -> BitcoinTransaction:
         """Parse a transaction. With `signed`, it may contain witnesses (BIP 144), which are discarded."""
-        rest = Coded(data)
+        rest = BitcoinReader(data)
         version = rest.number()
         has_witnesses = signed and data[4:6] == b"\0\1"
         if has_witnesses:
@@ -1470,34 +1511,38 @@ class Coins:
             inputs.append(Input(spends, rest.number(), script))
         outputs = [Output.take(rest) for _ in range(rest.size())]
         # A transaction without any witness must be serialized without the marker.
-        expect(not has_witnesses or sum([len(witness(rest)) for _ in inputs]) > 0)
+        expect(not has_witnesses or sum([len(read_witness(rest)) for _ in inputs]) > 0)
         lock_time = rest.number()
         rest.end()
         return cls(version, inputs, outputs, lock_time)
 
     def encode(self) -> bytes:
-        inputs = [each.spends + coded(each.script) + little(each.sequence) for each in self.inputs]
+        inputs = [
+            each.spends + with_compact_size(each.script) + to_little(each.sequence) for each in self.inputs
+        ]
         outputs = [each.encode() for each in self.outputs]
-        lists = compact(len(inputs)) + b"".join(inputs) + compact(len(outputs)) + b"".join(outputs)
-        return little(self.version) + lists + little(self.lock_time)
+        lists = compact_size(len(inputs)) + b"".join(inputs) + compact_size(len(outputs)) + b"".join(outputs)
+        return to_little(self.version) + lists + to_little(self.lock_time)
 
 
-def witness(rest: Coded) -> list[bytes]:
+def read_witness(rest: BitcoinReader) -> list[bytes]:
     return [rest.sized() for _ in range(rest.size())]
 
 
-def twice(data: bytes) -> bytes:
+def double_sha256(data: bytes) -> bytes:
     return hashlib.sha256(hashlib.sha256(data).digest()).digest()
 
 
-def once(parts: Sequence[bytes]) -> bytes:
+def sha256_of_parts(parts: Sequence[bytes]) -> bytes:
     return hashlib.sha256(b"".join(parts)).digest()
 
 
 Fields = Mapping[bytes, bytes]
 
 
-def part(rest: Coded, formats: Mapping[str, Any], version: int | None = None) -> dict[bytes, bytes]:
+def read_psbt_map(
+    rest: BitcoinReader, formats: Mapping[str, Any], version: int | None = None
+) -> dict[bytes, bytes]:
     """Read one PSBT key-value map, up to the empty key, and validate the field types in `formats`.
 
     Fields of unknown types may hold anything. `version` is None for the global map, which declares it.
@@ -1520,7 +1565,7 @@ def part(rest: Coded, formats: Mapping[str, Any], version: int | None = None) ->
     return fields
 
 
-def said_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]:
+def derivation_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]:
     """Return the BIP 32 paths that a PSBT map claims in the field types `plain` and `taproot`.
 
     The fingerprint before each path, and the leaf hashes before a Taproot path, are ignored.
@@ -1528,7 +1573,7 @@ def said_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]
     paths = set()
     for key, value in fields.items():
         if key[0] == taproot:
-            rest = Coded(value)
+            rest = BitcoinReader(value)
             rest.take(32 * rest.size())
             value = rest.data
         if key[0] in (plain, taproot):
@@ -1537,7 +1582,9 @@ def said_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]
     return paths
 
 
-def unsigned(common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]) -> Coins:
+def build_v2_transaction(
+    common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]
+) -> BitcoinTransaction:
     """Assemble the unsigned transaction of a version 2 PSBT from its global, input and output fields."""
     lock_time = from_little(common.get(b"\3", b""))
     bound = [each for each in inputs if b"\x11" in each or b"\x12" in each]
@@ -1546,7 +1593,7 @@ def unsigned(common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]
         kinds = [kind for kind in (b"\x12", b"\x11") if all(kind in each for each in bound)]
         expect(bool(kinds))
         lock_time = max(from_little(each[kinds[0]]) for each in bound)
-    return Coins(
+    return BitcoinTransaction(
         from_little(common[b"\2"]),
         [
             Input(each[b"\x0e"] + each[b"\x0f"], from_little(each.get(b"\x10", b"\xff" * 4)))
@@ -1557,43 +1604,43 @@ def unsigned(common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]
     )
 
 
-def read_psbt(data: bytes) -> tuple[Coins, list[dict[bytes, bytes]], list[dict[bytes, bytes]]]:
-    """Parse a PSBT into its transaction, its input maps and its output maps. Raises `Unclear`."""
-    rest = Coded(data)
+def read_psbt(data: bytes) -> tuple[BitcoinTransaction, list[dict[bytes, bytes]], list[dict[bytes, bytes]]]:
+    """Parse a PSBT into its transaction, its input maps and its output maps. Raises `DecodeError`."""
+    rest = BitcoinReader(data)
     expect(rest.take(5) == b"psbt\xff")
-    common = part(rest, COMMON_FIELDS)
+    common = read_psbt_map(rest, COMMON_FIELDS)
     version = 2 if common.get(b"\xfb", b"\0")[0] else 0
     coins = None
     if version == 0:
         expect(b"\0" in common)
-        coins = Coins.read(common[b"\0"], signed=False)
+        coins = BitcoinTransaction.read(common[b"\0"], signed=False)
         expect(not any(each.script for each in coins.inputs))
         counts = [len(coins.inputs), len(coins.outputs)]
     else:
-        counts = [whole(Coded.size, common[each]) for each in (b"\4", b"\5")]
+        counts = [parse_exactly(BitcoinReader.size, common[each]) for each in (b"\4", b"\5")]
     for key, value in common.items():
         expect(key[0] != 1 or (len(value) >= 4 and len(value) % 4 == 0))
-    inputs = [part(rest, INPUT_FIELDS, version) for _ in range(counts[0])]
-    outputs = [part(rest, OUTPUT_FIELDS, version) for _ in range(counts[1])]
+    inputs = [read_psbt_map(rest, INPUT_FIELDS, version) for _ in range(counts[0])]
+    outputs = [read_psbt_map(rest, OUTPUT_FIELDS, version) for _ in range(counts[1])]
     rest.end()
     for fields in inputs:
-        said_paths(fields, 0x06, 0x16)
+        derivation_paths(fields, 0x06, 0x16)
         if b"\0" in fields:
-            Coins.read(fields[b"\0"])
-        for key, read in ((b"\1", Output.take), (b"\x08", witness)):
+            BitcoinTransaction.read(fields[b"\0"])
+        for key, read in ((b"\1", Output.take), (b"\x08", read_witness)):
             if key in fields:
-                whole(read, fields[key])
+                parse_exactly(read, fields[key])
         # A lock time below 500,000,000 is a block height (BIP 65).
         expect(from_little(fields.get(b"\x11", b"\xff" * 4)) >= 500_000_000)
         expect(0 < from_little(fields.get(b"\x12", b"\1")) < 500_000_000)
     for fields in outputs:
-        said_paths(fields, 0x02, 0x07)
-    return coins or unsigned(common, inputs, outputs), inputs, outputs
+        derivation_paths(fields, 0x02, 0x07)
+    return coins or build_v2_transaction(common, inputs, outputs), inputs, outputs
 
 
-def whole(read: Callable[[Coded], Any], data: bytes) -> Any:
+def parse_exactly(read: Callable[[BitcoinReader], Any], data: bytes) -> Any:
     """Parse `data` with `read`, which must consume all of it."""
-    rest = Coded(data)
+    rest = BitcoinReader(data)
     value = read(rest)
     rest.end()
     return value
@@ -1603,7 +1650,7 @@ def whole(read: Callable[[Coded], Any], data: bytes) -> Any:
 PURPOSES = {"p2pkh": 44, "p2sh-p2wpkh": 49, "p2wpkh": 84, "p2tr": 86}
 
 
-def script_of(kind: str, key: bytes) -> bytes:
+def output_script(kind: str, key: bytes) -> bytes:
     """Return the output script of type `kind` that pays to a single public `key`."""
     if kind == "p2tr":
         return b"\x51\x20" + public.taproot_key(key)
@@ -1614,7 +1661,7 @@ def script_of(kind: str, key: bytes) -> bytes:
     return program if kind == "p2wpkh" else b"\xa9\x14" + public.hash160(program) + b"\x87"
 
 
-def kind_of(script: bytes) -> str:
+def script_type(script: bytes) -> str:
     """Return the type of a script that a single key may spend, or "" for any other script."""
     for kind, begin, size in (
         ("p2pkh", b"\x76\xa9", 25),
@@ -1627,9 +1674,9 @@ def kind_of(script: bytes) -> str:
     return ""
 
 
-def address_of(script: bytes, test: bool) -> str:
+def script_address(script: bytes, test: bool) -> str:
     """Return the address of an output script, or "" if it has none. `test` selects the test networks."""
-    kind = kind_of(script)
+    kind = script_type(script)
     if kind == "p2pkh" and script[2] == 20 and script[23:] == b"\x88\xac":
         return public.base58check((b"\x6f" if test else b"\0") + script[3:23])
     if kind == "p2sh-p2wpkh" and script[-1] == 0x87:
@@ -1640,7 +1687,7 @@ def address_of(script: bytes, test: bool) -> str:
 
 
 @dataclass(frozen=True)
-class Own:
+class VaultKey:
     """A key of the vault, with its path from the root key and the type of script that it spends."""
 
     kind: str
@@ -1653,9 +1700,11 @@ class Own:
         return self.path[:2] == (PURPOSES[self.kind], 1)
 
 
-def change_among(
-    inputs: Sequence[tuple[Own | None, Output]], outputs: Sequence[tuple[Own | None, Output]], old: bool
-) -> list[Own | None]:
+def find_change(
+    inputs: Sequence[tuple[VaultKey | None, Output]],
+    outputs: Sequence[tuple[VaultKey | None, Output]],
+    old: bool,
+) -> list[VaultKey | None]:
     """Return the key of each output that is change, else None.
 
     Change is among the first thousand keys of a receiving or change branch. A usual account takes any amount.
@@ -1682,12 +1731,14 @@ def change_among(
     return change
 
 
-def own(script: bytes, claimed_paths: set[tuple[int, ...]], root: public.ExtendedKey) -> Own | None:
+def find_vault_key(
+    script: bytes, claimed_paths: set[tuple[int, ...]], root: public.ExtendedKey
+) -> VaultKey | None:
     """Return the vault's key that spends `script`, or None.
 
     The key is derived at the path that the PSBT claims, and the script is rebuilt from it for comparison.
     """
-    kind = kind_of(script)
+    kind = script_type(script)
     if not kind or len(claimed_paths) != 1:
         return None
     (path,) = claimed_paths
@@ -1698,8 +1749,8 @@ def own(script: bytes, claimed_paths: set[tuple[int, ...]], root: public.Extende
     begins = [(), (PURPOSES[kind], 0, 0), (PURPOSES[kind], 1, 0)] if len(path) == 2 else [()]
     for full in [begin + path for begin in begins]:
         key = root.descend(full).key
-        if script_of(kind, key) == script:
-            return Own(kind, full, key)
+        if output_script(kind, key) == script:
+            return VaultKey(kind, full, key)
     return None
 
 
@@ -1713,28 +1764,34 @@ class Spend:
     mainnet paths.
     """
 
-    coins: Coins
+    transaction: BitcoinTransaction
     inputs: Sequence[Fields]
     spent: Sequence[Output]
-    keys: Sequence[Own | None]
-    change: Sequence[Own | None]
+    keys: Sequence[VaultKey | None]
+    change: Sequence[VaultKey | None]
     signing: Sequence[int]
     mixed: bool = False
 
     @classmethod
     def read(cls, data: bytes, root: public.ExtendedKey, scheme: str, old: bool = False) -> Spend:
-        """Parse and validate a PSBT to sign with `scheme` under the key `root`. Raises `Unclear`."""
+        """Parse and validate a PSBT to sign with `scheme` under the key `root`. Raises `DecodeError`."""
         coins, inputs, outputs = read_psbt(data)
         expect(len({each.spends for each in coins.inputs}) == len(coins.inputs))
         spent = [spent_output(coins.inputs[at].spends, each, scheme) for at, each in enumerate(inputs)]
         total = sum(each.amount for each in spent)
-        expect(sum(each.amount for each in coins.outputs) <= total <= MOST_SATOSHIS)
-        keys = [own(spent[at].script, said_paths(each, 0x06, 0x16), root) for at, each in enumerate(inputs)]
+        expect(sum(each.amount for each in coins.outputs) <= total <= MAX_SATOSHIS)
+        keys = [
+            find_vault_key(spent[at].script, derivation_paths(each, 0x06, 0x16), root)
+            for at, each in enumerate(inputs)
+        ]
         paid = [
-            (own(coins.outputs[at].script, said_paths(each, 0x02, 0x07), root), coins.outputs[at])
+            (
+                find_vault_key(coins.outputs[at].script, derivation_paths(each, 0x02, 0x07), root),
+                coins.outputs[at],
+            )
             for at, each in enumerate(outputs)
         ]
-        change = change_among([(key, spent[at]) for at, key in enumerate(keys)], paid, old)
+        change = find_change([(key, spent[at]) for at, key in enumerate(keys)], paid, old)
         mixed = not old and len({key.on_test for key in (*keys, *(key for key, _ in paid)) if key}) > 1
         signing = [
             at for at, each in enumerate(keys) if each and (each.kind == "p2tr") == (scheme == "bip340")
@@ -1749,33 +1806,42 @@ class Spend:
         """Return the intent's items for all inputs that this request signs."""
         return [self.item(at, key) for at, key in enumerate(self.keys) if key and at in self.signing]
 
-    def item(self, at: int, key: Own) -> dict[str, Any]:
+    def item(self, at: int, key: VaultKey) -> dict[str, Any]:
         """Return the intent's item for input number `at`: its signature hash, key path and tweaks."""
-        coins, spending = self.coins, self.coins.inputs[at]
-        sequences = [little(each.sequence) for each in coins.inputs]
+        coins, spending = self.transaction, self.transaction.inputs[at]
+        sequences = [to_little(each.sequence) for each in coins.inputs]
         outputs = [each.encode() for each in coins.outputs]
         spends = [each.spends for each in coins.inputs]
-        code, tweaks = script_of("p2pkh", key.key), []
+        code, tweaks = output_script("p2pkh", key.key), []
         if key.kind == "p2tr":
             # BIP 341, "Common signature message".
             kind = from_little(self.inputs[at].get(b"\3", b""))
-            message = bytes([0, kind]) + little(coins.version) + little(coins.lock_time) + once(spends)
-            message += once([little(each.amount, 8) for each in self.spent])
-            message += once([coded(each.script) for each in self.spent])
-            message += once(sequences) + once(outputs) + b"\0" + little(at)
+            message = (
+                bytes([0, kind])
+                + to_little(coins.version)
+                + to_little(coins.lock_time)
+                + sha256_of_parts(spends)
+            )
+            message += sha256_of_parts([to_little(each.amount, 8) for each in self.spent])
+            message += sha256_of_parts([with_compact_size(each.script) for each in self.spent])
+            message += sha256_of_parts(sequences) + sha256_of_parts(outputs) + b"\0" + to_little(at)
             digest = public.tagged("TapSighash", message)
             tweaks = [{"scalar": public.tagged("TapTweak", key.key[1:]).hex(), "x_only": True}]
         elif key.kind == "p2pkh":
             blank = [Input(each.spends, each.sequence) for each in coins.inputs]
             blank[at] = Input(spending.spends, spending.sequence, code)
-            signed = Coins(coins.version, blank, coins.outputs, coins.lock_time)
-            digest = twice(signed.encode() + little(1))
+            signed = BitcoinTransaction(coins.version, blank, coins.outputs, coins.lock_time)
+            digest = double_sha256(signed.encode() + to_little(1))
         else:
             # SegWit version 0 uses the signature hash of BIP 143.
-            message = little(coins.version) + twice(b"".join(spends)) + twice(b"".join(sequences))
-            message += spending.spends + coded(code) + little(self.spent[at].amount, 8)
-            message += little(spending.sequence) + twice(b"".join(outputs))
-            digest = twice(message + little(coins.lock_time) + little(1))
+            message = (
+                to_little(coins.version)
+                + double_sha256(b"".join(spends))
+                + double_sha256(b"".join(sequences))
+            )
+            message += spending.spends + with_compact_size(code) + to_little(self.spent[at].amount, 8)
+            message += to_little(spending.sequence) + double_sha256(b"".join(outputs))
+            digest = double_sha256(message + to_little(coins.lock_time) + to_little(1))
         return {"message": digest.hex(), "path": list(key.path), "tweaks": tweaks}
 
     @property
@@ -1787,61 +1853,65 @@ class Spend:
     def effects(self) -> Iterator[Effect]:
         """Yield the payments and everything that cannot be decoded, with the fee last."""
         if self.mixed:
-            yield Unknown("it mixes test and main paths, so real coins may pass for test coins")
+            yield UnknownEffect("it mixes test and main paths, so real coins may pass for test coins")
         others = [str(at) for at, key in enumerate(self.keys) if key is None]
         if others:
-            yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
-        for at, output in enumerate(self.coins.outputs):
-            address = address_of(output.script, self.asset is TEST_BTC)
+            yield UnknownEffect(f"others pay a part of it, with input {', '.join(others)}")
+        for at, output in enumerate(self.transaction.outputs):
+            address = script_address(output.script, self.asset is TEST_BTC)
             shown = "0x" + output.script[:80].hex() + "..." * (len(output.script) > 80)
             if self.change[at]:
                 continue
             if address:
-                yield Pay(self.asset, output.amount, address)
+                yield PaymentEffect(self.asset, output.amount, address)
             elif output.script[:1] == b"\x6a" and output.amount == 0:
-                yield Unknown(f"it publishes {shown} (OP_RETURN)")
+                yield UnknownEffect(f"it publishes {shown} (OP_RETURN)")
             else:
-                yield Unknown(f"{self.money(output)} go to a script that has no address, {shown}")
-        fee = sum(each.amount for each in self.spent) - sum(each.amount for each in self.coins.outputs)
-        yield Pay(self.asset, fee, NETWORK)
+                yield UnknownEffect(
+                    f"{self.format_amount(output)} go to a script that has no address, {shown}"
+                )
+        fee = sum(each.amount for each in self.spent) - sum(each.amount for each in self.transaction.outputs)
+        yield PaymentEffect(self.asset, fee, NETWORK)
 
     def lines(self) -> Iterator[str]:
         """Yield a line of text for each input and each output."""
         for name, outputs, keys in (
             ("Input", self.spent, self.keys),
-            ("Output", self.coins.outputs, self.change),
+            ("Output", self.transaction.outputs, self.change),
         ):
             for at, output in enumerate(outputs):
                 key = keys[at]
                 whose = f" (this vault's, {'/'.join(['m', *map(str, key.path)])})" if key else ""
-                address = address_of(output.script, self.asset is TEST_BTC)
+                address = script_address(output.script, self.asset is TEST_BTC)
                 where = address or f"script 0x{output.script.hex()}"
-                yield f"{name} {at}: {self.money(output)}, {where}{whose}"
+                yield f"{name} {at}: {self.format_amount(output)}, {where}{whose}"
         left = [str(at) for at, key in enumerate(self.keys) if key and at not in self.signing]
         if left:
             yield f"Signed by another request, with another scheme: input {', '.join(left)}"
 
-    def id(self, signed: Sequence[public.Signed]) -> str:
+    def transaction_id(self, signed: Sequence[public.Signed]) -> str:
         """Return the transaction id, or "" if it depends on signatures that other parties have yet to add."""
         signatures = {at: signed[place] for place, at in enumerate(self.signing)}
         inputs = []
-        for at, each in enumerate(self.coins.inputs):
-            kind, key, script = kind_of(self.spent[at].script), self.keys[at], self.inputs[at].get(b"\7")
+        for at, each in enumerate(self.transaction.inputs):
+            kind, key, script = script_type(self.spent[at].script), self.keys[at], self.inputs[at].get(b"\7")
             if kind in ("p2wpkh", "p2tr") or self.spent[at].script[:2] == b"\0\x20":
                 script = b""
             elif key and kind == "p2sh-p2wpkh":
-                script = coded(script_of("p2wpkh", key.key))
+                script = with_compact_size(output_script("p2wpkh", key.key))
             elif key and at in signatures:
                 halves = signatures[at].signature[:32], signatures[at].signature[32:]
                 r, s = (int.from_bytes(half, "big") for half in halves)
-                script = coded(public.der(r, s) + b"\1") + coded(key.key)
+                script = with_compact_size(public.der(r, s) + b"\1") + with_compact_size(key.key)
             if script is None:
                 return ""
             inputs.append(Input(each.spends, each.sequence, script))
-        signed_transaction = Coins(self.coins.version, inputs, self.coins.outputs, self.coins.lock_time)
-        return twice(signed_transaction.encode())[::-1].hex()
+        signed_transaction = BitcoinTransaction(
+            self.transaction.version, inputs, self.transaction.outputs, self.transaction.lock_time
+        )
+        return double_sha256(signed_transaction.encode())[::-1].hex()
 
-    def money(self, output: Output) -> str:
+    def format_amount(self, output: Output) -> str:
         whole, rest = divmod(output.amount, 10**8)
         return f"{whole:,}.{rest:08} {self.asset.symbol}"
 
@@ -1853,14 +1923,14 @@ def spent_output(spends: bytes, fields: Fields, scheme: str) -> Output:
     amounts could give a fortune to the miners. Therefore the PSBT must contain the previous transaction,
     whose id is signed. A Taproot signature covers all amounts and does not need it.
     """
-    output: Output | None = whole(Output.take, fields[b"\1"]) if b"\1" in fields else None
+    output: Output | None = parse_exactly(Output.take, fields[b"\1"]) if b"\1" in fields else None
     if b"\0" in fields:
-        previous, number = Coins.read(fields[b"\0"]), from_little(spends[32:])
-        expect(twice(previous.encode()) == spends[:32] and number < len(previous.outputs))
+        previous, number = BitcoinTransaction.read(fields[b"\0"]), from_little(spends[32:])
+        expect(double_sha256(previous.encode()) == spends[:32] and number < len(previous.outputs))
         expect(output in (None, previous.outputs[number]))
         output = previous.outputs[number]
     elif scheme != "bip340" or output is None:
-        raise Unclear
+        raise DecodeError
     redeem, program = fields.get(b"\4"), fields.get(b"\5")
     hashed = None if redeem is None else b"\xa9\x14" + public.hash160(redeem) + b"\x87"
     expect(hashed in (None, output.script))
@@ -1874,38 +1944,38 @@ def spent_output(spends: bytes, fields: Fields, scheme: str) -> Output:
 # The prefix of signed messages on EVM chains, which begins with the byte 0x19 (EIP-191).
 SIGNED_TEXT = re.compile(rb"\x19[ -~]+ Signed Message:\n")
 ETHEREUM_TEXT = b"\x19Ethereum Signed Message:\n"
-READERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
-    ("ecdsa", "keccak256"): ethereum,
-    ("ecdsa", "sha256"): buffered,
-    ("ed25519", "none"): solana,
-    ("ed25519-cobo", "none"): solana,
+DECODERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
+    ("ecdsa", "keccak256"): decode_ethereum,
+    ("ecdsa", "sha256"): decode_protobuf_transaction,
+    ("ed25519", "none"): decode_solana,
+    ("ed25519-cobo", "none"): decode_solana,
 }
 # These characters count as printable but display nothing.
 BLANK = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\uffa0\U000e0100-\U000e01ef]")
 
 
-def read(scheme: str, hash: str, message: bytes, old: bool = False) -> list[Effect]:
+def decode_message(scheme: str, hash: str, message: bytes, old: bool = False) -> list[Effect]:
     """Return all effects of a signature over `message`, given the Sign request's `scheme` and `hash`."""
-    text = text_of(message, hash)
-    texts: list[Effect] = [] if text is None else [Text(text)]
-    if why := hidden(message, hash):
-        return [Unknown(why), *texts]
-    reader = READERS.get((scheme, hash))
+    text = readable_text(message, hash)
+    texts: list[Effect] = [] if text is None else [TextEffect(text)]
+    if why := blind_signing_reason(message, hash):
+        return [UnknownEffect(why), *texts]
+    reader = DECODERS.get((scheme, hash))
     try:
         effects = list(reader(message, old)) if reader else []
-    except Unclear:
+    except DecodeError:
         effects = []
     if not effects and text is not None and is_amino(text) and not old:
         try:
-            return list(amino(text))
-        except Unclear:
-            return [Unknown("a Cosmos transaction in amino JSON that is not a plain payment"), *texts]
+            return list(decode_amino(text))
+        except DecodeError:
+            return [UnknownEffect("a Cosmos transaction in amino JSON that is not a plain payment"), *texts]
     nothing = f"{len(message)} bytes that are no text, and no transaction that is known here"
-    return effects or texts or [Unknown(nothing)]
+    return effects or texts or [UnknownEffect(nothing)]
 
 
 @dataclass(frozen=True)
-class Reading:
+class DecodedPayload:
     """A decoded message or payload.
 
     `items` are the intent's items that are signed for it. `lines` lists its content for display. `spend` is
@@ -1928,10 +1998,10 @@ PAYLOADS = {
 }
 # The signed items of these payload types are only digests of their content. An intent has `payloads` only if
 # it contains one of these types.
-HIDING = ("evm-typed", "psbt")
+DIGEST_PAYLOADS = ("evm-typed", "psbt")
 
 
-def readings(intent: Mapping[str, Any], old: bool = False) -> list[Reading]:
+def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayload]:
     """Decode everything that a Sign intent signs, in order.
 
     Raises `Fault` if the intent's items are not the ones that follow from its payloads.
@@ -1939,7 +2009,7 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[Reading]:
     sign = intent["sign"]
     payloads = sign.get("payloads")
     if payloads is None:
-        return [plain(sign, item["message"], item, old) for item in sign["items"]]
+        return [decode_plain_payload(sign, item["message"], item, old) for item in sign["items"]]
     decoded = []
     for position, payload in enumerate(payloads):
         field_path, kind = f"intent.sign.payloads[{position}]", payload["as"]
@@ -1949,59 +2019,63 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[Reading]:
         item = {"message": payload["data"], "path": payload["path"], "tweaks": []}
         data = bytes.fromhex(payload["data"])
         try:
-            if kind not in HIDING:
+            if kind not in DIGEST_PAYLOADS:
                 if kind != "raw":
-                    list(READERS[sign["scheme"], sign["hash"]](data, old))
-                decoded.append(plain(sign, payload["data"], item, old))
+                    list(DECODERS[sign["scheme"], sign["hash"]](data, old))
+                decoded.append(decode_plain_payload(sign, payload["data"], item, old))
                 continue
             decoded.append(
-                payment(intent, data, old) if kind == "psbt" else typed_message(intent, data, item, old)
+                decode_psbt_payload(intent, data, old)
+                if kind == "psbt"
+                else decode_typed_payload(intent, data, item, old)
             )
-        except Unclear:
+        except DecodeError:
             raise public.Fault(field_path, f"is no {kind} that can be read") from None
         has_valid_path = kind != "psbt" or not payload["path"]
         public.require(
             has_valid_path, field_path, "has a path of its own, and says itself where its keys are"
         )
-    hiding = any(payload["as"] in HIDING for payload in payloads)
+    hiding = any(payload["as"] in DIGEST_PAYLOADS for payload in payloads)
     public.require(hiding, "intent.sign.payloads", "are there though its items show everything")
     signed = [item for each in decoded for item in each.items]
     public.require(signed == sign["items"], "intent.sign.items", "are not what its payloads stand for")
     return decoded
 
 
-def typed_message(
+def decode_typed_payload(
     intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any], old: bool = False
-) -> Reading:
+) -> DecodedPayload:
     """Decode an EIP-712 payload that is signed with the key at the path of `item`."""
-    typed_data, key = typed(data), root_of(intent).descend(item["path"]).key
+    typed_data, key = parse_typed_data(data), secp256k1_root(intent).descend(item["path"]).key
     signer = public.ethereum_address(public.ethereum_account(key))
-    return Reading(
+    return DecodedPayload(
         [{**item, "message": typed_data.signed.hex()}],
-        list(authorized(typed_data, signer, old)),
+        list(decode_typed_data(typed_data, signer, old)),
         typed_data.lines,
     )
 
 
-def root_of(intent: Mapping[str, Any]) -> public.ExtendedKey:
+def secp256k1_root(intent: Mapping[str, Any]) -> public.ExtendedKey:
     (root,) = (each for each in intent["expected"] if each["curve"] == "secp256k1")
     return public.extended_root(root)
 
 
-def payment(intent: Mapping[str, Any], data: bytes, old: bool = False) -> Reading:
+def decode_psbt_payload(intent: Mapping[str, Any], data: bytes, old: bool = False) -> DecodedPayload:
     """Decode a PSBT payload."""
-    spend = Spend.read(data, root_of(intent), intent["sign"]["scheme"], old)
-    return Reading(spend.items(), list(spend.effects()), list(spend.lines()), spend)
+    spend = Spend.read(data, secp256k1_root(intent), intent["sign"]["scheme"], old)
+    return DecodedPayload(spend.items(), list(spend.effects()), list(spend.lines()), spend)
 
 
-def plain(sign: Mapping[str, Any], message: str, item: Mapping[str, Any], old: bool = False) -> Reading:
+def decode_plain_payload(
+    sign: Mapping[str, Any], message: str, item: Mapping[str, Any], old: bool = False
+) -> DecodedPayload:
     """Decode a hex `message` that is itself the signed item."""
-    effects = read(sign["scheme"], sign["hash"], bytes.fromhex(message), old)
-    lines = [line for each in effects if isinstance(each, Text) for line in each.text.split("\n")]
-    return Reading([item], effects, lines)
+    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(message), old)
+    lines = [line for each in effects if isinstance(each, TextEffect) for line in each.text.split("\n")]
+    return DecodedPayload([item], effects, lines)
 
 
-def text_of(message: bytes, hash: str) -> str | None:
+def readable_text(message: bytes, hash: str) -> str | None:
     """Return the message as text if it has only visible characters, spaces and line breaks, or else None.
 
     The EIP-191 prefix of an Ethereum personal message is removed first.
@@ -2020,7 +2094,7 @@ def text_of(message: bytes, hash: str) -> str | None:
     return text if seen.isprintable() and not BLANK.search(seen) else None
 
 
-def hidden(message: bytes, hash: str) -> str:
+def blind_signing_reason(message: bytes, hash: str) -> str:
     """Return a description if the message only refers to data that it does not contain, or else ""."""
     size, text = len(message), SIGNED_TEXT.match(message)
     if size == 32 and not text:
@@ -2050,21 +2124,21 @@ def hidden(message: bytes, hash: str) -> str:
 PASSKEYS = {"ES256": "P-256", "EdDSA": "Ed25519", "RS256": "RSA"}
 ROLES = {"admin": "admins", "operator": "operators", "approver": "approvers", "robot": "programs"}
 REQUESTERS = {"member": "", "robot": "the program "}
-LAST_WORDS = """\
+RECEIPT_FOOTER = """\
 Everything above was checked on this machine and holds, from the making of the key to each approval and
 signature. Names of payees and tokens are from the vault's approved policy; names in quotes are no more than
 what the site calls somebody. Whether a transaction was sent and has arrived, its chain tells."""
 
 
-class Names:
+class DisplayNames:
     """The coordinator's display names for members and objects, by id. These names are not signed."""
 
     def __init__(self, names: Any) -> None:
-        self.given = names if isinstance(names, dict) else {}
+        self.names = names if isinstance(names, dict) else {}
 
     def __call__(self, identifier: str) -> str:
         """Return the quoted display name followed by the id, or only the id if there is no name."""
-        name = self.given.get(identifier)
+        name = self.names.get(identifier)
         if not isinstance(name, str) or not name:
             return identifier
         # Remove quotes and line breaks, so that a name cannot imitate other parts of the receipt.
@@ -2073,14 +2147,14 @@ class Names:
 
 
 def receipt(
-    checked: public.Checked, payloads: Sequence[Reading], signed: Sequence[public.Signed]
+    checked: public.Checked, payloads: Sequence[DecodedPayload], signed: Sequence[public.Signed]
 ) -> list[str]:
     """Return the lines of a receipt for readers who know no cryptography.
 
     `payloads` are the decoded payloads, and `signed` has one signature for each of their items.
     """
     intent, policy, manifest = checked.intent, checked.policy, checked.manifest
-    requester, named = intent["requester"], Names(checked.document.get("names"))
+    requester, named = intent["requester"], DisplayNames(checked.document.get("names"))
     lines = [
         f"RECEIPT {intent['request_id']}",
         f"of vault {named(intent['vault_id'])}",
@@ -2094,21 +2168,25 @@ def receipt(
         lines += [f"  | {line}" for line in each.lines]
         signatures = [next(rest) for _ in each.items]
         if each.spend:
-            transaction_id = each.spend.id(signatures)
+            transaction_id = each.spend.transaction_id(signatures)
             lines.append(
                 f"  Transaction {transaction_id}" if transaction_id else "  Others have to sign it too"
             )
         else:
-            lines += [f"  {line}" for signature in signatures for line in origin(intent["sign"], signature)]
+            lines += [
+                f"  {line}"
+                for signature in signatures
+                for line in describe_transaction(intent["sign"], signature)
+            ]
 
     approving = [node_id for node_id in intent["eligible"] if checked.decisions.get(node_id) == "approve"]
     number = f"{len(approving)} of {len(intent['eligible'])} holders, and {checked.needed} were needed"
     lines += ["", f"WHO APPROVED IT: {number}"]
     for node_id in approving:
-        lines += [f"  {named(node_id)}", *(f"    {vote}" for vote in votes(checked, node_id))]
+        lines += [f"  {named(node_id)}", *(f"    {vote}" for vote in describe_approvals(checked, node_id))]
 
     lines += ["", "WHO ASKED FOR IT", f"  {REQUESTERS[requester['kind']]}{named(requester['id'])}"]
-    lines.append(f"    {moment(intent['not_before'])}")
+    lines.append(f"    {format_time(intent['not_before'])}")
     if intent["description"]:
         lines.append(f"    with a note that nobody checked: {intent['description']}")
 
@@ -2116,21 +2194,24 @@ def receipt(
     lines += [
         *("", "UNDER WHICH RULES", f"  Policy {intent['policy_hash']}"),
         f"    at least {policy['required_approvals']} approvals",
-        *(f"    {each['approvals']} above {amounts(each['above'])}" for each in policy.get("spending", [])),
+        *(
+            f"    {each['approvals']} above {format_amounts(each['above'])}"
+            for each in policy.get("spending", [])
+        ),
         f"    who may ask: {', '.join(ROLES[each] for each in policy['creators']['Sign'])}",
         *("", "WITH WHICH SHARES OF THE KEY", f"  {group}"),
         f"    any {manifest['threshold']} of its {manifest['participants']} holders together",
         f"    certificate {intent['source']['certificate_hash']}",
-        *("", *LAST_WORDS.split("\n")),
+        *("", *RECEIPT_FOOTER.split("\n")),
     ]
     return lines
 
 
-def amounts(above: Mapping[str, str]) -> str:
+def format_amounts(above: Mapping[str, str]) -> str:
     return " or ".join(f"{amount} {symbol}" for symbol, amount in above.items())
 
 
-def votes(checked: public.Checked, node_id: str) -> Iterator[str]:
+def describe_approvals(checked: public.Checked, node_id: str) -> Iterator[str]:
     """Yield a line for each approval by a holder, which says when and with which credential it was given."""
     (card,) = (each["card"] for each in checked.manifest["holders"] if each["card"]["node_id"] == node_id)
     passkeys = {each["id"]: each for each in card["credentials"]}
@@ -2140,21 +2221,21 @@ def votes(checked: public.Checked, node_id: str) -> Iterator[str]:
             means = "with their own node"
             if passkey:
                 means = f"by the passkey {passkey['label']} ({PASSKEYS[passkey['algorithm']]})"
-            yield f"{moment(each['time'])} {means}"
+            yield f"{format_time(each['time'])} {means}"
 
 
-def origin(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
+def describe_transaction(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
     """Return lines with the transaction id and its sender, or with the signing key if there is no id."""
-    reader = READERS.get((sign["scheme"], sign["hash"]))
-    with suppress(Unclear):
-        if reader is ethereum:
+    reader = DECODERS.get((sign["scheme"], sign["hash"]))
+    with suppress(DecodeError):
+        if reader is decode_ethereum:
             account = public.ethereum_address(public.ethereum_account(signed.key))
-            return [f"Transaction 0x{ethereum_id(signed)}", f"  from {account}"]
-        if reader is buffered:
-            list(tron(signed.message))
+            return [f"Transaction 0x{ethereum_transaction_hash(signed)}", f"  from {account}"]
+        if reader is decode_protobuf_transaction:
+            list(decode_tron(signed.message))
             return [f"Transaction {hashlib.sha256(signed.message).hexdigest()}"]
-        if reader is solana:
-            list(solana(signed.message))
+        if reader is decode_solana:
+            list(decode_solana(signed.message))
             # With several signers, the transaction id is the first signature, which may be someone else's.
             if signed.message[:1] == b"\1" or signed.message[:2] in (b"\x80\1", b"\x81\1"):
                 return [
@@ -2164,30 +2245,30 @@ def origin(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
     return [f"By the key {signed.key.hex()} at {signed.path}"]
 
 
-def ethereum_id(signed: public.Signed) -> str:
+def ethereum_transaction_hash(signed: public.Signed) -> str:
     """Return the hash of the signed EVM transaction, in hex. The signature follows all other fields."""
     kind = signed.message[:1] if signed.message[:1] < b"\x80" else b""
-    list(ethereum(signed.message))
-    fields = unpack(signed.message[len(kind) :])[0][1]
+    list(decode_ethereum(signed.message))
+    fields = split_rlp(signed.message[len(kind) :])[0][1]
     v = int(signed.odd)
     if not kind:
         # In EIP-155, the signature replaces the chain id and two empty fields, and v includes the chain id.
-        items = unpack(fields)
+        items = split_rlp(fields)
         chain = int.from_bytes(items[6][1], "big") if len(items) > 6 else None
-        fields = fields if chain is None else fields[: -2 - len(packed_number(chain))]
+        fields = fields if chain is None else fields[: -2 - len(rlp_number(chain))]
         v += 27 if chain is None else 35 + 2 * chain
     r, s = (int.from_bytes(half, "big") for half in (signed.signature[:32], signed.signature[32:]))
-    content = fields + b"".join(map(packed_number, (v, r, s)))
-    return public.keccak256(kind + head(0xC0, len(content)) + content).hex()
+    content = fields + b"".join(map(rlp_number, (v, r, s)))
+    return public.keccak256(kind + rlp_header(0xC0, len(content)) + content).hex()
 
 
-def packed_number(number: int) -> bytes:
+def rlp_number(number: int) -> bytes:
     """Encode a number as an RLP item."""
     digits = number.to_bytes((number.bit_length() + 7) // 8, "big")
-    return digits if len(digits) == 1 and number < 0x80 else head(0x80, len(digits)) + digits
+    return digits if len(digits) == 1 and number < 0x80 else rlp_header(0x80, len(digits)) + digits
 
 
-def head(kind: int, size: int) -> bytes:
+def rlp_header(kind: int, size: int) -> bytes:
     """Return the RLP length prefix. `kind` is 0x80 for a byte string and 0xC0 for a list."""
     if size <= 55:
         return bytes([kind + size])
@@ -2195,7 +2276,7 @@ def head(kind: int, size: int) -> bytes:
     return bytes([kind + 55 + len(digits)]) + digits
 
 
-def moment(milliseconds: int) -> str:
+def format_time(milliseconds: int) -> str:
     """Format a Unix time in milliseconds as UTC, to the second."""
     try:
         return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(milliseconds // 1000))

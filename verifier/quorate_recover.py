@@ -45,7 +45,7 @@ else:
 
 Fault = public.Fault
 require = public.require
-FIRST_WORD = b"quorate-backup/1"
+BACKUP_MAGIC = b"quorate-backup/1"
 # The byte order of secret scalars (SEC 1, RFC 8032).
 BYTE_ORDER: Mapping[str, Literal["big", "little"]] = {"secp256k1": "big", "ed25519": "little"}
 
@@ -57,12 +57,12 @@ COLUMNS = ((0, 4, 8, 12), (1, 5, 9, 13), (2, 6, 10, 14), (3, 7, 11, 15))
 DIAGONALS = ((0, 5, 10, 15), (1, 6, 11, 12), (2, 7, 8, 13), (3, 4, 9, 14))
 
 
-def words(data: bytes) -> list[int]:
+def to_words(data: bytes) -> list[int]:
     """Split `data` into little-endian 32-bit words."""
     return [int.from_bytes(data[at : at + 4], "little") for at in range(0, len(data), 4)]
 
 
-def unwords(numbers: Sequence[int]) -> bytes:
+def from_words(numbers: Sequence[int]) -> bytes:
     """Serialize `numbers` as little-endian 32-bit words."""
     return b"".join((number & 0xFFFFFFFF).to_bytes(4, "little") for number in numbers)
 
@@ -83,8 +83,8 @@ def chacha20(key: bytes, nonce: bytes, data: bytes, counter: int) -> bytes:
     """Encrypt or decrypt `data` with a 32-byte `key` and a 12-byte `nonce` (RFC 8439, 2.4)."""
     blocks = []
     for at in range(0, len(data), 64):
-        state = [*CONSTANTS, *words(key), counter + at // 64, *words(nonce)]
-        stream = unwords([new + state[i] for i, new in enumerate(twenty_rounds(state))])
+        state = [*CONSTANTS, *to_words(key), counter + at // 64, *to_words(nonce)]
+        stream = from_words([new + state[i] for i, new in enumerate(twenty_rounds(state))])
         blocks.append(bytes(byte ^ stream[i] for i, byte in enumerate(data[at : at + 64])))
     return b"".join(blocks)
 
@@ -105,8 +105,8 @@ def decrypt(key: bytes, sealed: bytes, additional: bytes) -> bytes | None:
     `sealed` consists of a 24-byte nonce, the ciphertext and a 16-byte tag.
     """
     nonce, ciphertext, tag = sealed[:24], sealed[24:-16], sealed[-16:]
-    rounds = twenty_rounds([*CONSTANTS, *words(key), *words(nonce[:16])])
-    subkey, short = unwords(rounds[:4] + rounds[12:]), bytes(4) + nonce[16:]
+    rounds = twenty_rounds([*CONSTANTS, *to_words(key), *to_words(nonce[:16])])
+    subkey, short = from_words(rounds[:4] + rounds[12:]), bytes(4) + nonce[16:]
     message = b"".join(data + bytes(-len(data) % 16) for data in (additional, ciphertext))
     message += len(additional).to_bytes(8, "little") + len(ciphertext).to_bytes(8, "little")
     if not hmac.compare_digest(poly1305(chacha20(subkey, short, bytes(32), 0), message), tag):
@@ -147,7 +147,7 @@ SETS = public.list_of(
 
 
 @dataclass(frozen=True)
-class Backup:
+class BackupFile:
     """A backup file that has passed its integrity check but is not decrypted yet.
 
     `line` is the public header, which includes the parameters of the key derivation.
@@ -190,13 +190,13 @@ def password_forms(text: str) -> Sequence[str]:
     return tuple(dict.fromkeys((*typed, *marked, old_code_page, utf16)))
 
 
-def read_backup(name: str, data: bytes) -> Backup:
+def read_backup(name: str, data: bytes) -> BackupFile:
     """Parse a backup file and check its hash. Raises `Fault` if it is damaged or is not a backup."""
     # Editors and e-mail programs change line endings and wrap the long third line.
     first, line, *parts = *public.read_lines(data, name), b"", b""
     sealed = b"".join(parts)
     magic, _, digest = first.partition(b" ")
-    require(magic == FIRST_WORD, name, "is no backup of a node, or its first line is damaged")
+    require(magic == BACKUP_MAGIC, name, "is no backup of a node, or its first line is damaged")
     is_intact = digest == hashlib.sha256(line + b"\n" + sealed + b"\n").hexdigest().encode()
     require(is_intact, name, "is damaged: it is not what the node wrote. Take another copy")
     try:
@@ -205,64 +205,67 @@ def read_backup(name: str, data: bytes) -> Backup:
         SETS(header["sets"], name)
         shares = [Share(set_id=each.pop("certificate_hash"), **each) for each in header["sets"]]
         salt = bytes.fromhex(header["salt"])
-        return Backup(name, shares, line, salt, header["cost"], base64.b64decode(sealed))
+        return BackupFile(name, shares, line, salt, header["cost"], base64.b64decode(sealed))
     except (AttributeError, KeyError, TypeError, ValueError):
         raise Fault(name, "is no backup that this program can read") from None
 
 
 @dataclass(frozen=True)
-class Quorum:
+class ShareSetFiles:
     """The backup files that hold shares of one share set, by share index.
 
-    `of` is any one of these shares and describes the set.
+    `share` is any one of these shares and describes the set.
     """
 
-    of: Share
-    files: dict[int, Backup]
+    share: Share
+    files: dict[int, BackupFile]
 
     @property
     def missing(self) -> int:
         """Return how many more shares are needed to reach the threshold."""
-        return max(0, self.of.threshold - len(self.files))
+        return max(0, self.share.threshold - len(self.files))
 
     def __str__(self) -> str:
-        of = self.of
+        of = self.share
         return f"the {of.role} group {of.group_id} of vault {of.vault_id}, epoch {of.epoch}"
 
 
-def quorums(backups: Sequence[Backup]) -> tuple[list[Quorum], list[Fault]]:
+def choose_share_sets(backups: Sequence[BackupFile]) -> tuple[list[ShareSetFiles], list[Fault]]:
     """Choose the share sets to recover from, and return them with a fault for each unused file.
 
     One set is chosen for each vault that has enough shares in these files. If no vault has enough, the result
     is the set that lacks the fewest. Raises `Fault` if no file holds a share.
     """
-    sets: dict[str, Quorum] = {}
+    sets: dict[str, ShareSetFiles] = {}
     for backup in backups:
         for share in backup.shares:
-            sets.setdefault(share.set_id, Quorum(share, {})).files.setdefault(share.index, backup)
+            sets.setdefault(share.set_id, ShareSetFiles(share, {})).files.setdefault(share.index, backup)
     require(bool(sets), "backups", "hold no share of any key")
     # The sort is stable, so the files that were named first break a tie.
     ranked = sorted(
-        sets.values(), key=lambda candidate: (candidate.missing, -len(candidate.files), -candidate.of.epoch)
+        sets.values(),
+        key=lambda candidate: (candidate.missing, -len(candidate.files), -candidate.share.epoch),
     )
-    chosen: dict[str, Quorum] = {}
+    chosen: dict[str, ShareSetFiles] = {}
     for quorum in ranked:
         if not quorum.missing:
-            chosen.setdefault(quorum.of.vault_id, quorum)
+            chosen.setdefault(quorum.share.vault_id, quorum)
     used = list(chosen.values()) or ranked[:1]
     useful = [backup for quorum in used for backup in quorum.files.values()]
     return used, [
-        Fault(candidate.name, useless(candidate, used)) for candidate in backups if candidate not in useful
+        Fault(candidate.name, explain_unused(candidate, used))
+        for candidate in backups
+        if candidate not in useful
     ]
 
 
-def useless(backup: Backup, used: Sequence[Quorum]) -> str:
+def explain_unused(backup: BackupFile, used: Sequence[ShareSetFiles]) -> str:
     """Explain why a backup file contributes to none of the chosen share sets."""
     for quorum in used:
         for share in backup.shares:
-            if share.set_id == quorum.of.set_id:
+            if share.set_id == quorum.share.set_id:
                 return f"holds the same share as {quorum.files[share.index].name}"
-            if share.group_id == quorum.of.group_id:
+            if share.group_id == quorum.share.group_id:
                 return f"holds a share of epoch {share.epoch}, which does not fit those of {quorum}"
     vaults = " and ".join(sorted({share.vault_id for share in backup.shares})) or "no vault"
     return f"holds shares of {vaults}, and none of {used[0]}"
@@ -311,7 +314,7 @@ class PrivateKey:
             key = key.child(step)
         return key
 
-    def _for_cobo(self) -> str:
+    def _cobo_text(self) -> str:
         """Return the "cprv..." text, from which Cobo's recovery tool derives the same children."""
         return self.extended.text("02e8da54", b"\0" + self.secret.to_bytes(32, "big"))
 
@@ -324,7 +327,7 @@ class PrivateKey:
                 "public key": self.extended.key[1:].hex(),
                 "Solana": public.base58(self.extended.key[1:]),
                 **({} if self.rule else {"extended private key": own}),
-                **({"for Cobo's tools": self._for_cobo()} if self.rule or not self.depth else {}),
+                **({"for Cobo's tools": self._cobo_text()} if self.rule or not self.depth else {}),
                 "private scalar (no seed)": scalar.hex(),
             }
         scalar = self.secret.to_bytes(32, "big")
@@ -337,12 +340,12 @@ class PrivateKey:
         }
 
 
-def rebuild(quorum: Quorum, opened: Mapping[str, Any]) -> list[PrivateKey]:
+def reconstruct_keys(quorum: ShareSetFiles, opened: Mapping[str, Any]) -> list[PrivateKey]:
     """Reconstruct the root private key of each curve. `opened` has the decrypted contents by file name.
 
     Raises a `Fault` that names the file whose share does not match its certified public share.
     """
-    shares = {index: share_in(opened[file.name], quorum, file.name) for index, file in quorum.files.items()}
+    shares = {index: find_share(opened[file.name], quorum, file.name) for index, file in quorum.files.items()}
     first = next(iter(quorum.files.values())).name
     public_parts = [{**key, "secret_share": ""} for key in next(iter(shares.values()))]
     keys = []
@@ -364,10 +367,10 @@ def rebuild(quorum: Quorum, opened: Mapping[str, Any]) -> list[PrivateKey]:
     return keys
 
 
-def share_in(contents: Any, quorum: Quorum, name: str) -> list[dict[str, Any]]:
+def find_share(contents: Any, quorum: ShareSetFiles, name: str) -> list[dict[str, Any]]:
     """Return a decrypted file's share of this share set, with one part for each curve. Raises `Fault`."""
     for saved in contents["shares"]:
-        if saved["certificate_hash"] == quorum.of.set_id:
+        if saved["certificate_hash"] == quorum.share.set_id:
             parts: list[dict[str, Any]] = saved["keys"]
             return parts
     raise Fault(name, "lacks the share that it names")
@@ -388,7 +391,7 @@ def interpolate(values: Mapping[int, int], order: int) -> int:
 # --- Command line -------------------------------------------------------------------------------------------
 
 
-def read_all(paths: Sequence[Path]) -> tuple[list[Backup], list[Fault]]:
+def read_backups(paths: Sequence[Path]) -> tuple[list[BackupFile], list[Fault]]:
     """Read all backup files, and return the valid ones and a fault for each other one."""
     backups, faults = [], []
     for path in paths:
@@ -409,7 +412,7 @@ def read_passwords(path: Path, files: int) -> list[str]:
     return lines
 
 
-def open_with(backup: Backup, passwords: Mapping[str, str]) -> Any:
+def open_backup(backup: BackupFile, passwords: Mapping[str, str]) -> Any:
     """Decrypt a backup and return its contents. Raises `Fault`.
 
     If `passwords` is empty, the user is prompted until a password works.
@@ -425,7 +428,7 @@ def open_with(backup: Backup, passwords: Mapping[str, str]) -> Any:
             print(fault, file=sys.stderr)
 
 
-def show(key: PrivateKey, path: str) -> None:
+def print_key(key: PrivateKey, path: str) -> None:
     print(f"\n{key.curve} {path}")
     for kind, text in key.texts().items():
         print(f"  {kind:<30} {text}")
@@ -451,18 +454,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
     warnings.simplefilter("ignore", GetPassWarning)
     passwords = {str(path): line for path, line in zip(options.files, lines)}  # noqa: B905 (3.9 has no strict)
 
-    backups, faults = read_all(options.files)
+    backups, faults = read_backups(options.files)
     try:
-        used, unused = quorums(backups)
+        used, unused = choose_share_sets(backups)
         for fault in (*faults, *unused):
             print(f"BAD     {fault}")
         if used[0].missing:
             print(f"FAILED  {used[0]}: {used[0].missing} more needed, of other holders")
             return 1
         for quorum in used:
-            opened = {backup.name: open_with(backup, passwords) for backup in quorum.files.values()}
+            opened = {backup.name: open_backup(backup, passwords) for backup in quorum.files.values()}
             try:
-                keys = rebuild(quorum, opened)
+                keys = reconstruct_keys(quorum, opened)
             except (AttributeError, IndexError, KeyError, TypeError, ValueError):
                 raise Fault(str(quorum), "is written in a way that this program does not know") from None
             print(f"ok      {', '.join(opened)} give the private keys of {quorum}:")
@@ -470,11 +473,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 print(f"        {key.curve:<9} {key.extended.text()}")
             if options.act == "reveal":
                 for key in keys:
-                    show(key, "m")
+                    print_key(key, "m")
                     for path, steps in paths.items():
-                        show(key.descendant(steps), path)
+                        print_key(key.descendant(steps), path)
                         if steps and key.curve == "ed25519":
-                            show(replace(key, rule="cobo").descendant(steps), f"{path} by Cobo's rule")
+                            print_key(replace(key, rule="cobo").descendant(steps), f"{path} by Cobo's rule")
     except Fault as fault:
         print(f"FAILED  {fault}")
         return 1

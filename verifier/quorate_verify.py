@@ -251,7 +251,7 @@ def record(**fields: Check) -> Check:
     return check
 
 
-def expected_key(value: Any, what: str) -> None:
+def root_key_shape(value: Any, what: str) -> None:
     """Validate a root key and its chain code, as intents and anchors list them."""
     is_secp256k1 = isinstance(value, dict) and value.get("curve") == "secp256k1"
     record(
@@ -261,7 +261,7 @@ def expected_key(value: Any, what: str) -> None:
     )(value, what)
 
 
-def creators(value: Any, what: str) -> None:
+def creators_shape(value: Any, what: str) -> None:
     """Validate a policy's mapping from request types to the roles that may create them."""
     require(isinstance(value, dict), what, "must be an object")
     for name, who in value.items():
@@ -312,7 +312,7 @@ def sign_shape(value: Any, what: str) -> None:
 
 
 # The fields that only the intents of one request type have.
-MEMBERS: Mapping[str, Mapping[str, Check]] = {
+TYPE_FIELDS: Mapping[str, Mapping[str, Check]] = {
     "Sign": {"sign": sign_shape},
     "Export": {
         "export": record(
@@ -334,7 +334,7 @@ INTENT_FIELDS = {
     "type": one_of(*TYPES),
     "source": nullable(GROUP),
     "target": GROUP,
-    "expected": list_of(expected_key, len(CURVE_NAMES)),
+    "expected": list_of(root_key_shape, len(CURVE_NAMES)),
     "eligible": list_of(IDENTIFIER),
     "replaces": list_of(record(old=IDENTIFIER, new=IDENTIFIER)),
     "retires": list_of(
@@ -359,7 +359,7 @@ INTENT_FIELDS = {
 def intent_shape(value: Any, what: str) -> None:
     """Validate the fields of an intent, which depend on its type."""
     kind = value.get("type") if isinstance(value, dict) else None
-    members = dict(MEMBERS.get(str(kind), {}))
+    members = dict(TYPE_FIELDS.get(str(kind), {}))
     if kind == "Erase" and "remaining_recovery" in value:
         members["remaining_recovery"] = hexadecimal(32)
     record(**INTENT_FIELDS, **members)(value, what)
@@ -397,7 +397,7 @@ MANIFEST = record(
 )
 
 
-def amounts(value: Any, what: str) -> None:
+def amounts_shape(value: Any, what: str) -> None:
     """Validate a mapping from asset symbols to decimal amounts in their canonical text form."""
     require(isinstance(value, dict), what, "must be an object")
     for symbol, amount in value.items():
@@ -408,7 +408,7 @@ def amounts(value: Any, what: str) -> None:
 POLICY_FIELDS = {
     "v": VERSION,
     "vault_id": IDENTIFIER,
-    "creators": creators,
+    "creators": creators_shape,
     "request_lifetime": integer(60_000, MAX_LIFETIME_MS),
     "required_approvals": integer(2, MAX_PARTICIPANTS),
     "erase_grace": integer(0, 90 * 24 * 3600 * 1000),
@@ -430,14 +430,14 @@ POLICY_EXTRAS = {
             )
         ),
     ),
-    "spending": list_of(record(above=amounts, approvals=integer(2, MAX_PARTICIPANTS)), 16),
+    "spending": list_of(record(above=amounts_shape, approvals=integer(2, MAX_PARTICIPANTS)), 16),
 }
 
 
 def policy_shape(value: Any, what: str) -> None:
     require(isinstance(value, dict), what, "must be an object")
     allowed = value.get("creators", {})
-    creators(allowed, f"{what}.creators")
+    creators_shape(allowed, f"{what}.creators")
     more: dict[str, Check] = {}
     if "Export" in allowed:
         more["export_approvals"] = integer(2, MAX_PARTICIPANTS)
@@ -471,7 +471,7 @@ ANCHOR = record(
     organisation_id=IDENTIFIER,
     vault_id=IDENTIFIER,
     certificate_hash=hexadecimal(32),
-    root_keys=list_of(expected_key, len(CURVE_NAMES)),
+    root_keys=list_of(root_key_shape, len(CURVE_NAMES)),
     policy_hash=hexadecimal(32),
     main_group_id=IDENTIFIER,
     main_since=integer(),
@@ -928,7 +928,7 @@ def is_sharing(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
 # --- Certificates -------------------------------------------------------------------------------------------
 
 
-class Reader:
+class RecordReader:
     """A reader for the binary records of docs/protocol.md: big-endian unsigned integers, u32 lengths."""
 
     def __init__(self, data: bytes, what: str) -> None:
@@ -958,7 +958,7 @@ class Reader:
 
 
 @dataclass(frozen=True)
-class Member:
+class Participant:
     """A participant of a ceremony, with the Ed25519 key that verifies its signatures."""
 
     node_id: str
@@ -993,7 +993,7 @@ class Certificate:
     manifest_hash: bytes
     previous: bytes
     threshold: int
-    members: tuple[Member, ...]
+    members: tuple[Participant, ...]
     dealers: Mapping[int, int]
     holders: int
     keys: Mapping[str, KeyResult]
@@ -1062,12 +1062,12 @@ def parse_certificate(text: Any, name: str) -> Certificate:
         raise Fault(name, "is not base64") from None
     # Base64 has spare bits, so encode again to ensure that each certificate has only one text.
     require(base64.b64encode(data).decode() == text, name, "is not base64")
-    outer = Reader(data, name)
+    outer = RecordReader(data, name)
     outer.version()
     statement = outer.variable()
-    inner = Reader(statement, f"{name}.statement")
+    inner = RecordReader(statement, f"{name}.statement")
     inner.version()
-    context = Reader(inner.variable(), f"{name}.context")
+    context = RecordReader(inner.variable(), f"{name}.context")
     context.version()
     fields: dict[str, Any] = {
         "domain": context.text(),
@@ -1082,7 +1082,7 @@ def parse_certificate(text: Any, name: str) -> Certificate:
     }
     size = context.integer(2)
     require(1 <= size <= MAX_PARTICIPANTS, f"{name}.participants", f"must be 1 to {MAX_PARTICIPANTS}")
-    members = tuple(Member(context.text(), context.take(32)) for _ in range(size))
+    members = tuple(Participant(context.text(), context.take(32)) for _ in range(size))
     curves = [context.text() for _ in range(context.integer(1))]
     dealers = [(context.integer(2), context.integer(2)) for _ in range(context.integer(2))]
     holders = size - context.integer(2)
@@ -1119,7 +1119,7 @@ def parse_certificate(text: Any, name: str) -> Certificate:
 def check_context(
     name: str,
     fields: Mapping[str, Any],
-    members: Sequence[Member],
+    members: Sequence[Participant],
     curves: Sequence[str],
     dealers: Sequence[tuple[int, int]],
     holders: int,
@@ -1178,14 +1178,14 @@ def check_chain(pool: Sequence[Certificate], anchor: Mapping[str, Any]) -> dict[
 
 # --- The request --------------------------------------------------------------------------------------------
 
-ANSWER = (
+RESPONSE_FIELDS = (
     *("intent", "canonical", "digest", "manifest", "source_manifest", "policy", "new_policy"),
     *("approvals", "certificate", "certificates"),
 )
 
 
 @dataclass
-class Report:
+class VerificationReport:
     """The results of a verification.
 
     `passed` has a (subject, description) pair for each check that succeeded. `notes` are caveats for the
@@ -1196,13 +1196,13 @@ class Report:
     notes: list[str] = field(default_factory=list)
     receipt: list[str] = field(default_factory=list)
 
-    def holds(self, subject: str, description: str) -> None:
+    def add_passed(self, subject: str, description: str) -> None:
         """Record that the check of `subject` has succeeded."""
         self.passed.append((subject, description))
 
 
 @dataclass(frozen=True)
-class Vote:
+class RequiredVote:
     """A vote that a request must win: `needed` approvals from the `node_ids` of one `side`."""
 
     side: str
@@ -1210,7 +1210,7 @@ class Vote:
     needed: int
 
 
-def protocols_of(intent: Mapping[str, Any]) -> tuple[str, ...]:
+def allowed_protocols(intent: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the protocols that the intent may name. ECDSA signing has two versions."""
     if intent["type"] == "Sign":
         scheme = intent["sign"]["scheme"]
@@ -1238,7 +1238,7 @@ def check_intent(document: Mapping[str, Any]) -> tuple[dict[str, Any], bytes]:
         "source": (source is None) == fresh and (fresh or source["certificate_hash"] != ""),
         "expected": [key["curve"] for key in intent["expected"]] == curves,
         "eligible": bool(intent["eligible"]) != fresh,
-        "protocol": intent["protocol"] in protocols_of(intent),
+        "protocol": intent["protocol"] in allowed_protocols(intent),
         "replaces": not intent["replaces"] or kind in ("Recovery", "Reshare"),
         "retires": not intent["retires"] or shares or kind == "Erase",
         "remaining_recovery": "remaining_recovery" not in intent or intent["target"]["role"] == "recovery",
@@ -1341,9 +1341,11 @@ def allows_old_decoding(intent: Mapping[str, Any]) -> bool:
     return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < [0, 3, 0]
 
 
-def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any]) -> list[Vote]:
+def required_votes(
+    intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any]
+) -> list[RequiredVote]:
     """Return all votes that the request must win. `holders` are the node ids of the target group."""
-    everyone = Vote("target", holders, len(holders))
+    everyone = RequiredVote("target", holders, len(holders))
     if intent["type"] in (*FIRST_TYPES, "Refresh"):
         return [everyone]
     needed = max(intent["source"]["threshold"], policy["required_approvals"])
@@ -1358,13 +1360,14 @@ def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[
         reader = load_reader()
         require(reader is not None, "quorate_read.py", "is missing: copy it beside this program")
         needed = max(
-            needed, reader.approvals_to_pay(policy, reader.readings(intent, allows_old_decoding(intent)))
+            needed,
+            reader.approvals_to_pay(policy, reader.readings(intent, allows_old_decoding(intent))),
         )
-    source = Vote("source", intent["eligible"], needed)
+    source = RequiredVote("source", intent["eligible"], needed)
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
     if intent["type"] == "RoleChange":
-        return [source, Vote("target", holders, intent["target"]["threshold"])]
+        return [source, RequiredVote("target", holders, intent["target"]["threshold"])]
     return [source, everyone]
 
 
@@ -1460,7 +1463,9 @@ def check_passkeys(
     return decisions
 
 
-def check_votes(votes: Sequence[Vote], decisions: Mapping[str, str], is_open: bool, report: Report) -> None:
+def check_votes(
+    votes: Sequence[RequiredVote], decisions: Mapping[str, str], is_open: bool, report: VerificationReport
+) -> None:
     """Check that every vote is won, or raise `Fault`. With `is_open`, a vote may still be undecided."""
     for node_id, decision in decisions.items():
         if decision == "reject" and not is_open:
@@ -1469,16 +1474,16 @@ def check_votes(votes: Sequence[Vote], decisions: Mapping[str, str], is_open: bo
         approving = [node_id for node_id in vote.node_ids if decisions.get(node_id) == "approve"]
         summary = f"{len(approving)} of {len(vote.node_ids)} holders approve, {vote.needed} are needed"
         if len(approving) >= vote.needed:
-            report.holds(f"{vote.side} vote", f"{summary}: {', '.join(approving)}")
+            report.add_passed(f"{vote.side} vote", f"{summary}: {', '.join(approving)}")
         else:
             require(is_open, f"{vote.side} vote", summary)
             report.notes.append(f"OPEN: {vote.side} vote: {summary}")
 
 
-def roster(manifest: Mapping[str, Any]) -> tuple[Member, ...]:
+def roster(manifest: Mapping[str, Any]) -> tuple[Participant, ...]:
     """Return the holders of a manifest in index order."""
     cards = [holder["card"] for holder in manifest["holders"]]
-    return tuple(Member(card["node_id"], bytes.fromhex(card["signing_key"])) for card in cards)
+    return tuple(Participant(card["node_id"], bytes.fromhex(card["signing_key"])) for card in cards)
 
 
 def check_holders(certificate: Certificate, manifest: Mapping[str, Any]) -> None:
@@ -1525,17 +1530,17 @@ def check_result(
 
 
 def check_request(
-    document: Mapping[str, Any], anchor: Mapping[str, Any] | None, is_open: bool, report: Report
+    document: Mapping[str, Any], anchor: Mapping[str, Any] | None, is_open: bool, report: VerificationReport
 ) -> None:
     """Verify a whole intent or receipt response from the coordinator. Raises `Fault` at the first failure."""
-    for name in ANSWER:
+    for name in RESPONSE_FIELDS:
         require(name in document, name, "is missing")
     intent, digest = check_intent(document)
     kind, summary = intent["type"], f"vault {intent['vault_id']}, digest {digest.hex()}"
-    report.holds("intent", f"{kind} {intent['request_id']}, {summary}")
+    report.add_passed("intent", f"{kind} {intent['request_id']}, {summary}")
     target, source = check_rosters(document, intent, report)
     policy = check_policies(document, intent)
-    report.holds("policy", intent["policy_hash"])
+    report.add_passed("policy", intent["policy_hash"])
 
     members = (*roster(target), *(roster(source) if source else ()))
     keys = {member.node_id: member.verify_key for member in members}
@@ -1545,8 +1550,8 @@ def check_request(
     for approval in document["approvals"]:
         by_kind[isinstance(approval, dict) and "credential_id" in approval].append(approval)
     by_passkey = check_passkeys(by_kind[1], intent, digest, cards)
-    decisions = both_signed(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
-    votes = votes_of(intent, [member.node_id for member in roster(target)], policy)
+    decisions = merge_decisions(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
+    votes = required_votes(intent, [member.node_id for member in roster(target)], policy)
     check_votes(votes, decisions, is_open, report)
 
     if anchor is None:
@@ -1570,10 +1575,12 @@ def check_request(
     new_certificate, pool = parse_certificates(document)
     by_hash = check_chain(pool, anchor)
     start = f"the anchor's KeyGen {anchor['certificate_hash']}"
-    report.holds("chain", f"{len(by_hash)} certificates, each signed by all its participants, from {start}")
+    report.add_passed(
+        "chain", f"{len(by_hash)} certificates, each signed by all its participants, from {start}"
+    )
     check_sets_before(intent, target, source, by_hash)
     if kind == "Sign":
-        check_signed(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
+        check_sign_request(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
     if kind == "Erase":
         check_erase(document, intent, by_hash, is_open, report)
     if kind not in SHARING_TYPES:
@@ -1585,7 +1592,9 @@ def check_request(
         check_holders(new_certificate, target)
         approved = {node_id for node_id, decision in decisions.items() if decision == "approve"}
         check_result(new_certificate, intent, digest, source, approved)
-        report.holds("share set", f"{new_certificate.hash.hex()}, made in attempt {new_certificate.attempt}")
+        report.add_passed(
+            "share set", f"{new_certificate.hash.hex()}, made in attempt {new_certificate.attempt}"
+        )
 
 
 def check_erase(
@@ -1593,7 +1602,7 @@ def check_erase(
     intent: Mapping[str, Any],
     by_hash: Mapping[bytes, Certificate],
     is_open: bool,
-    report: Report,
+    report: VerificationReport,
 ) -> None:
     """Check what an Erase retires, and the Main group's proof that it can use the key. Raises Fault."""
     target = intent["target"]
@@ -1622,7 +1631,7 @@ def check_erase(
         part, rest = rest[: len(root_key) + 32], rest[len(root_key) + 32 :]
         require(is_key_proof(key["curve"], root_key, bound, part), "proof", f"is invalid on {key['curve']}")
     require(not rest, "proof", "is too long")
-    report.holds("proof", f"the root keys on {' and '.join(intent['curves'])} have signed this Erase")
+    report.add_passed("proof", f"the root keys on {' and '.join(intent['curves'])} have signed this Erase")
 
 
 def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes) -> bool:
@@ -1656,7 +1665,7 @@ def newest_cards(*manifests: Mapping[str, Any] | None) -> dict[str, Mapping[str,
     return cards
 
 
-def both_signed(
+def merge_decisions(
     by_node: Mapping[str, str], by_passkey: Mapping[str, str], cards: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, str]:
     """Merge the decisions of nodes and of passkeys into one decision for each holder.
@@ -1675,7 +1684,7 @@ def both_signed(
 
 
 def check_rosters(
-    document: Mapping[str, Any], intent: Mapping[str, Any], report: Report
+    document: Mapping[str, Any], intent: Mapping[str, Any], report: VerificationReport
 ) -> tuple[dict[str, Any], dict[str, Any] | None]:
     """Verify and return the manifests of the target group and the source group. Raises `Fault`."""
     target, source = check_manifest(document["manifest"], intent["target"], intent, "manifest"), None
@@ -1695,7 +1704,7 @@ def check_rosters(
             require(beside >= 1, f"{side} roster", "gives the service's own nodes a whole threshold")
             size = f"{manifest['threshold']} of {manifest['participants']} ({beside} beside the service)"
             group = f"{manifest['role']} group {manifest['group_id']}, epoch {manifest['epoch']}"
-            report.holds(f"{side} roster", f"{group}, {size}: {ids}")
+            report.add_passed(f"{side} roster", f"{group}, {size}: {ids}")
     return target, source
 
 
@@ -1803,7 +1812,7 @@ def check_signatures(signatures: Any, intent: Mapping[str, Any]) -> list[Signed]
             nonce = ecdsa_point(SECP256K1, SECP256K1.decode(key, "key"), digest, r, s)
             is_valid, odd = bool(nonce), bool(nonce) and nonce[1] % 2 == 1
         elif sign["scheme"] == "bip340":
-            key = tweaked(key, item["tweaks"])
+            key = apply_tweaks(key, item["tweaks"])
             is_valid = is_bip340_signed(key, digest, signature)
         else:
             key = key[1:]
@@ -1829,7 +1838,7 @@ class Checked:
     needed: int
 
 
-def check_signed(checked: Checked, report: Report) -> None:
+def check_sign_request(checked: Checked, report: VerificationReport) -> None:
     """Report what a Sign request's messages do, and verify a receipt's signatures. Raises `Fault`."""
     document, intent = checked.document, checked.intent
     reader, is_receipt = load_reader(), "signatures" in document
@@ -1840,7 +1849,7 @@ def check_signed(checked: Checked, report: Report) -> None:
         return
     payloads, book = reader.readings(intent), reader.Book.of(checked.policy)
     for position, payload in enumerate(payloads, start=1):
-        report.holds(
+        report.add_passed(
             f"message {position} of {len(payloads)}",
             " ".join(reader.say(effect, book) for effect in payload.effects),
         )
@@ -1852,11 +1861,11 @@ def check_signed(checked: Checked, report: Report) -> None:
         )
     if is_receipt:
         signed = check_signatures(document["signatures"], intent)
-        report.holds("signatures", f"{len(signed)}, each by the key at its path over its message")
+        report.add_passed("signatures", f"{len(signed)}, each by the key at its path over its message")
         report.receipt = reader.receipt(checked, payloads, signed)
 
 
-def tweaked(key: bytes, tweaks: Sequence[Mapping[str, Any]]) -> bytes:
+def apply_tweaks(key: bytes, tweaks: Sequence[Mapping[str, Any]]) -> bytes:
     """Apply BIP 445 tweaks to a public key and return the x-only result (BIP 340)."""
     point = SECP256K1.decode(key, "key")
     for tweak in tweaks:
@@ -1887,7 +1896,7 @@ class ExtendedKey:
 
     def descend(self, path: Sequence[int], rule: str = "") -> ExtendedKey:
         """Derive the descendant at `path`."""
-        return child_of(self.descend(path[:-1], rule), path[-1], rule) if path else self
+        return cached_child(self.descend(path[:-1], rule), path[-1], rule) if path else self
 
     def child(self, number: int, rule: str = "") -> ExtendedKey:
         """Derive a non-hardened child by `rule` (see `child_tweak`). Raises `Fault` if BIP 32 skips it."""
@@ -1901,7 +1910,7 @@ class ExtendedKey:
 
 
 @cache  # the keys of one vault share most of their path
-def child_of(parent: ExtendedKey, number: int, rule: str) -> ExtendedKey:
+def cached_child(parent: ExtendedKey, number: int, rule: str) -> ExtendedKey:
     return parent.child(number, rule)
 
 
@@ -1983,7 +1992,7 @@ def cosmos_prefix_of(address: str) -> str:
 
 
 def check_address(
-    anchor: Mapping[str, Any], path: str, address: str | None, xpub: str | None, report: Report
+    anchor: Mapping[str, Any], path: str, address: str | None, xpub: str | None, report: VerificationReport
 ) -> None:
     """Check that `xpub` and `address`, if given, belong to the anchor's key at `path`. Raises `Fault`.
 
@@ -1997,7 +2006,7 @@ def check_address(
     for root_key in anchor["root_keys"]:
         curve, is_secp256k1 = root_key["curve"], root_key["curve"] == "secp256k1"
         key = extended_root(root_key)
-        report.holds(f"{curve} root key", key.text())
+        report.add_passed(f"{curve} root key", key.text())
         for rule, (version, kind) in rules.items() if not is_secp256k1 else (("", ("0488b21e", "")),):
             below = key.descend(steps, rule)
             xpubs.append(below.text(version))
@@ -2005,10 +2014,10 @@ def check_address(
             names.update({name: text for name, text in by_kind.items() if text not in names.values()})
     require(xpub is None or xpub in xpubs, "xpub", f"is not of the anchor's key at {path}")
     if xpub is not None:
-        report.holds("xpub", f"{xpub} is the key at {path}")
+        report.add_passed("xpub", f"{xpub} is the key at {path}")
     if address is None:
         for kind, name in names.items():
-            report.holds(f"{kind} address at {path}", name)
+            report.add_passed(f"{kind} address at {path}", name)
     else:
         # The EIP-55 checksum is optional in an Ethereum address.
         plain = {**names, "Ethereum, without checksum": names.get("Ethereum", "").lower()}
@@ -2018,7 +2027,7 @@ def check_address(
             address = address.lower()
         kinds = [kind for kind, name in plain.items() if name and name == address]
         require(bool(kinds), "address", f"is none of the anchor's keys at {path}")
-        report.holds("address", f"{address} is the key at {path} ({kinds[0]})")
+        report.add_passed("address", f"{address} is the key at {path} ({kinds[0]})")
 
 
 # --- Address lists, for depositors --------------------------------------------------------------------------
@@ -2043,12 +2052,12 @@ ADDRESS_LIST = {
 }
 
 
-def check_list(
+def check_address_list(
     document: Mapping[str, Any],
     anchor: Mapping[str, Any] | None,
     node_id: str | None,
     vault: str | None,
-    report: Report,
+    report: VerificationReport,
 ) -> None:
     """Verify a response of GET /v2/vaults/{id}/addresses. Raises `Fault`.
 
@@ -2076,16 +2085,18 @@ def check_list(
         require(keys in ([], signed), "attested.certificate", "is of another key than the anchor's")
         require(vault_id in ("", manifest["vault_id"]), "attested.manifest.vault_id", "is not the anchor's")
         keys, vault_id = signed, manifest["vault_id"]
-        report.holds("key", f"signed by all who hold it, any {manifest['threshold']} of {', '.join(holders)}")
+        report.add_passed(
+            "key", f"signed by all who hold it, any {manifest['threshold']} of {', '.join(holders)}"
+        )
     require(vault in (None, vault_id), "vault", f"these are of vault {vault_id}")
     if vault is None and anchor is None:
         report.notes.append(f"is {vault_id} the vault that you want to pay? Ask its owners (--vault)")
-    report.holds("vault", vault_id)
+    report.add_passed("vault", vault_id)
     for position, row in enumerate(document["addresses"]):
         what, steps = f"addresses[{position}]", parse_path(row["path"])
-        kind = kind_of(row["address"], keys, steps, document)
+        kind = find_address_kind(row["address"], keys, steps, document)
         require(kind is not None, what, f"{row['address']} is not of this key at {row['path']}")
-        report.holds(f"{kind} address at {row['path']}", row["address"])
+        report.add_passed(f"{kind} address at {row['path']}", row["address"])
     check_descriptors(document, keys)
 
 
@@ -2093,7 +2104,7 @@ def attested_shape(value: Any, what: str) -> None:
     record(certificate=string(1 << 20), manifest=string(1 << 20))(value, what)
 
 
-def kind_of(
+def find_address_kind(
     address: str, keys: Sequence[Mapping[str, str]], steps: Sequence[int], document: Mapping[str, Any]
 ) -> str | None:
     """Return the kind of `address` if it belongs to the key at the path `steps`, or else None."""
@@ -2144,9 +2155,9 @@ def verify(
     xpub: str | None = None,
     node_id: str | None = None,
     vault: str | None = None,
-) -> tuple[Report, Fault | None]:
+) -> tuple[VerificationReport, Fault | None]:
     """Verify a request, a receipt or an address list, and return the report and the first fault, if any."""
-    report = Report()
+    report = VerificationReport()
     try:
         anchor = None
         if anchor_text is not None:
@@ -2155,7 +2166,7 @@ def verify(
         document = parse_json(request_text, "request")
         require(isinstance(document, dict), "request", "must be an object")
         if "addresses" in document:
-            check_list(document, anchor, node_id, vault, report)
+            check_address_list(document, anchor, node_id, vault, report)
             return report, None
         require(node_id is None and vault is None, "node, vault", "are for lists of addresses")
         check_request(document, anchor, is_open, report)

@@ -5,10 +5,10 @@ from typing import Annotated
 
 from mpc.ecdsa_messages import SIGNED_SIZE
 from wire.manifest import MAX_PARTICIPANTS
-from wire.record import Form, Record, integer, text
+from wire.record import Codec, Record, integer, text
 
-_PROOF = Form(
-    lambda fields, name: fields.hexes(name, SIGNED_SIZE, max_length=2),
+_PROOF = Codec(
+    lambda fields, name: fields.hex_list(name, SIGNED_SIZE, max_length=2),
     lambda proof: [each.hex() for each in proof],
     sparse=True,
 )

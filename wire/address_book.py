@@ -12,33 +12,33 @@ from typing import Annotated
 
 from chains import evm_networks
 from chains.address_validation import ADDRESS_VALIDATORS
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS
-from chains.confusables import is_visible, scripts
+from chains.confusables import alphabets_in, is_visible
 from chains.decoders.effects import Asset
-from chains.solana_token_account import ACCOUNT, is_account_of
+from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, is_token_account_of
 from mpc.bech32 import is_bech32
-from wire.fields import Fields, WireError
-from wire.record import Form, Record, identifier, integer, several
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Record, identifier, integer, list_of
 
 MAX_ENTRIES = 100
 _MAX_NAME = 40
 # The words of a name are too short to be mistaken for an address.
 _MAX_WORD = 20
 _NAME = re.compile(r"[^ ]+(?: [^ ]+)*")
-_MARKS = frozenset(" -_.&'+")
+_PUNCTUATION = frozenset(" -_.&'+")
 _SYMBOL = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}")
-_LIKE_ETHEREUM = re.compile(r"chain [1-9][0-9]{0,18}")
-_OF_COSMOS = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,49} \(Cosmos\)")
+_EVM_CHAIN = re.compile(r"chain [1-9][0-9]{0,18}")
+_COSMOS_CHAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,49} \(Cosmos\)")
 _DENOMINATION = re.compile(r"[!-~]{3,100}")
-_ACCOUNT = re.compile(r"0x[0-9a-fA-F]{40}")
+_EVM_ADDRESS = re.compile(r"0x[0-9a-fA-F]{40}")
 # The prefix that all addresses of one type share, and the number of characters that people usually compare
 # after that prefix and at the end of an address.
-_SAME = re.compile(r"0x|bc1.|[a-z]{2,20}1|")
-_LOOKED_AT = 3
+_COMMON_PREFIX = re.compile(r"0x|bc1.|[a-z]{2,20}1|")
+_COMPARED_CHARACTERS = 3
 
 
-def _name(fields: Fields, name: str) -> str:
+def _parse_name(fields: FieldReader, name: str) -> str:
     """Parse a recipient's name.
 
     The name must use a single alphabet, so that two names cannot look alike. It may contain little
@@ -46,25 +46,25 @@ def _name(fields: Fields, name: str) -> str:
     """
     text, path = fields.text(name, max_length=_MAX_NAME), fields.path(name)
     is_allowed = all(
-        is_visible(character) and (character in _MARKS or unicodedata.category(character)[0] in "LMN")
+        is_visible(character) and (character in _PUNCTUATION or unicodedata.category(character)[0] in "LMN")
         for character in text
     )
     if not is_allowed or not _NAME.fullmatch(text) or max(map(len, text.split())) > _MAX_WORD:
-        marks = "".join(sorted(_MARKS)).strip()
+        marks = "".join(sorted(_PUNCTUATION)).strip()
         raise WireError(path, f"must be words of at most {_MAX_WORD} letters, digits and {marks}")
-    if len(scripts(text)) > 1:
+    if len(alphabets_in(text)) > 1:
         raise WireError(path, "mixes letters of several alphabets, which may be taken for others")
     return text
 
 
-def _chain(fields: Fields, name: str) -> str:
+def _parse_chain(fields: FieldReader, name: str) -> str:
     chain = fields.text(name, max_length=64)
     if (
         chain not in ADDRESS_VALIDATORS
-        and not _LIKE_ETHEREUM.fullmatch(chain)
-        and not _OF_COSMOS.fullmatch(chain)
+        and not _EVM_CHAIN.fullmatch(chain)
+        and not _COSMOS_CHAIN.fullmatch(chain)
     ):
-        canonical = evm_networks.written(chain)
+        canonical = evm_networks.canonical_name(chain)
         if canonical != chain:
             raise WireError(fields.path(name), f'must be "{canonical}"')
         others = f'{", ".join(ADDRESS_VALIDATORS)} or "cosmoshub-4 (Cosmos)"'
@@ -72,7 +72,7 @@ def _chain(fields: Fields, name: str) -> str:
     return chain
 
 
-def _symbol(fields: Fields, name: str) -> str:
+def _parse_symbol(fields: FieldReader, name: str) -> str:
     symbol = fields.text(name, max_length=16)
     if not _SYMBOL.fullmatch(symbol):
         raise WireError(fields.path(name), "must be 1 to 16 letters and digits")
@@ -87,34 +87,34 @@ def _check_address(address: str, chain: str, path: str) -> None:
     if chain in ADDRESS_VALIDATORS:
         if not ADDRESS_VALIDATORS[chain](address):
             raise WireError(path, f"is no address of {chain}: copy it again")
-    elif _OF_COSMOS.fullmatch(chain):
+    elif _COSMOS_CHAIN.fullmatch(chain):
         if not is_bech32(address):
             raise WireError(path, f"is no address of {chain}: copy it again")
-    elif not _ACCOUNT.fullmatch(address):
+    elif not _EVM_ADDRESS.fullmatch(address):
         raise WireError(path, "must be 0x and 40 hex digits")
-    elif address != (checksummed := evm_address(bytes.fromhex(address[2:]))):
+    elif address != (checksummed := evm_checksum_address(bytes.fromhex(address[2:]))):
         # A wrong checksum means a copying error, so no corrected address is suggested for it.
         hint = f"write it with its checksum, {checksummed}" if address == address.lower() else "copy it again"
         raise WireError(path, f"has not the checksum of EIP-55: {hint}")
 
 
-_Chain = Annotated[str, Form(_chain)]
+_Chain = Annotated[str, Codec(_parse_chain)]
 
 
 @dataclass(frozen=True)
-class Payee(Record):
+class NamedRecipient(Record):
     """A named recipient. `chain` and `address` are spelled as in decoded effects."""
 
-    name: Annotated[str, Form(_name)]
+    name: Annotated[str, Codec(_parse_name)]
     chain: _Chain
     address: Annotated[str, identifier(max_length=100)]
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         _check_address(self.address, self.chain, fields.path("address"))
 
 
 @dataclass(frozen=True)
-class Token(Record):
+class NamedToken(Record):
     """A named token.
 
     On Cosmos chains, `contract` is the denomination. It is "" for the native coin of an EVM chain that
@@ -122,36 +122,36 @@ class Token(Record):
     """
 
     chain: _Chain
-    contract: Annotated[str, Form(partial(Fields.text, max_length=100, empty=True))]
-    symbol: Annotated[str, Form(_symbol)]
+    contract: Annotated[str, Codec(partial(FieldReader.text, max_length=100, empty=True))]
+    symbol: Annotated[str, Codec(_parse_symbol)]
     decimals: Annotated[int, integer(high=MAX_DECIMALS)]
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if not self.contract:
-            if self.chain in ADDRESS_VALIDATORS or evm_networks.symbol(self.chain):
+            if self.chain in ADDRESS_VALIDATORS or evm_networks.native_symbol(self.chain):
                 raise WireError(
                     fields.path("contract"), "is missing: the chain's own coin has its name already"
                 )
             return
-        if not _OF_COSMOS.fullmatch(self.chain):
+        if not _COSMOS_CHAIN.fullmatch(self.chain):
             _check_address(self.contract, self.chain, fields.path("contract"))
         elif not _DENOMINATION.fullmatch(self.contract):
             raise WireError(fields.path("contract"), "must be what the chain calls the coin, as uatom")
-        if self.symbol.lower() in map(str.lower, evm_networks.COINS):
+        if self.symbol.lower() in map(str.lower, evm_networks.NATIVE_SYMBOLS):
             raise WireError(fields.path("symbol"), f"{self.symbol} is the coin of a chain")
 
 
 @dataclass(frozen=True)
-class Book(Record):
+class AddressBook(Record):
     """A vault's address book of named recipients (`payees`) and tokens. It is falsy when empty."""
 
-    payees: Annotated[tuple[Payee, ...], several(Payee, MAX_ENTRIES)] = ()
-    tokens: Annotated[tuple[Token, ...], several(Token, MAX_ENTRIES)] = ()
+    payees: Annotated[tuple[NamedRecipient, ...], list_of(NamedRecipient, MAX_ENTRIES)] = ()
+    tokens: Annotated[tuple[NamedToken, ...], list_of(NamedToken, MAX_ENTRIES)] = ()
 
     def __bool__(self) -> bool:
         return bool(self.payees or self.tokens)
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         unique: tuple[tuple[str, list[tuple[str, ...]]], ...] = (
             ("payees", [(entry.name.casefold(),) for entry in self.payees]),
             ("payees", [(entry.chain, entry.address) for entry in self.payees]),
@@ -163,43 +163,43 @@ class Book(Record):
                 raise WireError(fields.path(name), f"has {' '.join(duplicate)} twice")
 
     @cached_property
-    def _payees(self) -> Mapping[tuple[str, str], Payee]:
+    def _recipients_by_address(self) -> Mapping[tuple[str, str], NamedRecipient]:
         return {(each.chain, each.address): each for each in self.payees}
 
     @cached_property
-    def _tokens(self) -> Mapping[tuple[str, str], Token]:
+    def _tokens_by_contract(self) -> Mapping[tuple[str, str], NamedToken]:
         return {(each.chain, each.contract): each for each in self.tokens}
 
     @cached_property
-    def _by_ends(self) -> Mapping[tuple[str, str], Payee]:
-        return {_ends(each.address): each for each in self.payees}
+    def _recipients_by_ends(self) -> Mapping[tuple[str, str], NamedRecipient]:
+        return {_address_ends(each.address): each for each in self.payees}
 
-    def payee(self, chain: str, address: str, token: str = "") -> Payee | None:
+    def find_recipient(self, chain: str, address: str, token: str = "") -> NamedRecipient | None:
         """Return the recipient with this address on `chain`, or None.
 
         `token` is the contract of the token that is paid. On Solana, a recipient's associated token account
         for that token also matches.
         """
-        if token and address.startswith(ACCOUNT):
+        if token and address.startswith(TOKEN_ACCOUNT_LABEL):
             owners = (each for each in self.payees if each.chain == chain)
-            return next((each for each in owners if is_account_of(address, each.address, token)), None)
-        return self._payees.get((chain, address))
+            return next((each for each in owners if is_token_account_of(address, each.address, token)), None)
+        return self._recipients_by_address.get((chain, address))
 
-    def alike(self, address: str) -> Payee | None:
+    def find_lookalike(self, address: str) -> NamedRecipient | None:
         """Return a recipient whose address differs from `address` but begins and ends alike, or None.
 
         Such an address was probably made for an address poisoning attack (A13).
         """
-        recipient = self._by_ends.get(_ends(address))
+        recipient = self._recipients_by_ends.get(_address_ends(address))
         return recipient if recipient and recipient.address != address else None
 
-    def money(self, asset: Asset) -> tuple[str, int] | None:
+    def symbol_and_decimals(self, asset: Asset) -> tuple[str, int] | None:
         """Return the symbol and decimals of an asset, or None if it has no name or is an NFT."""
         if asset.number is not None:
             return None
         if asset.symbol:
             return asset.symbol, asset.decimals or 0
-        token = self._tokens.get((asset.chain, asset.contract))
+        token = self._tokens_by_contract.get((asset.chain, asset.contract))
         if token is None or asset.decimals not in (None, token.decimals):
             return None
         return token.symbol, token.decimals
@@ -207,22 +207,22 @@ class Book(Record):
     @property
     def symbols(self) -> frozenset[str]:
         """Return all symbols in which amounts can be stated: native coins and named tokens."""
-        return evm_networks.COINS.union(each.symbol for each in self.tokens)
+        return evm_networks.NATIVE_SYMBOLS.union(each.symbol for each in self.tokens)
 
-    def coins(self, symbols: Iterable[str]) -> frozenset[str]:
+    def fee_symbols(self, symbols: Iterable[str]) -> frozenset[str]:
         """Return those of `symbols` in which network fees can be paid."""
         fee_tokens = (
-            token for token in self.tokens if not token.contract or _OF_COSMOS.fullmatch(token.chain)
+            token for token in self.tokens if not token.contract or _COSMOS_CHAIN.fullmatch(token.chain)
         )
-        fee_coins = evm_networks.COINS.union(token.symbol for token in fee_tokens)
+        fee_coins = evm_networks.NATIVE_SYMBOLS.union(token.symbol for token in fee_tokens)
         return fee_coins.intersection(symbols)
 
 
-def _ends(address: str) -> tuple[str, str]:
+def _address_ends(address: str) -> tuple[str, str]:
     """Return the characters at the start and the end of an address that people usually compare."""
-    start = _SAME.match(address)
+    start = _COMMON_PREFIX.match(address)
     rest = address[start.end() if start else 0 :].lower()
-    return rest[:_LOOKED_AT], rest[-_LOOKED_AT:]
+    return rest[:_COMPARED_CHARACTERS], rest[-_COMPARED_CHARACTERS:]
 
 
-EMPTY = Book()
+EMPTY_ADDRESS_BOOK = AddressBook()

@@ -11,22 +11,22 @@ from functools import partial
 from typing import Any
 
 from chains import addresses
-from chains.address_types import KINDS, Kind
-from chains.bitcoin.descriptors import descriptors
+from chains.address_types import ADDRESS_TYPES, AddressType
+from chains.bitcoin.descriptors import build_descriptors
 from mpc.errors import InvalidParameters
 from mpc.signing import MAX_STEPS
 from mpc.xpub import HARDENED, ExtendedPublicKey, parse_path, path_text
 from wire.fields import WireError
 
 DEFAULT_COUNT, MAX_COUNT = 20, 100
-_PREFIX = re.compile(r"[a-z][a-z0-9]{0,19}")
+_COSMOS_PREFIX_PATTERN = re.compile(r"[a-z][a-z0-9]{0,19}")
 # These Cosmos SDK chains derive their accounts as Ethereum does. An ordinary Cosmos address can receive money
 # there, but no key can spend that money.
-_LIKE_ETHEREUM = frozenset({"canto", "crc", "dym", "evmos", "haqq", "inj"})
+_EVM_STYLE_COSMOS_PREFIXES = frozenset({"canto", "crc", "dym", "evmos", "haqq", "inj"})
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wanted:
+class AddressQuery:
     """A query for a range of a vault's addresses. An empty string selects the default.
 
     `path` is the derivation path of the parent key (m/...), `prefix` is the Bech32 prefix of a Cosmos chain,
@@ -42,30 +42,30 @@ class Wanted:
     count: int = DEFAULT_COUNT
 
     def __post_init__(self) -> None:
-        if self.chain not in KINDS:
-            raise WireError("chain", f"must be one of {', '.join(KINDS)}")
-        if self.type and self.type not in KINDS[self.chain]:
-            raise WireError("type", f"must be one of {', '.join(KINDS[self.chain])} for {self.chain}")
+        if self.chain not in ADDRESS_TYPES:
+            raise WireError("chain", f"must be one of {', '.join(ADDRESS_TYPES)}")
+        if self.type and self.type not in ADDRESS_TYPES[self.chain]:
+            raise WireError("type", f"must be one of {', '.join(ADDRESS_TYPES[self.chain])} for {self.chain}")
         if self.prefix and self.chain != "cosmos":
             raise WireError("prefix", "is for cosmos")
-        if self.prefix and not _PREFIX.fullmatch(self.prefix):
+        if self.prefix and not _COSMOS_PREFIX_PATTERN.fullmatch(self.prefix):
             raise WireError("prefix", "must be 1 to 20 lower-case letters and digits, a letter first")
-        if self.prefix in _LIKE_ETHEREUM:
+        if self.prefix in _EVM_STYLE_COSMOS_PREFIXES:
             raise WireError("prefix", f"{self.prefix} has accounts as Ethereum has them, which are not shown")
         if not 1 <= self.count <= MAX_COUNT:
             raise WireError("count", f"must be between 1 and {MAX_COUNT}")
         if not 0 <= self.first <= HARDENED - self.count:
             raise WireError("from", f"numbers end with {HARDENED - 1}")
 
-    def kind(self) -> Kind:
+    def address_type(self) -> AddressType:
         """Return the selected address type with the query's prefix and path applied.
 
         Raises `WireError` for an invalid path.
         """
-        kinds = KINDS[self.chain]
+        kinds = ADDRESS_TYPES[self.chain]
         kind = kinds[self.type or next(iter(kinds))]
         if self.prefix:
-            kind = replace(kind, address=partial(addresses.cosmos, prefix=self.prefix))
+            kind = replace(kind, address=partial(addresses.cosmos_address, prefix=self.prefix))
         if not self.path:
             return kind
         try:
@@ -78,25 +78,25 @@ class Wanted:
         return replace(kind, path=path)
 
 
-def address_list(roots: Iterable[ExtendedPublicKey], query: Wanted) -> dict[str, Any]:
+def list_addresses(roots: Iterable[ExtendedPublicKey], query: AddressQuery) -> dict[str, Any]:
     """Derive the queried addresses and descriptors, as the API returns them and nodes print them.
 
     Raises `WireError` for an invalid path, or if no root key is on the chain's curve.
     """
-    address_type = query.kind()
+    address_type = query.address_type()
     root = next((key for key in roots if key.curve == address_type.curve), None)
     if root is None:
         raise WireError("chain", f"the vault has no key on {address_type.curve}, which {query.chain} needs")
     account_key = replace(root, rule=address_type.rule).derive(address_type.path)
     output_descriptors, path, parent = [], address_type.path, account_key
     if address_type.network:
-        output_descriptors = descriptors(
+        output_descriptors = build_descriptors(
             address_type.script, root, account_key, address_type.path, address_type.network.xpub
         )
         path, parent = (*path, 0), account_key.child(0)
     return {
         "chain": query.chain,
-        "type": query.type or next(iter(KINDS[query.chain])),
+        "type": query.type or next(iter(ADDRESS_TYPES[query.chain])),
         "descriptors": output_descriptors,
         "addresses": [
             {"path": path_text((*path, index)), "address": address_type.address(parent.child(index).key)}

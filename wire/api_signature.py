@@ -20,10 +20,10 @@ def is_signed_by(public_key: bytes, signature: bytes, message: bytes) -> bool:
     digest = double_sha256(message)
     if len(public_key) == 32:
         return verify_signature(public_key, digest, signature)
-    return _secp256k1(public_key, signature, digest)
+    return _verify_secp256k1(public_key, signature, digest)
 
 
-def _secp256k1(public_key: bytes, signature: bytes, digest: bytes) -> bool:
+def _verify_secp256k1(public_key: bytes, signature: bytes, digest: bytes) -> bool:
     """Verify a strict DER signature with a low s.
 
     A signature must have only one encoding. Otherwise a replay could pass for a new request.

@@ -5,7 +5,7 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.record import Hash, Signature, Time, text
-from wire.signed_record import Signed
+from wire.signed_record import SignedRecord
 
 # A rejection ends the request. A withdrawal takes back the holder's own approval. Both are binding for the
 # node that signed them (R13).
@@ -15,7 +15,7 @@ _TAG = "quorate/approval/v1"
 
 
 @dataclass(frozen=True)
-class Approval(Signed):
+class NodeApproval(SignedRecord):
     """A node's signed approval, rejection or withdrawal for the intent with this `digest`.
 
     `time` is in Unix milliseconds. `reason` is the holder's free text about a rejection or withdrawal, and

@@ -11,9 +11,9 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.canonical_json import parse_json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.record import Hash, Id, Positive, Signature, Time, text
-from wire.signed_record import Signed
+from wire.signed_record import SignedRecord
 
 # The maximum number of rows between two checkpoints, whose digests must fit into one response.
 MAX_LINKS = 2000
@@ -30,7 +30,7 @@ def link_hash(previous: bytes, digest: bytes) -> bytes:
     return tagged_hash(_LINK_TAG, previous, digest)
 
 
-def follow(start: bytes, digests: Iterable[bytes]) -> bytes:
+def extend_hash_chain(start: bytes, digests: Iterable[bytes]) -> bytes:
     """Return the hash that the chain reaches from `start` after rows with these digests."""
     for digest in digests:
         start = link_hash(start, digest)
@@ -38,7 +38,7 @@ def follow(start: bytes, digests: Iterable[bytes]) -> bytes:
 
 
 @dataclass(frozen=True)
-class Checkpoint(Signed):
+class Checkpoint(SignedRecord):
     """The coordinator's signed statement that row `sequence` of its audit log has the hash `row_hash`.
 
     Parsing a checkpoint verifies its signature. `time` is in Unix milliseconds, and `key` is the
@@ -53,7 +53,7 @@ class Checkpoint(Signed):
     key: Hash
     signature: Signature = b""
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if not self.verify(self.key):
             raise WireError(fields.path("signature"), "is not the signature of this key over the checkpoint")
 
@@ -63,7 +63,7 @@ class Checkpoint(Signed):
 
 
 @dataclass(frozen=True)
-class Witness(Signed):
+class WitnessStatement(SignedRecord):
     """A node's signed verdict on a checkpoint that it received.
 
     The verdict `SEEN` countersigns the checkpoint. Every other verdict is an alarm, and `earlier` is then the
@@ -80,7 +80,7 @@ class Witness(Signed):
     time: Time
     signature: Signature = b""
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if (self.earlier is None) != (self.verdict == SEEN):
             raise WireError(fields.path("earlier"), "belongs to an alarm, and every alarm has it")
 
@@ -99,11 +99,11 @@ def parse_checkpoint(data: bytes) -> Checkpoint:
     """
     value = parse_json(data, max_bytes=MAX_CHECKPOINT_BYTES)
     if isinstance(value, dict) and "verdict" in value:
-        return Witness.from_json(value).checkpoint
+        return WitnessStatement.from_json(value).checkpoint
     return Checkpoint.from_json(value)
 
 
-def judge(seen: Checkpoint, shown: Checkpoint, digests: Iterable[bytes]) -> str:
+def compare_checkpoints(seen: Checkpoint, shown: Checkpoint, digests: Iterable[bytes]) -> str:
     """Return the verdict on the checkpoint `shown` for a node that already has the checkpoint `seen`.
 
     `digests` are the 32-byte digests of the rows between the two checkpoints, oldest first.
@@ -113,5 +113,8 @@ def judge(seen: Checkpoint, shown: Checkpoint, digests: Iterable[bytes]) -> str:
     if shown.sequence < seen.sequence:
         return WENT_BACK
     links = tuple(digests)
-    extends = len(links) == shown.sequence - seen.sequence and follow(seen.row_hash, links) == shown.row_hash
+    extends = (
+        len(links) == shown.sequence - seen.sequence
+        and extend_hash_chain(seen.row_hash, links) == shown.row_hash
+    )
     return SEEN if extends else FORK

@@ -8,21 +8,30 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Annotated
 
-from chains.bitcoin.psbt_input import read_saved
-from chains.bitcoin.psbt_updater import scheme_for, with_paths
-from chains.decoders.effects import Unreadable
+from chains.bitcoin.psbt_input import parse_psbt_input
+from chains.bitcoin.psbt_updater import add_key_paths, first_scheme
+from chains.decoders.effects import DecodeError
 from chains.schemes import ECDSA
 from mpc.errors import InvalidParameters
 from mpc.message_hash import MESSAGE_HASHES
 from mpc.signing import MAX_ITEMS, MAX_STEPS, MAX_TWEAKS, Tweak
 from mpc.xpub import ExtendedPublicKey, parse_path
 from wire.canonical_json import Json
-from wire.client_fields import GivenFields, MissingField
-from wire.fields import Fields, WireError
+from wire.client_fields import ClientFields, MissingField
+from wire.fields import FieldReader, WireError
 from wire.intent import ExpectedKey
-from wire.payloads import completed
-from wire.record import Form, HexHash, Record, several, text
-from wire.sign_batch import EVM_TYPED, KINDS, MAX_MESSAGE_BYTES, PROTOCOLS, PSBT, Batch, BatchItem, Payload
+from wire.payloads import complete_new_batch
+from wire.record import Codec, HexHash, Record, list_of, text
+from wire.sign_batch import (
+    EVM_TYPED,
+    MAX_MESSAGE_BYTES,
+    PAYLOAD_KINDS,
+    PROTOCOLS,
+    PSBT,
+    BatchItem,
+    SignBatch,
+    SignPayload,
+)
 
 # The longest step, "/2147483647", has 11 characters.
 _MAX_PATH = 11 * (MAX_STEPS + 1)
@@ -30,7 +39,7 @@ _MAX_PATH = 11 * (MAX_STEPS + 1)
 _MAX_TEXT = 1 << 20
 
 
-def _path(fields: Fields, name: str) -> tuple[int, ...]:
+def _parse_path(fields: FieldReader, name: str) -> tuple[int, ...]:
     """Parse a field that holds a derivation path as text, such as m/0/7."""
     try:
         return parse_path(fields.text(name, max_length=_MAX_PATH, empty=True) or "m")
@@ -39,110 +48,112 @@ def _path(fields: Fields, name: str) -> tuple[int, ...]:
 
 
 @dataclass(frozen=True)
-class _Tweak(Record):
-    DEFAULTS = True
+class _TweakInput(Record):
+    ALLOW_DEFAULTS = True
 
     scalar: HexHash
     x_only: bool = False
 
 
 @dataclass(frozen=True)
-class _Item(BatchItem):
+class _ItemInput(BatchItem):
     """A batch item as an API client sends it.
 
     Omitted fields take their defaults. `message` has no default, because an empty message can be signed too.
     """
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
-    path: Annotated[tuple[int, ...], Form(_path, list)] = ()
-    tweaks: Annotated[tuple[Tweak, ...], several(_Tweak, MAX_TWEAKS)] = ()
-
-
-@dataclass(frozen=True)
-class _AskedBatch(Batch):
-    items: Annotated[tuple[BatchItem, ...], several(_Item, MAX_ITEMS)]
+    path: Annotated[tuple[int, ...], Codec(_parse_path, list)] = ()
+    tweaks: Annotated[tuple[Tweak, ...], list_of(_TweakInput, MAX_TWEAKS)] = ()
 
 
 @dataclass(frozen=True)
-class _Payload(Record):
+class _BatchInput(SignBatch):
+    items: Annotated[tuple[BatchItem, ...], list_of(_ItemInput, MAX_ITEMS)]
+
+
+@dataclass(frozen=True)
+class _PayloadInput(Record):
     """A payload as an API client sends it.
 
     `data` is hex, with or without 0x. A PSBT may also be Base64 and typed data may also be JSON, because
     wallets produce these formats.
     """
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
-    kind: Annotated[str, replace(text(choices=KINDS), name="as")]
+    kind: Annotated[str, replace(text(choices=PAYLOAD_KINDS), name="as")]
     data: Annotated[str, text(max_length=_MAX_TEXT, empty=True)]
-    path: Annotated[tuple[int, ...], Form(_path, list)] = ()
+    path: Annotated[tuple[int, ...], Codec(_parse_path, list)] = ()
 
-    def payload(self, path: str) -> Payload:
+    def to_payload(self, path: str) -> SignPayload:
         """Convert the input to the payload of an intent. `path` locates this object in error messages."""
         data = self.data.removeprefix("0x")
         if self.kind == PSBT:
             try:
-                data = read_saved(data.encode(), MAX_MESSAGE_BYTES).hex()
-            except Unreadable as error:
+                data = parse_psbt_input(data.encode(), MAX_MESSAGE_BYTES).hex()
+            except DecodeError as error:
                 raise WireError(f"{path}.data", str(error)) from None
         elif self.kind == EVM_TYPED and data.lstrip().startswith("{"):
             data = data.encode().hex()
-        return Payload.from_json({"as": self.kind, "data": data, "path": [*self.path]}, path)
+        return SignPayload.from_json({"as": self.kind, "data": data, "path": [*self.path]}, path)
 
 
 @dataclass(frozen=True)
-class _Payloads(Record):
+class _PayloadListInput(Record):
     """A list of payloads as an API client sends it.
 
     `scheme` may be empty if all payloads are PSBTs, which imply it. `hash` is needed only for raw payloads,
     because the other kinds use the hash function of their chain.
     """
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
-    payloads: Annotated[tuple[_Payload, ...], several(_Payload, MAX_ITEMS)]
+    payloads: Annotated[tuple[_PayloadInput, ...], list_of(_PayloadInput, MAX_ITEMS)]
     scheme: Annotated[str, text(choices=tuple(PROTOCOLS))] = ""
     hash: Annotated[str, text(choices=tuple(MESSAGE_HASHES))] = ""
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if not self.payloads:
             raise WireError(fields.path("payloads"), f"must have 1 to {MAX_ITEMS} entries")
         if not self.scheme and any(each.kind != PSBT for each in self.payloads):
             raise MissingField(fields.path("scheme"))
 
 
-def read_batch(value: Json) -> Batch:
+def parse_batch_input(value: Json) -> SignBatch:
     """Parse the `sign` field of an API request, which has either items or payloads. Raises `WireError`."""
-    fields = GivenFields(value, "sign")
+    fields = ClientFields(value, "sign")
     if not fields.has("payloads"):
-        return Batch.from_json(_AskedBatch.from_fields(fields).to_json(), "sign")
-    parsed = _Payloads.from_fields(fields)
-    payloads = (payload.payload(f"sign.payloads[{index}]") for index, payload in enumerate(parsed.payloads))
-    return Batch(parsed.scheme, parsed.hash, (), tuple(payloads))
+        return SignBatch.from_json(_BatchInput.from_fields(fields).to_json(), "sign")
+    parsed = _PayloadListInput.from_fields(fields)
+    payloads = (
+        payload.to_payload(f"sign.payloads[{index}]") for index, payload in enumerate(parsed.payloads)
+    )
+    return SignBatch(parsed.scheme, parsed.hash, (), tuple(payloads))
 
 
-def resolved(requested: Batch, expected: Iterable[ExpectedKey]) -> Batch:
+def resolve_batch(requested: SignBatch, expected: Iterable[ExpectedKey]) -> SignBatch:
     """Return the batch with the items that its payloads give for these root keys. Raises WireError."""
-    batch = _described(requested, expected)
-    root = root_of(expected, batch)
+    batch = _complete_psbts(requested, expected)
+    root = find_root_key(expected, batch)
     if not batch.payloads:
         return batch
     try:
-        return Batch.from_json(completed(batch, root).to_json())
+        return SignBatch.from_json(complete_new_batch(batch, root).to_json())
     except WireError as error:
         raise WireError(f"sign.{error.field}", error.message) from None
 
 
-def root_of(expected: Iterable[ExpectedKey], batch: Batch) -> ExtendedPublicKey:
+def find_root_key(expected: Iterable[ExpectedKey], batch: SignBatch) -> ExtendedPublicKey:
     """Return the root key that signs the batch. Raises WireError."""
-    root = next((key.extended(batch.rule) for key in expected if key.curve == batch.curve), None)
+    root = next((key.extended(batch.derivation_rule) for key in expected if key.curve == batch.curve), None)
     if root is None:
         raise WireError("sign.scheme", f"the vault has no {batch.curve} key")
     return root
 
 
-def _described(batch: Batch, expected: Iterable[ExpectedKey]) -> Batch:
+def _complete_psbts(batch: SignBatch, expected: Iterable[ExpectedKey]) -> SignBatch:
     """Add what PSBT payloads may omit: the paths of the vault's keys, and the signature scheme.
 
     If the batch has no scheme, the first PSBT determines it.
@@ -151,10 +162,10 @@ def _described(batch: Batch, expected: Iterable[ExpectedKey]) -> Batch:
     for index, payload in enumerate(payloads):
         if payload.kind != PSBT:
             continue
-        root = root_of(expected, replace(batch, scheme=ECDSA))
+        root = find_root_key(expected, replace(batch, scheme=ECDSA))
         try:
-            payloads[index] = replace(payload, data=with_paths(payload.data, root))
-            scheme = scheme or scheme_for(payloads[index].data, root)
-        except Unreadable as error:
+            payloads[index] = replace(payload, data=add_key_paths(payload.data, root))
+            scheme = scheme or first_scheme(payloads[index].data, root)
+        except DecodeError as error:
             raise WireError(f"sign.payloads[{index}].data", str(error)) from None
     return replace(batch, scheme=scheme, payloads=tuple(payloads))

@@ -13,7 +13,7 @@ from typing import Any, TypeAlias
 
 import rfc8785
 
-from wire.user_input import TypedError, read_text
+from wire.user_input import UserInputError, read_text
 
 # This is `Any` because the code that receives a JSON value validates it field by field.
 Json: TypeAlias = Any
@@ -27,23 +27,25 @@ _encode = json.JSONEncoder(
 ).encode
 
 
-class _Unusual(Exception):
+class _SlowPathNeeded(Exception):
     """The fast parser met a number that only the strict parser can validate."""
 
 
-def _integer(text: str) -> int:
-    if len(text) > _SHORT:
-        raise _Unusual
+def _parse_short_integer(text: str) -> int:
+    if len(text) > _MAX_SAFE_DIGITS:
+        raise _SlowPathNeeded
     return int(text)
 
 
-def _unusual(_: str) -> Json:
-    raise _Unusual
+def _leave_fast_path(_: str) -> Json:
+    raise _SlowPathNeeded
 
 
 # An integer with at most this many digits is below 2^53.
-_SHORT = 15
-_decode = json.JSONDecoder(parse_int=_integer, parse_float=_unusual, parse_constant=_unusual).decode
+_MAX_SAFE_DIGITS = 15
+_decode_fast = json.JSONDecoder(
+    parse_int=_parse_short_integer, parse_float=_leave_fast_path, parse_constant=_leave_fast_path
+).decode
 
 
 class CanonicalError(ValueError):
@@ -55,7 +57,7 @@ class CanonicalError(ValueError):
         self.message = message
 
 
-def _unique_names(pairs: list[tuple[str, Json]]) -> dict[str, Json]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Json]]) -> dict[str, Json]:
     result = dict(pairs)
     if len(result) != len(pairs):
         seen: set[str] = set()
@@ -66,11 +68,13 @@ def _unique_names(pairs: list[tuple[str, Json]]) -> dict[str, Json]:
     return result
 
 
-def _no_constant(name: str) -> Json:
+def _reject_constant(name: str) -> Json:
     raise CanonicalError(f"{name} is not JSON")
 
 
-_strictly = json.JSONDecoder(object_pairs_hook=_unique_names, parse_constant=_no_constant).decode
+_decode_strict = json.JSONDecoder(
+    object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant
+).decode
 
 
 def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) -> Json:
@@ -84,10 +88,10 @@ def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) 
         raise CanonicalError(f"larger than {max_bytes} bytes")
     try:
         text = read_text(data)
-    except TypedError as error:
+    except UserInputError as error:
         raise CanonicalError(str(error)) from error
     try:
-        value = _strictly(text)
+        value = _decode_strict(text)
     except CanonicalError:
         raise
     except RecursionError as error:
@@ -95,15 +99,15 @@ def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) 
     except ValueError as error:
         # This also covers integers beyond Python's digit limit.
         raise CanonicalError("not valid JSON") from error
-    if not _is_plain(value):
-        value = _composed(value) if compose else value
+    if not _suits_fast_path(value):
+        value = _normalize_strings(value) if compose else value
         check_value(value)
     return value
 
 
 def canonical_bytes(value: Json) -> bytes:
     """Serialize `value` according to RFC 8785. Raises `CanonicalError` for values that R8 forbids."""
-    if _is_plain(value):
+    if _suits_fast_path(value):
         # Python's C encoder gives the same bytes in a fifth of the time.
         return _encode(value).encode()
     check_value(value)
@@ -119,9 +123,9 @@ def parse_canonical(data: bytes, *, max_bytes: int = 1 << 20) -> Json:
         # This fast path handles nearly all signed objects. White space, duplicate or unsorted keys and other
         # spellings do not survive the round trip. They reach the strict parser below, which reports the
         # error.
-        with suppress(_Unusual, ValueError, RecursionError):
-            value = _decode(data.decode())
-            if _encode(value).encode() == data and _is_flat(value, data):
+        with suppress(_SlowPathNeeded, ValueError, RecursionError):
+            value = _decode_fast(data.decode())
+            if _encode(value).encode() == data and _is_within_depth(value, data):
                 return value
     value = parse_json(data, max_bytes=max_bytes)
     if canonical_bytes(value) != data:
@@ -156,18 +160,18 @@ def check_value(value: Json, field: str = "", depth: int = 0) -> None:
         raise CanonicalError(f"no JSON form for {type(value).__name__}", field)
 
 
-def _composed(value: Json, depth: int = 0) -> Json:
+def _normalize_strings(value: Json, depth: int = 0) -> Json:
     """Return the value with its strings in NFC. Keys and values that are nested too deeply stay unchanged."""
     if isinstance(value, str):
         return unicodedata.normalize("NFC", value)
     if depth < MAX_DEPTH and isinstance(value, list):
-        return [_composed(each, depth + 1) for each in value]
+        return [_normalize_strings(each, depth + 1) for each in value]
     if depth < MAX_DEPTH and isinstance(value, dict):
-        return {name: _composed(each, depth + 1) for name, each in value.items()}
+        return {name: _normalize_strings(each, depth + 1) for name, each in value.items()}
     return value
 
 
-def _is_flat(value: Json, data: bytes) -> bool:
+def _is_within_depth(value: Json, data: bytes) -> bool:
     """Return whether `value`, whose JSON text is `data`, is nested no deeper than `MAX_DEPTH`."""
     if data.count(b"[") + data.count(b"{") <= MAX_DEPTH:
         return True
@@ -180,7 +184,7 @@ def _is_flat(value: Json, data: bytes) -> bool:
     return False
 
 
-def _is_plain(value: Json) -> bool:
+def _suits_fast_path(value: Json) -> bool:
     """Return whether Python's own encoder is sure to serialize the value canonically.
 
     Such a value passes `check_value`, has no floats, and has only ASCII keys, which Python sorts as RFC 8785
@@ -192,7 +196,7 @@ def _is_plain(value: Json) -> bool:
         for item in level:
             kind = type(item)
             if kind is str:
-                if not item.isascii() and _fault(item):
+                if not item.isascii() and _text_error(item):
                     return False
             elif kind is dict:
                 for name in item:
@@ -213,11 +217,11 @@ def _is_plain(value: Json) -> bool:
 
 
 def _check_text(text: str, field: str) -> None:
-    if not text.isascii() and (fault := _fault(text)):
+    if not text.isascii() and (fault := _text_error(text)):
         raise CanonicalError(fault, field)
 
 
-def _fault(text: str) -> str:
+def _text_error(text: str) -> str:
     """Return why a string is not allowed, or "" if it is valid."""
     if any("\ud800" <= character <= "\udfff" for character in text):
         return "contains a lone surrogate"

@@ -12,11 +12,11 @@ from mpc.import_rules import AnnouncedKey
 from mpc.message_hash import hash_message
 from mpc.session import Dealer, Participant, SessionContext, pair_setup_for
 from mpc.signing import EXPORT as EXPORT_PROTOCOL
-from mpc.signing import KEY_PROOF, SCHEMES, Item, SigningContext
+from mpc.signing import KEY_PROOF, SCHEMES, SigningContext, SigningItem
 from wire.fields import WireError
-from wire.intent import DECREE_TYPES, ERASE, EXPORT, IMPORT, KEY_GEN, Intent
+from wire.intent import ERASE, EXPORT, GOVERNANCE_TYPES, IMPORT, KEY_GEN, Intent
 from wire.manifest import Manifest
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 
 KEYGEN_PROTOCOL = "keygen/1"
 RESHARE_PROTOCOL = "reshare/1"
@@ -29,13 +29,13 @@ MAX_ATTEMPTS = 5  # R20
 _MAX_EARLY_ITEMS, _MAX_EARLY_SIGNERS = 4, 3
 
 
-def protocols_of(type: str, batch: Batch | None = None) -> tuple[str, ...]:
+def allowed_protocols(type: str, batch: SignBatch | None = None) -> tuple[str, ...]:
     """Return the protocols that a request may run, newest first, or ("",) if it runs none.
 
     `batch` is the batch of a Sign request. Nodes accept any of these protocols. The coordinator chooses one
     that all involved nodes support (`tss.builders.node_versions`).
     """
-    if type in DECREE_TYPES:
+    if type in GOVERNANCE_TYPES:
         return ("",)
     if batch is not None:
         return batch.protocols
@@ -49,7 +49,7 @@ def choose_dealers(intent: Intent, willing: Collection[str]) -> tuple[str, ...]:
     return tuple(node_id for node_id in intent.eligible if node_id in willing)[: intent.source.threshold]
 
 
-def early_signers(intent: Intent) -> tuple[tuple[str, ...], ...]:
+def early_signer_sets(intent: Intent) -> tuple[tuple[str, ...], ...]:
     """Return the sets of signers whose first round nodes may send together with their approvals.
 
     It is not known in advance who approves first, so there is one set for each choice of t among the first t
@@ -90,23 +90,25 @@ def signing_context(
             for index, card in enumerate(source_manifest.holders, start=1)
             if card.node_id in signers
         ),
-        items=_items(intent),
+        items=_signing_items(intent),
     )
 
 
-def _items(intent: Intent) -> tuple[Item, ...]:
+def _signing_items(intent: Intent) -> tuple[SigningItem, ...]:
     if intent.export is not None:
-        return (Item(intent.export.key),)
+        return (SigningItem(intent.export.key),)
     if intent.type == ERASE:
-        return (Item(intent.digest()),)
+        return (SigningItem(intent.digest()),)
     if intent.sign is None:
         raise WireError("intent.sign", "is missing")
-    return items_of(intent.sign)
+    return hash_batch_items(intent.sign)
 
 
-def items_of(batch: Batch) -> tuple[Item, ...]:
+def hash_batch_items(batch: SignBatch) -> tuple[SigningItem, ...]:
     """Hash the messages of a batch, and return them as inputs of the signing protocol."""
-    return tuple(Item(hash_message(batch.hash, item.message), item.path, item.tweaks) for item in batch.items)
+    return tuple(
+        SigningItem(hash_message(batch.hash, item.message), item.path, item.tweaks) for item in batch.items
+    )
 
 
 def session_context(

@@ -7,17 +7,17 @@ signature and the echo broadcast therefore cover them.
 from dataclasses import dataclass
 from typing import Annotated
 
-from wire.approval import Approval
+from wire.approval import NodeApproval
 from wire.manifest import MAX_PARTICIPANTS
-from wire.record import Hash, Id, OptionalHash, Positive, Record, several, text
-from wire.share_set_statement import SetStatement
+from wire.record import Hash, Id, OptionalHash, Positive, Record, list_of, text
+from wire.share_set_statement import SignedSetStatement
 
 SET_STATES = ("prepared", "activated", "final", "abandoned", "erased")
 MAX_SETS = 64
 
 
 @dataclass(frozen=True)
-class SetNote(Record):
+class ShareSetNote(Record):
     """A share set that the sender has or once had, identified by its group, epoch and ceremony.
 
     `base` is the certificate hash of the share set that dealt it, and is empty for KeyGen. `state` is one of
@@ -33,7 +33,7 @@ class SetNote(Record):
 
 
 @dataclass(frozen=True)
-class Notes(Record):
+class HandshakeNotes(Record):
     """Everything that a participant knows about a request and its share sets when a ceremony starts.
 
     `decisions` are all decisions about this digest that the sender knows. `sets` are its share sets of the
@@ -43,6 +43,6 @@ class Notes(Record):
 
     NAME, VERSION, MAX_BYTES = "notes", 1, 1 << 16
 
-    decisions: Annotated[tuple[Approval, ...], several(Approval, 2 * MAX_PARTICIPANTS)]
-    sets: Annotated[tuple[SetNote, ...], several(SetNote, MAX_SETS)]
-    abandoned: Annotated[tuple[SetStatement, ...], several(SetStatement, MAX_SETS)]
+    decisions: Annotated[tuple[NodeApproval, ...], list_of(NodeApproval, 2 * MAX_PARTICIPANTS)]
+    sets: Annotated[tuple[ShareSetNote, ...], list_of(ShareSetNote, MAX_SETS)]
+    abandoned: Annotated[tuple[SignedSetStatement, ...], list_of(SignedSetStatement, MAX_SETS)]

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 
 
 class MissingField(WireError):
@@ -13,7 +13,7 @@ class MissingField(WireError):
         super().__init__(field, "is required")
 
 
-class GivenFields(Fields):
+class ClientFields(FieldReader):
     """A reader for an object in the body of an API request."""
 
     def __init__(self, value: Json, path: str) -> None:

@@ -8,48 +8,50 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from chains.addresses import evm_account, evm_address
-from chains.bitcoin.spend import Spend
-from chains.decoders.ethereum import Transaction
-from chains.decoders.registry import transaction
+from chains.addresses import evm_account, evm_checksum_address
+from chains.bitcoin.spend import BitcoinSpend
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.registry import parse_transaction
 from wire.intent import Intent
-from wire.payloads import Reading
+from wire.payloads import DecodedPayload
 from wire.sign_batch import BatchItem
 
 
-class Payment(NamedTuple):
+class EvmPayment(NamedTuple):
     """An EVM transaction in a batch, together with its batch item and the account that sends it."""
 
     item: BatchItem
-    transaction: Transaction
+    transaction: EvmTransaction
     account: bytes
 
 
-def payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> Iterator[Payment]:
+def evm_payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> Iterator[EvmPayment]:
     """Yield the EVM transactions among the intent's items, or among `items` if they are given."""
     batch = intent.sign
     if batch is None:
         return
     key = next(each for each in intent.expected if each.curve == batch.curve)
     for item in batch.items if items is None else items:
-        parsed = transaction(batch.scheme, batch.hash, item.message)
-        if isinstance(parsed, Transaction):
-            yield Payment(item, parsed, evm_account(key.child(item.path, batch.rule)))
+        parsed = parse_transaction(batch.scheme, batch.hash, item.message)
+        if isinstance(parsed, EvmTransaction):
+            yield EvmPayment(item, parsed, evm_account(key.child_key(item.path, batch.derivation_rule)))
 
 
-def slots(intent: Intent) -> Mapping[str, bytes]:
+def conflict_keys(intent: Intent) -> Mapping[str, bytes]:
     """Return the intent's conflict keys, each with the unsigned transaction that uses it."""
-    return dict(chain.from_iterable(slots_of(intent, each).items() for each in intent.readings))
+    return dict(
+        chain.from_iterable(payload_conflict_keys(intent, each).items() for each in intent.decoded_payloads)
+    )
 
 
-def slots_of(intent: Intent, payload: Reading) -> Mapping[str, bytes]:
+def payload_conflict_keys(intent: Intent, payload: DecodedPayload) -> Mapping[str, bytes]:
     """Return the conflict keys of one decoded payload, each with the unsigned transaction that uses it."""
-    if isinstance(payload, Spend):
+    if isinstance(payload, BitcoinSpend):
         spend = payload.psbt.transaction
         return {f"Bitcoin {coin.txid[::-1].hex()}:{coin.index}": spend.encode() for coin in spend.inputs}
     return {
-        f"Ethereum {payment.chain_id} {evm_address(account)} {payment.nonce}": item.message
-        for item, payment, account in payments(intent, payload.items)
+        f"Ethereum {payment.chain_id} {evm_checksum_address(account)} {payment.nonce}": item.message
+        for item, payment, account in evm_payments(intent, payload.items)
     }
 
 
@@ -59,8 +61,8 @@ def is_replaced(earlier: Intent, later: Intent) -> bool:
     Two requests that sign the same transaction do not conflict. That happens when a PSBT has inputs of two
     signature schemes.
     """
-    earlier_keys = slots(earlier)
+    earlier_keys = conflict_keys(earlier)
     return any(
         earlier_keys.get(conflict_key, transaction) != transaction
-        for conflict_key, transaction in slots(later).items()
+        for conflict_key, transaction in conflict_keys(later).items()
     )

@@ -52,11 +52,15 @@ class Envelope:
         return (self.type, self.round, self.sender, self.recipient)
 
     def signed_bytes(self) -> bytes:
-        header = _header(self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient)
+        header = _encode_header(
+            self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient
+        )
         return _signed_bytes(header, self.body)
 
     def encode(self) -> bytes:
-        header = _header(self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient)
+        header = _encode_header(
+            self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient
+        )
         body = Writer().variable(self.body, MAX_BODY, "body")
         return header + body.fixed(self.signature, SIGNATURE_SIZE, "signature").done()
 
@@ -110,7 +114,7 @@ class Envelope:
         """Build and sign an envelope. `sign` signs with the sender's identity key."""
         if len(body) > MAX_BODY:
             raise EnvelopeError("too_large", f"a body has at most {MAX_BODY} bytes")
-        header = _header(type, session_id, protocol, round, sender, recipient)
+        header = _encode_header(type, session_id, protocol, round, sender, recipient)
         return cls(
             type, session_id, protocol, round, sender, recipient, body, sign(_signed_bytes(header, body))
         )
@@ -118,7 +122,9 @@ class Envelope:
 
 # The header is cached because it is needed twice: to sign or verify an envelope, and then to encode it.
 @lru_cache(maxsize=64, typed=True)
-def _header(type: int, session_id: bytes, protocol: str, round: int, sender: int, recipient: int) -> bytes:
+def _encode_header(
+    type: int, session_id: bytes, protocol: str, round: int, sender: int, recipient: int
+) -> bytes:
     writer = Writer().u8(VERSION, "version").u8(type, "type").fixed(session_id, HASH_SIZE, "session_id")
     writer.text(protocol, MAX_PROTOCOL_NAME, "protocol").u8(round, "round")
     return writer.u16(sender, "sender").u16(recipient, "recipient").done()

@@ -6,68 +6,68 @@ The coordinator builds them, and a node builds them again to check what an API c
 from collections.abc import Iterator
 from dataclasses import replace
 
-from chains.bitcoin.replace_by_fee import Irreplaceable, replacement
-from chains.bitcoin.spend import Spend
-from chains.decoders.ethereum import Transaction
-from wire.conflict_keys import payments
+from chains.bitcoin.replace_by_fee import NotReplaceableError, build_replacement
+from chains.bitcoin.spend import BitcoinSpend
+from chains.decoders.ethereum import EvmTransaction
+from wire.conflict_keys import evm_payments
 from wire.fields import WireError
 from wire.intent import Intent
-from wire.sign_batch import PSBT, Batch, Payload
+from wire.sign_batch import PSBT, SignBatch, SignPayload
 
 # Fee increases in percent. Ethereum nodes reject a replacement that offers less than 10 percent more, or less
 # than double for blobs (go-ethereum's `txpool.pricebump` and `blobpool.pricebump`).
-USUAL_RISE, LEAST_RISE, LEAST_RISE_OF_BLOBS, MAX_RISE = 25, 10, 100, 10_000
-_BLOBS, _AUTHORIZES, _PLAIN = 3, 4, 2
+DEFAULT_RISE, MIN_RISE, MIN_BLOB_RISE, MAX_RISE = 25, 10, 100, 10_000
+_BLOB_TYPE, _SET_CODE_TYPE, _DYNAMIC_FEE_TYPE = 3, 4, 2
 
 
 def can_be_replaced(intent: Intent) -> bool:
     """Return whether the intent signs a transaction of an EVM chain or of Bitcoin."""
-    return any(payments(intent)) or any(_spends(intent))
+    return any(evm_payments(intent)) or any(_bitcoin_spends(intent))
 
 
-def replacing_batch(intent: Intent, rise: int | None, *, call_off: bool) -> Batch:
+def build_replacement_batch(intent: Intent, rise: int | None, *, call_off: bool) -> SignBatch:
     """Return the batch that replaces the intent's transactions, before its payloads are resolved.
 
     `rise` is the fee increase in percent, or None for the default. With `call_off`, the replacement cancels
-    the payment. Raises `WireError` or `Irreplaceable`.
+    the payment. Raises `WireError` or `NotReplaceableError`.
     """
     if intent.sign is None or not can_be_replaced(intent):
-        raise Irreplaceable("only transactions of EVM chains and of Bitcoin can be replaced")
-    stuck = list(payments(intent))
-    min_rise = LEAST_RISE_OF_BLOBS if any(each.transaction.type == _BLOBS for each in stuck) else LEAST_RISE
-    percent = max(USUAL_RISE, min_rise) if rise is None else rise
+        raise NotReplaceableError("only transactions of EVM chains and of Bitcoin can be replaced")
+    stuck = list(evm_payments(intent))
+    min_rise = MIN_BLOB_RISE if any(each.transaction.type == _BLOB_TYPE for each in stuck) else MIN_RISE
+    percent = max(DEFAULT_RISE, min_rise) if rise is None else rise
     if not min_rise <= percent <= MAX_RISE:
         raise WireError("rise", f"must be {min_rise} to {MAX_RISE} percent")
     items = []
     for item, payment, account in stuck:
-        changed = _called_off(payment, account) if call_off else payment
-        items.append(replace(item, message=_raised(changed, percent).encode()))
-    psbts = (replacement(each, percent, call_off=call_off).encode() for each in _spends(intent))
-    return replace(intent.sign, items=tuple(items), payloads=tuple(Payload(PSBT, each) for each in psbts))
+        changed = _build_cancellation(payment, account) if call_off else payment
+        items.append(replace(item, message=_raise_fees(changed, percent).encode()))
+    psbts = (build_replacement(each, percent, call_off=call_off).encode() for each in _bitcoin_spends(intent))
+    return replace(intent.sign, items=tuple(items), payloads=tuple(SignPayload(PSBT, each) for each in psbts))
 
 
-def _spends(intent: Intent) -> Iterator[Spend]:
-    return (each for each in intent.readings if isinstance(each, Spend))
+def _bitcoin_spends(intent: Intent) -> Iterator[BitcoinSpend]:
+    return (each for each in intent.decoded_payloads if isinstance(each, BitcoinSpend))
 
 
-def _raised(payment: Transaction, percent: int) -> Transaction:
+def _raise_fees(payment: EvmTransaction, percent: int) -> EvmTransaction:
     def increase(fee: int) -> int:
         # The increase is rounded up and is at least 1, so that a tip of zero rises too.
         return fee + max(1, -(-fee * percent // 100))
 
     raised = replace(payment, gas_price=increase(payment.gas_price))
-    if payment.type >= _PLAIN:
+    if payment.type >= _DYNAMIC_FEE_TYPE:
         raised = replace(raised, tip=increase(payment.tip))
-    return replace(raised, blob_price=increase(payment.blob_price)) if payment.type == _BLOBS else raised
+    return replace(raised, blob_price=increase(payment.blob_price)) if payment.type == _BLOB_TYPE else raised
 
 
-def _called_off(payment: Transaction, account: bytes) -> Transaction:
+def _build_cancellation(payment: EvmTransaction, account: bytes) -> EvmTransaction:
     """Return a transaction with the same nonce that sends nothing to the sender's own `account`.
 
     The gas limit stays, because some chains charge more gas than Ethereum for the same transfer. Blobs stay,
     because only a blob transaction can replace a blob transaction. Type 4 becomes type 2, because type 4 must
     carry an authorization.
     """
-    type = _PLAIN if payment.type == _AUTHORIZES else payment.type
+    type = _DYNAMIC_FEE_TYPE if payment.type == _SET_CODE_TYPE else payment.type
     empty = replace(payment, type=type, to=account, value=0, data=b"")
     return replace(empty, access_list=(), authorizations=())

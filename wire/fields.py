@@ -23,10 +23,10 @@ class WireError(ValueError):
         self.message = message
 
 
-class Fields:
+class FieldReader:
     """A reader that takes the fields of a JSON object one by one and validates them.
 
-    `Fields.end` rejects any field that was not taken as unknown (R8).
+    `FieldReader.end` rejects any field that was not taken as unknown (R8).
     """
 
     # Builds the exception to raise from a field's path and a message. Subclasses may override it.
@@ -35,7 +35,7 @@ class Fields:
     def __init__(self, value: Json, path: str) -> None:
         if not isinstance(value, (dict, Mapping)):  # dict comes first, because the Mapping check is slow.
             raise self.error(path, "must be an object")
-        self._left = dict(value)
+        self._unread = dict(value)
         self._path = path
 
     def path(self, name: str) -> str:
@@ -44,12 +44,12 @@ class Fields:
 
     def has(self, name: str) -> bool:
         """Return whether the field is present and not yet taken. Older software omits newer fields."""
-        return name in self._left
+        return name in self._unread
 
     def take(self, name: str) -> Json:
         """Remove a required field and return its value without validation."""
         try:
-            return self._left.pop(name)
+            return self._unread.pop(name)
         except KeyError:
             raise self.error(self.path(name), "is missing") from None
 
@@ -93,7 +93,7 @@ class Fields:
             raise self.error(self.path(name), f"must be {2 * size} lower-case hex digits")
         return bytes.fromhex(value)
 
-    def hexes(self, name: str, size: int, *, max_length: int) -> tuple[bytes, ...]:
+    def hex_list(self, name: str, size: int, *, max_length: int) -> tuple[bytes, ...]:
         """Take a list of lower-case hex strings of `size` bytes each."""
         entries, names = self._entries(name, max_length)
         return tuple(entries.hex(each, size) for each in names)
@@ -109,7 +109,7 @@ class Fields:
 
     def optional_hex(self, name: str, size: int) -> bytes:
         """Take a hex string of `size` bytes, or an empty string, for which b"" is returned."""
-        if self._left.get(name) == "":
+        if self._unread.get(name) == "":
             self.take(name)
             return b""
         return self.hex(name, size)
@@ -121,11 +121,11 @@ class Fields:
         return value
 
     def object(self, name: str) -> Self:
-        """Take a nested object, and return a reader on which the caller must call `Fields.end`."""
+        """Take a nested object, and return a reader on which the caller must call `FieldReader.end`."""
         return type(self)(self.take(name), self.path(name))
 
     def objects(self, name: str, *, max_length: int = 256) -> list[Self]:
-        """Take a list of objects, and return readers on which the caller must call `Fields.end`."""
+        """Take a list of objects, and return readers on which the caller must call `FieldReader.end`."""
         entries, path = self.list(name, max_length=max_length), self.path(name)
         return [type(self)(entry, f"{path}[{position}]") for position, entry in enumerate(entries)]
 
@@ -160,11 +160,11 @@ class Fields:
         entries, names = self._entries(name, max_length)
         return tuple(entries.integer(each, low=low, high=high) for each in names)
 
-    def _entries(self, name: str, max_length: int) -> tuple["Fields", tuple[str, ...]]:
+    def _entries(self, name: str, max_length: int) -> tuple["FieldReader", tuple[str, ...]]:
         """Take a list, and return a reader with the fields name[0], name[1], ... and these names."""
         values = self.list(name, max_length=max_length)
         named = {f"{name}[{position}]": value for position, value in enumerate(values)}
-        return Fields(named, self._path), tuple(named)
+        return FieldReader(named, self._path), tuple(named)
 
     def version(self, expected: int = 1) -> None:
         """Take the field "v", and check that it has the expected format version."""
@@ -176,5 +176,5 @@ class Fields:
 
     def end(self) -> None:
         """Raise an error if any field has not been taken."""
-        if self._left:
-            raise self.error(self.path(min(self._left)), "unknown field")
+        if self._unread:
+            raise self.error(self.path(min(self._unread)), "unknown field")

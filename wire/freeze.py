@@ -16,13 +16,13 @@ from wire.fields import WireError
 from wire.holder_card import HolderCard
 from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN
 from wire.passkey_approval import PasskeyApproval
-from wire.record import Form, Id, Record, Time, one, text
+from wire.record import Codec, Id, Record, Time, nested, text
 from wire.signed_record import verify_signature
 from wire.vote_checks import verify_passkey
 from wire.webauthn_assertion import PasskeyError
 
 # Request types that a freeze stops.
-STOPPED = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
+FROZEN_TYPES = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
 MAX_REASON = 500
 # How far the time of a freeze may be ahead of the verifier's clock. No vote can lift a freeze before that
 # time.
@@ -31,7 +31,7 @@ _TAG = "quorate/freeze/v1"
 
 
 @dataclass(frozen=True)
-class Freeze(Record):
+class SignedFreeze(Record):
     """A freeze by the holder whose `card` it contains. `time` is in Unix milliseconds.
 
     It carries either the `signature` of the holder's node, or a `passkey` approval of the freeze's digest by
@@ -44,8 +44,8 @@ class Freeze(Record):
     card: HolderCard
     time: Time
     reason: Annotated[str, text(max_length=MAX_REASON, empty=True)]
-    signature: Annotated[bytes, Form(lambda fields, name: fields.optional_hex(name, 64), bytes.hex)] = b""
-    passkey: Annotated[PasskeyApproval | None, one(PasskeyApproval)] = None
+    signature: Annotated[bytes, Codec(lambda fields, name: fields.optional_hex(name, 64), bytes.hex)] = b""
+    passkey: Annotated[PasskeyApproval | None, nested(PasskeyApproval)] = None
 
     def digest(self) -> bytes:
         """Return the 32-byte hash that the node or the passkey signs."""

@@ -9,17 +9,17 @@ from mnemonic import Mnemonic
 from mpc.base58 import b58encode
 from mpc.encoding import tagged_hash
 from wire.canonical_json import Json, canonical_bytes
-from wire.fields import Fields, WireError
-from wire.passkey_credential import MAX_CREDENTIALS, Credential
+from wire.fields import FieldReader, WireError
+from wire.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 from wire.signed_record import verify_signature
 
 NODE_ID_PREFIX = "quo"
-KINDS = ("api", "service")
+NODE_KINDS = ("api", "service")
 # The methods by which a holder votes. With `node`, the node's signature is enough. With `passkey`, a passkey
 # signature is needed too, and the node may follow the passkey automatically if its own rules allow that
 # (R10). With `both`, the node's operator also confirms each vote.
 NODE, PASSKEY, BOTH = "node", "passkey", "both"
-METHODS = (NODE, PASSKEY, BOTH)
+VOTE_METHODS = (NODE, PASSKEY, BOTH)
 _CARD_TAG = "quorate/holder-card/v1"
 
 
@@ -54,7 +54,7 @@ class HolderCard:
     version: int
     method: str
     signature: bytes
-    credentials: tuple[Credential, ...] = ()
+    credentials: tuple[PasskeyCredential, ...] = ()
 
     @property
     def node_id(self) -> str:
@@ -77,7 +77,7 @@ class HolderCard:
     def needs_passkey(self) -> bool:
         return self.method != NODE
 
-    def credential(self, credential_id: bytes) -> Credential | None:
+    def find_credential(self, credential_id: bytes) -> PasskeyCredential | None:
         return next((each for each in self.credentials if each.id == credential_id), None)
 
     def signed_bytes(self) -> bytes:
@@ -89,7 +89,7 @@ class HolderCard:
     @classmethod
     def from_json(cls, value: Json, path: str = "holder_card") -> "HolderCard":
         """Parse a card and verify its signature. Raises `WireError`, which names the invalid field."""
-        outer = Fields(value, path)
+        outer = FieldReader(value, path)
         fields = outer.object("card")
         signature = outer.hex("signature", 64)
         outer.end()
@@ -98,12 +98,12 @@ class HolderCard:
         card = cls(
             signing_key=fields.hex("signing_key", 32),
             encryption_key=fields.hex("encryption_key", 32),
-            kind=fields.text("kind", choices=KINDS),
+            kind=fields.text("kind", choices=NODE_KINDS),
             version=fields.integer("version", low=1),
-            method=fields.text("method", choices=METHODS),
+            method=fields.text("method", choices=VOTE_METHODS),
             signature=signature,
             credentials=tuple(
-                map(Credential.from_fields, fields.objects("credentials", max_length=MAX_CREDENTIALS))
+                map(PasskeyCredential.from_fields, fields.objects("credentials", max_length=MAX_CREDENTIALS))
             ),
         )
         fields.end()

@@ -12,10 +12,10 @@ from typing import Annotated, Self
 from mpc.curves import CURVE_NAMES, curve_named
 from mpc.errors import MPCError
 from mpc.xpub import ExtendedPublicKey
-from wire.fields import Fields, WireError
-from wire.key_import_export import Importer, Recipient
+from wire.fields import FieldReader, WireError
+from wire.key_import_export import ExportRecipient, Importer
 from wire.manifest import MAX_PARTICIPANTS, ROLES
-from wire.payloads import Reading, derived, read
+from wire.payloads import DecodedPayload, decode_batch, derive_items
 from wire.record import (
     Hash,
     Id,
@@ -27,12 +27,12 @@ from wire.record import (
     hexadecimal,
     identifier,
     integer,
-    one,
-    several,
+    list_of,
+    nested,
     text,
     texts,
 )
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 
 KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY = "KeyGen", "KeyGenFromKeyGroup", "Recovery"
 REFRESH, RESHARE = "Refresh", "Reshare"
@@ -43,10 +43,10 @@ ERASE = "Erase"
 # The request types that create a share set.
 SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IMPORT)
 # The request types that give a vault its key.
-FIRST_TYPES = (KEY_GEN, IMPORT)
+KEY_CREATION_TYPES = (KEY_GEN, IMPORT)
 # Governance changes run no protocol. They change only what the nodes know about a vault (docs/protocol.md).
-DECREE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
-TYPES = (*SHARING_TYPES, SIGN, EXPORT, *DECREE_TYPES, ERASE)
+GOVERNANCE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
+REQUEST_TYPES = (*SHARING_TYPES, SIGN, EXPORT, *GOVERNANCE_TYPES, ERASE)
 CURVES = CURVE_NAMES
 REQUESTER_KINDS = ("member", "robot")
 # The possible fates of the old Main group when another group is promoted (R16).
@@ -59,7 +59,7 @@ _root_key = lru_cache(maxsize=256)(ExtendedPublicKey)
 
 
 @dataclass(frozen=True)
-class Requester(Record):
+class IntentRequester(Record):
     """The member or service account ("robot") that created a request.
 
     `api_key` is the public API key that signed the request, in hex.
@@ -88,7 +88,7 @@ class GroupReference(Record):
     epoch: Positive
     certificate_hash: OptionalHash = b""
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if self.threshold > self.participants:
             raise WireError(fields.path("threshold"), f"must be between 1 and {self.participants}")
 
@@ -101,7 +101,7 @@ class ExpectedKey(Record):
     root_key: Annotated[bytes, data(high=33)]
     chain_code: Hash
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         size = curve_named(self.curve).point_size
         if len(self.root_key) != size:
             raise WireError(fields.path("root_key"), f"must be {2 * size} lower-case hex digits")
@@ -110,13 +110,13 @@ class ExpectedKey(Record):
         """Return the extended public key, which derives child keys by `rule` (`mpc.xpub`)."""
         return _root_key(self.curve, self.root_key, self.chain_code, rule=rule)
 
-    def child(self, path: Sequence[int], rule: str = "") -> bytes:
+    def child_key(self, path: Sequence[int], rule: str = "") -> bytes:
         """Return the encoded public key at a non-hardened path. Raises as `ExtendedPublicKey.child` does."""
         return self.extended(rule).derive(path).key
 
 
 @dataclass(frozen=True)
-class Replacement(Record):
+class NodeReplacement(Record):
     """The replacement of a node in the target group by a new node. The old node id is revoked (R6)."""
 
     old: Id
@@ -163,29 +163,29 @@ class Intent(Record):
     organisation_id: Id
     vault_id: Id
     request_id: Annotated[str, identifier(max_length=32)]
-    type: Annotated[str, text(choices=TYPES)]
+    type: Annotated[str, text(choices=REQUEST_TYPES)]
     target: GroupReference
     curves: Annotated[tuple[str, ...], texts(choices=CURVES)]
     protocol: Annotated[str, text(max_length=32, empty=True)]
     min_software: Annotated[str, identifier(max_length=32)]
     policy_hash: Hash
-    requester: Requester
+    requester: IntentRequester
     not_before: Time
     expires: Time
     nonce: Hash
     description: Annotated[str, text(max_length=1000, empty=True)]
     operators_needed: Annotated[int, integer(low=1, high=MAX_PARTICIPANTS)]
     source: GroupReference | None = None
-    expected: Annotated[tuple[ExpectedKey, ...], several(ExpectedKey, len(CURVES))] = ()
+    expected: Annotated[tuple[ExpectedKey, ...], list_of(ExpectedKey, len(CURVES))] = ()
     eligible: Annotated[tuple[str, ...], texts(max_length=MAX_PARTICIPANTS)] = ()
-    replaces: Annotated[tuple[Replacement, ...], several(Replacement, MAX_PARTICIPANTS)] = ()
-    retires: Annotated[tuple[RetiredSets, ...], several(RetiredSets, _MAX_RETIRED)] = ()
+    replaces: Annotated[tuple[NodeReplacement, ...], list_of(NodeReplacement, MAX_PARTICIPANTS)] = ()
+    retires: Annotated[tuple[RetiredSets, ...], list_of(RetiredSets, _MAX_RETIRED)] = ()
     new_policy_hash: OptionalHash = b""
     original_main: Annotated[str, text(choices=("", RETIRED, CONVERTED), empty=True)] = ""
     overlap_accepted: bool = False
-    sign: Annotated[Batch | None, one(Batch, sparse=True)] = None
-    export: Annotated[Recipient | None, one(Recipient, sparse=True)] = None
-    importer: Annotated[Importer | None, one(Importer, name="import", sparse=True)] = None
+    sign: Annotated[SignBatch | None, nested(SignBatch, sparse=True)] = None
+    export: Annotated[ExportRecipient | None, nested(ExportRecipient, sparse=True)] = None
+    importer: Annotated[Importer | None, nested(Importer, name="import", sparse=True)] = None
     remaining_recovery: Annotated[bytes, replace(hexadecimal(32), sparse=True)] = b""
     domain: Annotated[str, text(choices=("vault",))] = "vault"
 
@@ -195,15 +195,15 @@ class Intent(Record):
 
     @property
     def runs_ceremony(self) -> bool:
-        return self.type not in DECREE_TYPES
+        return self.type not in GOVERNANCE_TYPES
 
     @cached_property
-    def readings(self) -> tuple[Reading, ...]:
+    def decoded_payloads(self) -> tuple[DecodedPayload, ...]:
         """Return a Sign request's decoded payloads or messages, as approvers and rules see them (R34)."""
-        return read(self.sign, self._root(self.sign)) if self.sign else ()
+        return decode_batch(self.sign, self._root(self.sign)) if self.sign else ()
 
-    def _root(self, batch: Batch) -> ExtendedPublicKey:
-        return next(key for key in self.expected if key.curve == batch.curve).extended(batch.rule)
+    def _root(self, batch: SignBatch) -> ExtendedPublicKey:
+        return next(key for key in self.expected if key.curve == batch.curve).extended(batch.derivation_rule)
 
     def digest(self) -> bytes:
         """Return SHA-256("quorate/intent/v1" || JCS(intent)), 32 bytes."""
@@ -214,13 +214,13 @@ class Intent(Record):
         return intent_digest(self.encode())
 
     @classmethod
-    def _read(cls, data: bytes) -> Self:
-        intent = super()._read(data)
+    def _parse_uncached(cls, data: bytes) -> Self:
+        intent = super()._parse_uncached(data)
         # An intent has only one encoding (R8), so the input can be hashed without serializing it again.
         vars(intent)["_digest"] = intent_digest(data)
         return intent
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         """Check that the fields fit the request type.
 
         Fields that the type does not use must be empty, so that no two encodings have the same meaning.
@@ -241,7 +241,7 @@ class Intent(Record):
                 "is missing" if member is None else "is unknown",
             )
 
-        has_no_source, is_key_gen = self.type in FIRST_TYPES, self.type == KEY_GEN
+        has_no_source, is_key_gen = self.type in KEY_CREATION_TYPES, self.type == KEY_GEN
         require(
             (self.source is None) == has_no_source,
             "source",
@@ -280,10 +280,10 @@ class Intent(Record):
         if self.sign is not None and self.sign.payloads:
             self._check_payloads(self.sign, fields.path("sign"))
 
-    def _check_payloads(self, batch: Batch, path: str) -> None:
+    def _check_payloads(self, batch: SignBatch, path: str) -> None:
         """Check that the items follow from the payloads, so that what is shown is what is signed (R34)."""
         try:
-            expected_batch = derived(batch, self._root(batch))
+            expected_batch = derive_items(batch, self._root(batch))
         except WireError as error:
             raise WireError(f"{path}.{error.field}", error.message) from None
         except MPCError as error:

@@ -9,16 +9,16 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire import holder_card
-from wire.fields import Fields, WireError
-from wire.holder_card import KINDS, HolderCard
+from wire.fields import FieldReader, WireError
+from wire.holder_card import NODE_KINDS, HolderCard
 from wire.record import Hash, Id, Signature, text
-from wire.signed_record import Signed
+from wire.signed_record import SignedRecord
 
 _TAG = "quorate/introduction/v1"
 
 
 @dataclass(frozen=True)
-class Introduction(Signed):
+class SignedIntroduction(SignedRecord):
     """An introduction of the node `node_id`, signed with the identity key of the node `introducer`.
 
     `digest` is the request's digest. The keys and `kind` are those that the introducer's operator pinned.
@@ -30,7 +30,7 @@ class Introduction(Signed):
     node_id: Id
     signing_key: Hash
     encryption_key: Hash
-    kind: Annotated[str, text(choices=KINDS)]
+    kind: Annotated[str, text(choices=NODE_KINDS)]
     introducer: Id
     signature: Signature = b""
 
@@ -39,11 +39,11 @@ class Introduction(Signed):
         keys = (self.signing_key, self.encryption_key)
         return tagged_hash(_TAG, self.digest, *keys, *(text.encode() for text in texts))
 
-    def names(self, card: HolderCard) -> bool:
+    def matches_card(self, card: HolderCard) -> bool:
         """Return whether the introduction has the card's node id and the card's kind of operator (R1)."""
         return (self.node_id, self.kind) == (card.node_id, card.kind)
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         # The id must follow from the keys, so that the id alone tells which keys were verified (R4).
         if self.node_id != holder_card.node_id(self.signing_key, self.encryption_key):
             raise WireError(fields.path("node_id"), "is not the id of these keys")

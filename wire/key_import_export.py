@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.holder_card import node_id
 from wire.record import Hash, Id, Record, Signature
 from wire.signed_record import verify_signature
@@ -14,7 +14,7 @@ _TAG = "quorate/export-key/v1"
 
 
 @dataclass(frozen=True)
-class Recipient(Record):
+class ExportRecipient(Record):
     """The node that alone can decrypt an exported key (N20).
 
     `signing_key` and `encryption_key` are the identity keys of a node that every voter has pinned. `key` is
@@ -36,7 +36,7 @@ class Recipient(Record):
         signing_key: bytes,
         encryption_key: bytes,
         key: bytes,
-    ) -> "Recipient":
+    ) -> "ExportRecipient":
         """Build a recipient and sign its export key. `sign` signs with the node's Ed25519 identity key."""
         return cls(signing_key, encryption_key, key, sign(_signed_bytes(vault_id, key)))
 
@@ -49,7 +49,7 @@ class Recipient(Record):
         return {"node_id": self.node_id, **super().to_json()}
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> "Recipient":
+    def from_fields(cls, fields: FieldReader) -> "ExportRecipient":
         claimed_id = fields.identifier("node_id")
         recipient = super().from_fields(fields)
         if recipient.node_id != claimed_id:

@@ -6,16 +6,16 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.holder_card import HolderCard
-from wire.record import Form, Id, Positive, Record, text
+from wire.record import Codec, Id, Positive, Record, text
 
 ROLES = ("main", "signing", "recovery")
 MAX_PARTICIPANTS = 100
 _TAG = "quorate/manifest/v1"
 
 
-def _holders(fields: Fields, name: str) -> tuple[HolderCard, ...]:
+def _parse_holders(fields: FieldReader, name: str) -> tuple[HolderCard, ...]:
     cards = []
     for index, entry in enumerate(fields.list(name, max_length=MAX_PARTICIPANTS), start=1):
         path = f"{fields.path(name)}[{index - 1}]"
@@ -25,8 +25,8 @@ def _holders(fields: Fields, name: str) -> tuple[HolderCard, ...]:
     return tuple(cards)
 
 
-_HOLDERS = Form(
-    _holders, lambda cards: [{"index": i, **card.to_json()} for i, card in enumerate(cards, start=1)]
+_HOLDERS = Codec(
+    _parse_holders, lambda cards: [{"index": i, **card.to_json()} for i, card in enumerate(cards, start=1)]
 )
 
 
@@ -65,7 +65,7 @@ class Manifest(Record):
     def card_of(self, node_id: str) -> HolderCard:
         return self.holders[self.index_of(node_id) - 1]
 
-    def service_members(self) -> int:
+    def count_service_signers(self) -> int:
         """Return how many of the holders are service signers (R1)."""
         return sum(card.kind == "service" for card in self.holders)
 
@@ -81,7 +81,7 @@ class Manifest(Record):
         return tagged_hash(_TAG, self.encode())
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> "Manifest":
+    def from_fields(cls, fields: FieldReader) -> "Manifest":
         participants = fields.integer("participants", low=1, high=MAX_PARTICIPANTS)
         manifest = super().from_fields(fields)
         if manifest.participants != participants:

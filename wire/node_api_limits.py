@@ -10,7 +10,7 @@ MAX_WAIT_MS = 25_000
 
 # The limits for the lists in a `sync` request. One round of many signing sessions has a message for every
 # other signer in every session.
-MAX_ITEMS: Mapping[str, int] = {
+MAX_SYNC_ITEMS: Mapping[str, int] = {
     "decisions": 1000,
     "refusals": 1000,
     "messages": 1000,
@@ -19,21 +19,21 @@ MAX_ITEMS: Mapping[str, int] = {
     "cards": 1,
 }
 # The numbers of requests that a node reports as handled, and of ceremonies in which it takes part.
-MAX_KNOWN = 1000
+MAX_KNOWN_REQUESTS = 1000
 MAX_CEREMONIES = 128
 # The numbers of groups whose latest epoch a node reports, and of share sets in a backup.
 MAX_EPOCHS = 256
 MAX_BACKED_UP = 256
 # The number of signed statements about the audit log.
-MAX_WORDS = 16
+MAX_WITNESS_STATEMENTS = 16
 # The lengths of the code and the reason with which a node refuses a request, in characters.
 MAX_CODE, MAX_REASON = 64, 500
 
 # The limits of a `history` request: digests to compare, and past requests to submit.
-MAX_DIGESTS, MAX_PAST = 1000, 20
+MAX_DIGESTS, MAX_HISTORIC_REQUESTS = 1000, 20
 
-# The number of introductions that an `introductions` request submits. It may ask about up to `MAX_KNOWN`
-# requests.
+# The number of introductions that an `introductions` request submits. It may ask about up to
+# `MAX_KNOWN_REQUESTS` requests.
 MAX_INTRODUCTIONS = 256
 
 # The limits of a `wallets` request and its response: the number of ceremonies, share sets and reports, and

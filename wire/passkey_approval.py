@@ -11,7 +11,7 @@ from typing import Annotated
 
 from wire.approval import DECISIONS
 from wire.canonical_json import Json, canonical_bytes
-from wire.passkey_credential import MAX_ID_SIZE, Credential
+from wire.passkey_credential import MAX_ID_SIZE, PasskeyCredential
 from wire.record import Hash, Id, Record, Time, data, text
 from wire.webauthn_assertion import (
     MAX_AUTHENTICATOR_DATA,
@@ -25,7 +25,7 @@ MAX_REASON = 500
 _PREFIX = b"quorate/webauthn/v1"
 
 
-def challenge(
+def build_challenge(
     *, digest: bytes, decision: str, node_id: str, credential_id: bytes, time: int, reason: str
 ) -> bytes:
     """Return the 32-byte WebAuthn challenge that binds a decision, its holder, its time and the passkey.
@@ -64,7 +64,7 @@ class PasskeyApproval(Record):
     signature: Annotated[bytes, data(high=MAX_SIGNATURE)]
 
     def challenge(self) -> bytes:
-        return challenge(
+        return build_challenge(
             digest=self.digest,
             decision=self.decision,
             node_id=self.node_id,
@@ -73,7 +73,7 @@ class PasskeyApproval(Record):
             reason=self.reason,
         )
 
-    def verify(self, credential: Credential) -> int:
+    def verify(self, credential: PasskeyCredential) -> int:
         """Verify that `credential` signed exactly this decision, and return the signature counter.
 
         Raises `PasskeyError` with the code unknown_credential, or with a code of `verify_assertion`.
@@ -89,6 +89,6 @@ class PasskeyApproval(Record):
         )
 
 
-def is_passkey(value: Json) -> bool:
+def is_passkey_approval(value: Json) -> bool:
     """Return whether an entry in a JSON list of decisions is a passkey vote rather than a node approval."""
     return isinstance(value, dict) and "credential_id" in value

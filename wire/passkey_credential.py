@@ -12,7 +12,7 @@ from mnemonic import Mnemonic
 
 from mpc.encoding import tagged_hash
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.record import Record, data, text, texts
 from wire.signed_record import verify_signature
 
@@ -35,7 +35,7 @@ _TAG = "quorate/credential/v1"
 
 
 @dataclass(frozen=True)
-class Credential(Record):
+class PasskeyCredential(Record):
     """The public part of a passkey.
 
     `rp_id` is the host name of the relying party, `origins` are the exact allowed origins in sorted order,
@@ -56,7 +56,7 @@ class Credential(Record):
         return {**super().to_json(), "user_verification": "required"}
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> "Credential":
+    def from_fields(cls, fields: FieldReader) -> "PasskeyCredential":
         # Without user verification, anybody who picks up the authenticator could vote.
         fields.text("user_verification", choices=("required",))
         return super().from_fields(fields)
@@ -65,7 +65,7 @@ class Credential(Record):
         """Return the 32-byte hash of the credential, which a person compares between page and node (R7)."""
         return tagged_hash(_TAG, self.encode())
 
-    def words(self) -> str:
+    def fingerprint_words(self) -> str:
         """Return the first 128 bits of the fingerprint as 12 words of the English BIP 39 list."""
         return Mnemonic("english").to_mnemonic(self.fingerprint()[:16])
 
@@ -85,12 +85,12 @@ class Credential(Record):
             r, s = decode_dss_signature(signature)
             if encode_dss_signature(r, s) != signature:
                 return False
-            _point(self.public_key).verify(signature, message, ec.ECDSA(SHA256()))
+            _p256_key(self.public_key).verify(signature, message, ec.ECDSA(SHA256()))
         except (ValueError, InvalidSignature):
             return False
         return True
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         min_size, max_size = _KEY_SIZES[self.algorithm]
         if not min_size <= len(self.public_key) <= max_size:
             size = f"{2 * min_size}" if min_size == max_size else f"{2 * min_size} to {2 * max_size}"
@@ -99,7 +99,7 @@ class Credential(Record):
             raise WireError(fields.path("public_key"), "is no modulus of RSA")
         if self.algorithm == ES256:
             try:
-                _point(self.public_key)
+                _p256_key(self.public_key)
             except ValueError:
                 raise WireError(fields.path("public_key"), "is no point of P-256") from None
         if not _RP_ID.fullmatch(self.rp_id):
@@ -117,7 +117,7 @@ class Credential(Record):
             raise WireError(fields.path("label"), "must be printable")
 
 
-def _point(public_key: bytes) -> ec.EllipticCurvePublicKey:
+def _p256_key(public_key: bytes) -> ec.EllipticCurvePublicKey:
     return ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), public_key)
 
 

@@ -9,23 +9,34 @@ from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from typing import Protocol
 
-from chains.addresses import ethereum
-from chains.bitcoin.spend import Spend
+from chains.addresses import ethereum_address
+from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders import eip712_effects, registry
-from chains.decoders.effects import Effect, Text, Unreadable
+from chains.decoders.effects import DecodeError, Effect, TextEffect
 from chains.decoders.eip712 import TypedData
-from chains.decoders.signed_output import finished
+from chains.decoders.signed_output import build_signed_output
 from chains.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
 from mpc.message_hash import NO_HASH
 from mpc.signing import Signature
 from mpc.xpub import ExtendedPublicKey
 from wire.fields import WireError
-from wire.sign_batch import EVM, EVM_TYPED, HIDDEN, PROTOCOLS, PSBT, RAW, SOLANA, Batch, BatchItem, Payload
+from wire.sign_batch import (
+    DIGEST_KINDS,
+    EVM,
+    EVM_TYPED,
+    PROTOCOLS,
+    PSBT,
+    RAW,
+    SOLANA,
+    BatchItem,
+    SignBatch,
+    SignPayload,
+)
 
 _KECCAK = "keccak256"
 
 
-class Reading(Protocol):
+class DecodedPayload(Protocol):
     """A decoded payload or message.
 
     `data` is the original input, and `text` is its human-readable content, or None if it has none. `items`
@@ -57,7 +68,7 @@ class Reading(Protocol):
 
 
 @dataclass(frozen=True)
-class Message:
+class DecodedMessage:
     """A message that is signed as it is, so that its effects can be decoded from the signed bytes."""
 
     scheme: str
@@ -70,7 +81,7 @@ class Message:
 
     @property
     def text(self) -> str | None:
-        return next((each.text for each in self.effects if isinstance(each, Text)), None)
+        return next((each.text for each in self.effects if isinstance(each, TextEffect)), None)
 
     @property
     def items(self) -> tuple[BatchItem, ...]:
@@ -78,50 +89,50 @@ class Message:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        return registry.effects(self.scheme, self.hash, self.item.message)
+        return registry.decode_effects(self.scheme, self.hash, self.item.message)
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return registry.effects(self.scheme, self.hash, self.item.message, legacy=True)
+        return registry.decode_effects(self.scheme, self.hash, self.item.message, legacy=True)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
-        return finished(self.scheme, self.hash, self.item.message, *signatures)
+        return build_signed_output(self.scheme, self.hash, self.item.message, *signatures)
 
 
 @dataclass(frozen=True)
-class TypedMessage:
+class DecodedTypedData:
     """EIP-712 typed data, together with the path and root of the key that signs it."""
 
     data: bytes
-    read: TypedData
+    typed_data: TypedData
     path: tuple[int, ...]
     root: ExtendedPublicKey
 
     @property
     def text(self) -> str | None:
-        return "\n".join(self.read.lines)
+        return "\n".join(self.typed_data.lines)
 
     @property
     def items(self) -> tuple[BatchItem, ...]:
-        return (BatchItem(self.read.signed, self.path),)
+        return (BatchItem(self.typed_data.signed, self.path),)
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        return tuple(eip712_effects.effects(self.read, self._signer))
+        return tuple(eip712_effects.decode_effects(self.typed_data, self._signer))
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return tuple(eip712_effects.effects(self.read, self._signer, legacy=True))
+        return tuple(eip712_effects.decode_effects(self.typed_data, self._signer, legacy=True))
 
     @cached_property
     def _signer(self) -> str:
-        return ethereum(self.root.derive(self.path).key)
+        return ethereum_address(self.root.derive(self.path).key)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
-        return finished(ECDSA, _KECCAK, self.read.signed, *signatures)
+        return build_signed_output(ECDSA, _KECCAK, self.typed_data.signed, *signatures)
 
 
-class DecodedPsbt(Spend):
+class DecodedPsbt(BitcoinSpend):
     """A decoded PSBT whose signature hashes are available as batch items."""
 
     @cached_property
@@ -129,55 +140,55 @@ class DecodedPsbt(Spend):
         return tuple(BatchItem(item.message, item.path, item.tweaks) for item in self.signing_items)
 
 
-_Read = Callable[[Payload, Batch, ExtendedPublicKey], Reading]
+_PayloadDecoder = Callable[[SignPayload, SignBatch, ExtendedPublicKey], DecodedPayload]
 
 
 @dataclass(frozen=True)
-class _Kind:
+class _PayloadKind:
     """The rules for one kind of payload.
 
     `schemes` are the signature schemes that its chain accepts. `hash` is the chain's hash function, or "" if
-    the requester chooses it. `_Kind.read` raises `Unreadable` for invalid data.
+    the requester chooses it. `_PayloadKind.decode` raises `DecodeError` for invalid data.
     """
 
     schemes: Collection[str]
     hash: str
-    read: _Read
+    decode: _PayloadDecoder
 
 
-def _message(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
-    return Message(batch.scheme, batch.hash, BatchItem(payload.data, payload.path))
+def _decode_message(payload: SignPayload, batch: SignBatch, root: ExtendedPublicKey) -> DecodedPayload:
+    return DecodedMessage(batch.scheme, batch.hash, BatchItem(payload.data, payload.path))
 
 
-def _transaction(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
-    if registry.transaction(batch.scheme, batch.hash, payload.data) is None:
-        raise Unreadable(f"no transaction of kind {payload.kind} that waits for its signature")
-    return _message(payload, batch, root)
+def _decode_transaction(payload: SignPayload, batch: SignBatch, root: ExtendedPublicKey) -> DecodedPayload:
+    if registry.parse_transaction(batch.scheme, batch.hash, payload.data) is None:
+        raise DecodeError(f"no transaction of kind {payload.kind} that waits for its signature")
+    return _decode_message(payload, batch, root)
 
 
-def _typed(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
-    return TypedMessage(payload.data, TypedData.parse(payload.data), payload.path, root)
+def _decode_typed_data(payload: SignPayload, batch: SignBatch, root: ExtendedPublicKey) -> DecodedPayload:
+    return DecodedTypedData(payload.data, TypedData.parse(payload.data), payload.path, root)
 
 
-def _psbt(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
+def _decode_psbt(payload: SignPayload, batch: SignBatch, root: ExtendedPublicKey) -> DecodedPayload:
     if payload.path:
-        raise Unreadable("a PSBT, which says itself where its keys are: leave out the path")
-    return DecodedPsbt.read(payload.data, root, batch.scheme)
+        raise DecodeError("a PSBT, which says itself where its keys are: leave out the path")
+    return DecodedPsbt.decode(payload.data, root, batch.scheme)
 
 
-_KINDS: Mapping[str, _Kind] = {
-    EVM: _Kind((ECDSA,), _KECCAK, _transaction),
-    EVM_TYPED: _Kind((ECDSA,), _KECCAK, _typed),
-    PSBT: _Kind((ECDSA, BIP340), NO_HASH, _psbt),
-    SOLANA: _Kind((ED25519, ED25519_COBO), NO_HASH, _transaction),
-    RAW: _Kind(tuple(PROTOCOLS), "", _message),
+_KINDS: Mapping[str, _PayloadKind] = {
+    EVM: _PayloadKind((ECDSA,), _KECCAK, _decode_transaction),
+    EVM_TYPED: _PayloadKind((ECDSA,), _KECCAK, _decode_typed_data),
+    PSBT: _PayloadKind((ECDSA, BIP340), NO_HASH, _decode_psbt),
+    SOLANA: _PayloadKind((ED25519, ED25519_COBO), NO_HASH, _decode_transaction),
+    RAW: _PayloadKind(tuple(PROTOCOLS), "", _decode_message),
 }
 
 
 # The result is cached, because an intent's payloads are decoded first to validate it and then to show its
 # effects.
 @lru_cache(maxsize=4)
-def readings(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
+def decode_payloads(batch: SignBatch, root: ExtendedPublicKey) -> tuple[DecodedPayload, ...]:
     """Decode each payload of the batch. `root` is the root key on the batch's curve.
 
     Raises `WireError` if a payload is not valid for its kind or for the batch's scheme.
@@ -188,33 +199,36 @@ def readings(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
         if batch.scheme not in kind.schemes:
             raise WireError(f"{field}.as", f"needs the scheme {' or '.join(kind.schemes)}")
         try:
-            decoded.append(kind.read(payload, batch, root))
-        except Unreadable as error:
+            decoded.append(kind.decode(payload, batch, root))
+        except DecodeError as error:
             raise WireError(f"{field}.data", str(error)) from None
     return tuple(decoded)
 
 
-def read(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
-    """Decode the batch's payloads, or its items if it has no payloads. Raises as `readings` does."""
+def decode_batch(batch: SignBatch, root: ExtendedPublicKey) -> tuple[DecodedPayload, ...]:
+    """Decode the batch's payloads, or its items if it has no payloads. Raises as `decode_payloads` does."""
     if batch.payloads:
-        return readings(batch, root)
-    return tuple(Message(batch.scheme, batch.hash, item) for item in batch.items)
+        return decode_payloads(batch, root)
+    return tuple(DecodedMessage(batch.scheme, batch.hash, item) for item in batch.items)
 
 
-def completed(batch: Batch, root: ExtendedPublicKey) -> Batch:
-    """Derive the items of a new request with `derived`, and apply `check_networks`. Raises `WireError`."""
-    batch = derived(batch, root)
-    check_networks(readings(batch, root))
+def complete_new_batch(batch: SignBatch, root: ExtendedPublicKey) -> SignBatch:
+    """Derive the items of a new request with `derive_items`, and apply `check_networks`.
+
+    Raises `WireError`.
+    """
+    batch = derive_items(batch, root)
+    check_networks(decode_payloads(batch, root))
     return batch
 
 
-def check_networks(payloads: Sequence[Reading]) -> None:
+def check_networks(payloads: Sequence[DecodedPayload]) -> None:
     """Raise WireError for a PSBT that mixes test and main paths.
 
     The check is not part of parsing, because intents that release 0.2.0 stored must still open.
     """
     for position, payload in enumerate(payloads):
-        if isinstance(payload, Spend) and payload.mixes_networks:
+        if isinstance(payload, BitcoinSpend) and payload.mixes_networks:
             raise WireError(
                 f"payloads[{position}].data",
                 "the PSBT mixes the vault's test paths (m/84/1/... and the like) with its main paths: spend"
@@ -222,7 +236,7 @@ def check_networks(payloads: Sequence[Reading]) -> None:
             )
 
 
-def derived(batch: Batch, root: ExtendedPublicKey) -> Batch:
+def derive_items(batch: SignBatch, root: ExtendedPublicKey) -> SignBatch:
     """Return the batch as an intent stores it, with the hash and items that follow from its payloads.
 
     The payloads are retained only if the items alone do not show all effects. Raises `WireError`.
@@ -231,6 +245,6 @@ def derived(batch: Batch, root: ExtendedPublicKey) -> Batch:
     if len(hashes) != 1:
         raise WireError("hash", "is missing" if not hashes else "must be that of all payloads")
     batch = replace(batch, hash=hashes.pop())
-    items = tuple(item for each in readings(batch, root) for item in each.items)
-    needs_payloads = any(each.kind in HIDDEN for each in batch.payloads)
+    items = tuple(item for each in decode_payloads(batch, root) for item in each.items)
+    needs_payloads = any(each.kind in DIGEST_KINDS for each in batch.payloads)
     return replace(batch, items=items, payloads=batch.payloads if needs_payloads else ())

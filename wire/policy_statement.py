@@ -9,8 +9,8 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.canonical_json import canonical_bytes
-from wire.record import Hash, Id, Positive, Record, Signature, Time, several
-from wire.signed_record import Signed
+from wire.record import Hash, Id, Positive, Record, Signature, Time, list_of
+from wire.signed_record import SignedRecord
 
 MAX_GROUPS = 4096
 _TAG = "quorate/policy-statement/v1"
@@ -29,7 +29,7 @@ class KnownGroup(Record):
 
 
 @dataclass(frozen=True)
-class PolicyStatement(Signed):
+class SignedPolicyStatement(SignedRecord):
     """A node's signed statement of the governance state that it enforces for a vault.
 
     `policy_hash`, `main_group_id` and `main_since` are as in the node's trust anchor. `groups` lists every
@@ -45,7 +45,7 @@ class PolicyStatement(Signed):
     policy_hash: Hash
     main_group_id: Id
     main_since: Time
-    groups: Annotated[tuple[KnownGroup, ...], several(KnownGroup, MAX_GROUPS)]
+    groups: Annotated[tuple[KnownGroup, ...], list_of(KnownGroup, MAX_GROUPS)]
     open_ceremony: bool
     signature: Signature = b""
 

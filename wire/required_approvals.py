@@ -18,8 +18,8 @@ from dataclasses import dataclass
 
 from wire.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
 from wire.manifest import Manifest
-from wire.payloads import Reading
-from wire.software_version import version_of
+from wire.payloads import DecodedPayload
+from wire.software_version import parse_version
 from wire.vault_policy import VaultPolicy
 
 SOURCE, TARGET = "source", "target"
@@ -28,7 +28,7 @@ DECODING_SINCE = "0.3.0"
 
 
 @dataclass(frozen=True)
-class Vote:
+class RequiredVote:
     """A vote that a request must win: `needed` of the holders `node_ids` must approve.
 
     `side` is `SOURCE` or `TARGET`.
@@ -42,41 +42,41 @@ class Vote:
     def unanimous(self) -> bool:
         return self.needed == len(self.node_ids)
 
-    def counted(self, approved: Collection[str]) -> tuple[str, ...]:
+    def approvers(self, approved: Collection[str]) -> tuple[str, ...]:
         """Return the node ids in `approved` that count in this vote."""
         return tuple(node_id for node_id in self.node_ids if node_id in approved)
 
-    def won(self, approved: Collection[str]) -> bool:
-        return len(self.counted(approved)) >= self.needed
+    def is_won(self, approved: Collection[str]) -> bool:
+        return len(self.approvers(approved)) >= self.needed
 
 
-def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote, ...]:
+def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[RequiredVote, ...]:
     """Return all votes that a request must win. `manifest` is the manifest of the target group."""
-    everyone = Vote(TARGET, manifest.node_ids, manifest.participants)
+    everyone = RequiredVote(TARGET, manifest.node_ids, manifest.participants)
     if intent.source is None or intent.type == REFRESH:
         return (everyone,)
-    needed = of_source(
+    needed = source_approvals_needed(
         intent.type,
         intent.source.threshold,
         intent.source.participants,
         policy,
-        intent.readings,
+        intent.decoded_payloads,
         intent.min_software,
     )
-    source = Vote(SOURCE, intent.eligible, needed)
+    source = RequiredVote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)
     if intent.type == ROLE_CHANGE:
-        return (source, Vote(TARGET, manifest.node_ids, manifest.threshold))  # R16
+        return (source, RequiredVote(TARGET, manifest.node_ids, manifest.threshold))  # R16
     return (source, everyone)
 
 
-def of_source(
+def source_approvals_needed(
     type: str,
     threshold: int,
     holders: int,
     policy: VaultPolicy,
-    payloads: Iterable[Reading],
+    payloads: Iterable[DecodedPayload],
     min_software: str = DECODING_SINCE,
 ) -> int:
     """Return how many source holders must approve a request of this type.
@@ -86,13 +86,13 @@ def of_source(
     applies, so a low `min_software` can only raise the number.
     """
     current, legacy = tier_approvals(policy, tuple(payloads))  # R35
-    if version_of(min_software) >= version_of(DECODING_SINCE):
+    if parse_version(min_software) >= parse_version(DECODING_SINCE):
         legacy = 0
     # The result is never below the protocol's threshold, whatever the policy says.
-    return max(threshold, policy.approvals(type, holders), current, legacy)
+    return max(threshold, policy.approvals_for(type, holders), current, legacy)
 
 
-def tier_approvals(policy: VaultPolicy, payloads: Sequence[Reading]) -> tuple[int, int]:
+def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> tuple[int, int]:
     """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
     return (
         policy.approvals_to_pay(effect for each in payloads for effect in each.effects),
@@ -100,6 +100,6 @@ def tier_approvals(policy: VaultPolicy, payloads: Sequence[Reading]) -> tuple[in
     )
 
 
-def voters(all_votes: tuple[Vote, ...]) -> tuple[str, ...]:
+def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:
     """Return the node ids of all voters without duplicates, source holders first."""
     return tuple(dict.fromkeys(node_id for vote in all_votes for node_id in vote.node_ids))

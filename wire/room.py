@@ -15,8 +15,8 @@ from mpc.errors import EncodingError
 from mpc.session import MAX_PARTICIPANTS
 from wire.canonical_json import Json
 from wire.envelope import MAX_ENVELOPE
-from wire.fields import Fields, WireError
-from wire.record import Form, Record, Signature, identifier, integer, texts
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Record, Signature, identifier, integer, texts
 from wire.signed_record import verify_signature
 
 MAX_PARTY_ID = 100
@@ -32,7 +32,7 @@ def party_id(signing_key: bytes, encryption_key: bytes) -> str:
     return b58encode(signing_key + encryption_key)
 
 
-def party_keys(text: str, path: str = "party_id") -> tuple[bytes, bytes]:
+def parse_party_id(text: str, path: str = "party_id") -> tuple[bytes, bytes]:
     """Return the Ed25519 key and the X25519 key that a party's id encodes. Raises `WireError`."""
     try:
         keys = b58decode(text) if len(text) <= MAX_PARTY_ID else b""
@@ -43,8 +43,8 @@ def party_keys(text: str, path: str = "party_id") -> tuple[bytes, bytes]:
     return keys[:_KEY_SIZE], keys[_KEY_SIZE:]
 
 
-def _envelopes(limit: int) -> Form:
-    def read(fields: Fields, name: str) -> tuple[bytes, ...]:
+def _envelope_list_codec(limit: int) -> Codec:
+    def read(fields: FieldReader, name: str) -> tuple[bytes, ...]:
         path, envelopes = fields.path(name), []
         for item in fields.list(name, max_length=limit):
             # The size is checked before anything is decoded.
@@ -56,11 +56,11 @@ def _envelopes(limit: int) -> Form:
                 raise WireError(path, "are not base64") from None
         return tuple(envelopes)
 
-    return Form(read, lambda envelopes: [b64encode(each).decode() for each in envelopes])
+    return Codec(read, lambda envelopes: [b64encode(each).decode() for each in envelopes])
 
 
 @dataclass(frozen=True)
-class RoomCall(Record):
+class RoomRequest(Record):
     """A party's request to a room: join it if necessary, submit envelopes, and wait for the others'
     envelopes.
 
@@ -73,21 +73,21 @@ class RoomCall(Record):
     party: Annotated[str, identifier(max_length=MAX_PARTY_ID)]
     ticket: Signature
     round: Annotated[int, integer(low=-1, high=255)]
-    envelopes: Annotated[tuple[bytes, ...], _envelopes(_MAX_SENT)] = ()
+    envelopes: Annotated[tuple[bytes, ...], _envelope_list_codec(_MAX_SENT)] = ()
     wait_ms: Annotated[int, integer(high=MAX_WAIT_MS)] = 0
 
     @classmethod
-    def entering(cls, room_id: str, value: Json) -> "RoomCall":
+    def parse_and_verify(cls, room_id: str, value: Json) -> "RoomRequest":
         """Parse a request and verify its ticket for this room. Raises `WireError`."""
         request = cls.from_json(value)
-        signing_key, _ = party_keys(request.party, "body.party")
+        signing_key, _ = parse_party_id(request.party, "body.party")
         if not verify_signature(signing_key, _ticket_bytes(room_id), request.ticket):
             raise WireError("body.ticket", "is not this party's signature for this room")
         return request
 
 
 @dataclass(frozen=True)
-class RoomNews(Record):
+class RoomResponse(Record):
     """The relay's response to a party, which trusts only the signed parts.
 
     `size` is the room's size, and `parties` are the sorted ids of the parties that have joined. `envelopes`
@@ -98,9 +98,9 @@ class RoomNews(Record):
 
     size: Annotated[int, integer(low=1, high=MAX_PARTICIPANTS)]
     parties: Annotated[tuple[str, ...], texts(max_length=MAX_PARTICIPANTS)]
-    envelopes: Annotated[tuple[bytes, ...], _envelopes(2 * MAX_PARTICIPANTS)]
+    envelopes: Annotated[tuple[bytes, ...], _envelope_list_codec(2 * MAX_PARTICIPANTS)]
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if len(self.parties) > self.size or list(self.parties) != sorted(self.parties):
             raise WireError(fields.path("parties"), "must be sorted, and no more than the room's size")
 

@@ -18,7 +18,7 @@ def session_digest(
     return tagged_hash("quorate/room-session/v1", binding, *(part.encode() for part in parts))
 
 
-def ran_in(context: SessionContext, *, room_id: str, binding: bytes) -> bool:
+def is_bound_to_room(context: SessionContext, *, room_id: str, binding: bytes) -> bool:
     """Return whether the session with this `context` was bound to this room and this `binding`."""
     digest = session_digest(
         domain=context.domain,

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.record import Hash, Id, Signature, Time, integer, text
-from wire.signed_record import Signed
+from wire.signed_record import SignedRecord
 
 ERASED, ABANDONED = "erased", "abandoned"
 STATES = (ERASED, ABANDONED)
@@ -18,7 +18,7 @@ _TAG = "quorate/set-statement/v1"
 
 
 @dataclass(frozen=True)
-class SetStatement(Signed):
+class SignedSetStatement(SignedRecord):
     """A statement that a share set is `ERASED` or `ABANDONED`, signed with the node's identity key.
 
     `session_id` identifies the ceremony that created the set, and `time` is in Unix milliseconds.

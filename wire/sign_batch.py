@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from typing import Annotated
 
-from chains.decoders.blind_signing import opaque
+from chains.decoders.blind_signing import blind_signing_reason
 from chains.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
 from mpc.curves import SCALAR_SIZE
 from mpc.encoding import HASH_SIZE
@@ -21,8 +21,8 @@ from mpc.signing import (
     Tweak,
 )
 from mpc.xpub import HARDENED
-from wire.fields import Fields, WireError
-from wire.record import Form, Record, data, integers, several, text
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Record, data, integers, list_of, text
 
 PROTOCOLS = {
     ECDSA: SIGN_ECDSA,
@@ -35,19 +35,19 @@ PROTOCOLS = {
 MAX_MESSAGE_BYTES = 96 * 1024
 
 EVM, EVM_TYPED, PSBT, SOLANA, RAW = "evm", "evm-typed", "psbt", "solana", "raw"
-KINDS = (EVM, EVM_TYPED, PSBT, SOLANA, RAW)
+PAYLOAD_KINDS = (EVM, EVM_TYPED, PSBT, SOLANA, RAW)
 # For these kinds the signed bytes are only a digest, so the intent must carry the payload too.
-HIDDEN = (EVM_TYPED, PSBT)
+DIGEST_KINDS = (EVM_TYPED, PSBT)
 
 
-def _tweak(fields: Fields) -> Tweak:
+def _parse_tweak(fields: FieldReader) -> Tweak:
     tweak = Tweak(scalar=fields.hex("scalar", SCALAR_SIZE), x_only=fields.boolean("x_only"))
     fields.end()
     return tweak
 
 
-_TWEAKS = Form(
-    lambda fields, name: tuple(map(_tweak, fields.objects(name, max_length=MAX_TWEAKS))),
+_TWEAKS = Codec(
+    lambda fields, name: tuple(map(_parse_tweak, fields.objects(name, max_length=MAX_TWEAKS))),
     lambda tweaks: [{"scalar": each.scalar.hex(), "x_only": each.x_only} for each in tweaks],
 )
 
@@ -66,20 +66,20 @@ class BatchItem(Record):
 
 
 @dataclass(frozen=True)
-class Payload(Record):
+class SignPayload(Record):
     """A complete transaction or message in the format of its chain.
 
-    `wire.payloads` derives the items that are signed for it. `kind` is one of `KINDS`. `path` is the
+    `wire.payloads` derives the items that are signed for it. `kind` is one of `PAYLOAD_KINDS`. `path` is the
     derivation path of the signing key, and is empty if the data itself names the keys.
     """
 
-    kind: Annotated[str, replace(text(choices=KINDS), name="as")]
+    kind: Annotated[str, replace(text(choices=PAYLOAD_KINDS), name="as")]
     data: Annotated[bytes, data(high=MAX_MESSAGE_BYTES)]
     path: Annotated[tuple[int, ...], integers(high=HARDENED - 1, max_length=MAX_STEPS)] = ()
 
 
 @dataclass(frozen=True)
-class Batch(Record):
+class SignBatch(Record):
     """The 1 to 64 items that are signed under one approval.
 
     `scheme` is a key of `PROTOCOLS`. `hash` is a key of `MESSAGE_HASHES`, and each node applies that hash
@@ -90,8 +90,8 @@ class Batch(Record):
 
     scheme: Annotated[str, text(choices=tuple(PROTOCOLS))]
     hash: Annotated[str, text(choices=tuple(MESSAGE_HASHES))]
-    items: Annotated[tuple[BatchItem, ...], several(BatchItem, MAX_ITEMS)]
-    payloads: Annotated[tuple[Payload, ...], replace(several(Payload, MAX_ITEMS), sparse=True)] = ()
+    items: Annotated[tuple[BatchItem, ...], list_of(BatchItem, MAX_ITEMS)]
+    payloads: Annotated[tuple[SignPayload, ...], replace(list_of(SignPayload, MAX_ITEMS), sparse=True)] = ()
 
     @property
     def protocol(self) -> str:
@@ -108,19 +108,19 @@ class Batch(Record):
         return SCHEMES[self.protocol].curve
 
     @property
-    def rule(self) -> str:
+    def derivation_rule(self) -> str:
         """Return the rule by which the keys at the items' paths are derived (`mpc.xpub`)."""
         return SCHEMES[self.protocol].rule
 
     @property
-    def opaque(self) -> tuple[str, ...]:
+    def blind_signing_reasons(self) -> tuple[str, ...]:
         """Return one description for each kind of message in the batch that needs blind signing (R18)."""
-        plain_payloads = [payload.data for payload in self.payloads if payload.kind not in HIDDEN]
+        plain_payloads = [payload.data for payload in self.payloads if payload.kind not in DIGEST_KINDS]
         messages = plain_payloads if self.payloads else [item.message for item in self.items]
-        reasons = (opaque(message, self.hash) for message in messages)
+        reasons = (blind_signing_reason(message, self.hash) for message in messages)
         return tuple(dict.fromkeys(filter(None, reasons)))
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         path = fields.path("items")
         if not self.items:
             raise WireError(path, f"must have 1 to {MAX_ITEMS} entries")

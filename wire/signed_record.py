@@ -24,7 +24,7 @@ def verify_signature(verify_key: bytes, message: bytes, signature: bytes) -> boo
     return True
 
 
-class Signed(Record):
+class SignedRecord(Record):
     """A record with its author's signature, which is empty until the record is signed."""
 
     signature: bytes

@@ -12,21 +12,21 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Annotated
 
-from chains.bitcoin.replace_by_fee import Irreplaceable
-from chains.bitcoin.spend import Spend
-from chains.decoders.effects import Unreadable
+from chains.bitcoin.replace_by_fee import NotReplaceableError
+from chains.bitcoin.spend import BitcoinSpend
+from chains.decoders.effects import DecodeError
 from mpc.errors import MPCError
 from wire.api_signature import MAX_SIGNATURE, is_signed_by
-from wire.batch_input import read_batch, resolved
+from wire.batch_input import parse_batch_input, resolve_batch
 from wire.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
-from wire.client_fields import GivenFields
-from wire.conflict_keys import payments
-from wire.fee_bump import replacing_batch
-from wire.fields import Fields, WireError
+from wire.client_fields import ClientFields
+from wire.conflict_keys import evm_payments
+from wire.fee_bump import build_replacement_batch
+from wire.fields import FieldReader, WireError
 from wire.intent import SIGN, Intent
-from wire.payloads import Reading
-from wire.record import Form, Record, data, several
-from wire.sign_batch import Batch
+from wire.payloads import DecodedPayload
+from wire.record import Codec, Record, data, list_of
+from wire.sign_batch import SignBatch
 
 # The same limit as for the header Idempotency-Key, so that a client can use one value for both.
 MAX_EXTERNAL_ID = 255
@@ -39,30 +39,30 @@ _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/requests")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
 
 
-def _message(fields: Fields, name: str) -> bytes:
+def _parse_message(fields: FieldReader, name: str) -> bytes:
     try:
-        return b64decode(fields.text(name, max_length=SignedRequest.MAX_BYTES), validate=True)
+        return b64decode(fields.text(name, max_length=SignedRequestChain.MAX_BYTES), validate=True)
     except ValueError:
         raise WireError(fields.path(name), "must be Base64") from None
 
 
 @dataclass(frozen=True)
-class SignedCall(Record):
+class SignedHttpRequest(Record):
     """One signed HTTP request. `message` holds the signed bytes: METHOD|PATH|TIMESTAMP|QUERY|BODY."""
 
-    message: Annotated[bytes, Form(_message, lambda message: b64encode(message).decode())]
+    message: Annotated[bytes, Codec(_parse_message, lambda message: b64encode(message).decode())]
     signature: Annotated[bytes, data(high=MAX_SIGNATURE)]
 
 
 @dataclass(frozen=True)
-class SignedRequest(Record):
+class SignedRequestChain(Record):
     """The HTTP request for a signature, followed by each request that sped it up or cancelled it."""
 
     NAME, VERSION, MAX_BYTES = "signed_request", 1, 1 << 19
 
-    calls: Annotated[tuple[SignedCall, ...], several(SignedCall, MAX_CALLS)]
+    calls: Annotated[tuple[SignedHttpRequest, ...], list_of(SignedHttpRequest, MAX_CALLS)]
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if not self.calls:
             raise WireError(fields.path("calls"), "must not be empty")
 
@@ -85,13 +85,13 @@ class VerifiedRequest:
 
 
 @dataclass(frozen=True)
-class _Call:
+class _ParsedHttpRequest:
     path: bytes
     signed_at: int
-    body: GivenFields
+    body: ClientFields
 
 
-def read_external_id(fields: Fields) -> str:
+def read_external_id(fields: FieldReader) -> str:
     """Take and validate `external_id` from a request body. Raises the error type of `fields`."""
     value = fields.text("external_id", max_length=MAX_EXTERNAL_ID)
     if not (value.isascii() and value.isprintable()):
@@ -102,19 +102,19 @@ def read_external_id(fields: Fields) -> str:
 def verify(text: str, intent: Intent) -> VerifiedRequest:
     """Verify that the intent's requester signed a request for exactly this intent.
 
-    `text` is a canonically encoded `SignedRequest`. Raises `WireError`, which names the field at fault.
+    `text` is a canonically encoded `SignedRequestChain`. Raises `WireError`, which names the field at fault.
     """
     try:
-        return _verify(SignedRequest.parse(text.encode()), intent)
-    except (CanonicalError, Irreplaceable, MPCError, Unreadable) as error:
-        raise WireError(SignedRequest.NAME, str(error)) from None
+        return _verify(SignedRequestChain.parse(text.encode()), intent)
+    except (CanonicalError, NotReplaceableError, MPCError, DecodeError) as error:
+        raise WireError(SignedRequestChain.NAME, str(error)) from None
 
 
-def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
-    requests = [_verified_call(each, intent.requester.api_key) for each in signed.calls]
+def _verify(signed: SignedRequestChain, intent: Intent) -> VerifiedRequest:
+    requests = [_verify_http_request(each, intent.requester.api_key) for each in signed.calls]
     first, last = requests[0], requests[-1]
     external_id, *others = (read_external_id(each.body) for each in requests)
-    _same("external_id", {external_id}, {external_id, *others})
+    _require_equal("external_id", {external_id}, {external_id, *others})
     if abs(intent.not_before - last.signed_at) > MAX_CREATION_DELAY_MS:
         raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
 
@@ -124,26 +124,28 @@ def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
     # A client signs each retry of a fee bump anew, and the path shows that they are all the same bump.
     if len({each.path for each in requests}) < len(requests):
         raise WireError("path", "replaces the same request twice")
-    _same("vault_id", path[1].decode().lower(), intent.vault_id)
-    _same("type", (first.body.text("type"), SIGN), (intent.type, intent.type))
-    original = requested = _with_batch(intent, read_batch(first.body.take("sign")))
+    _require_equal("vault_id", path[1].decode().lower(), intent.vault_id)
+    _require_equal("type", (first.body.text("type"), SIGN), (intent.type, intent.type))
+    original = requested = _with_batch(intent, parse_batch_input(first.body.take("sign")))
     for request in requests[1:]:
         rise = request.body.integer("rise") if request.body.has("rise") else None
         requested = _with_batch(
-            intent, replacing_batch(requested, rise, call_off=_flag(request.body, "call_off"))
+            intent, build_replacement_batch(requested, rise, call_off=_read_flag(request.body, "call_off"))
         )
-    _same("sign", requested.sign, intent.sign)
-    _same(
+    _require_equal("sign", requested.sign, intent.sign)
+    _require_equal(
         "description",
         last.body.take("description") if last.body.has("description") else "",
         intent.description,
     )
     # If the body names no group or no holders, the coordinator chooses them.
     if first.body.has("target_group_id") and (group := first.body.text("target_group_id", empty=True)):
-        _same("target_group_id", group.lower(), intent.target.group_id)
+        _require_equal("target_group_id", group.lower(), intent.target.group_id)
     if last is first and first.body.has("source_node_ids"):
-        _same("source_node_ids", first.body.texts("source_node_ids"), intent.eligible)
-    _same("accept_overlap", last is first and _flag(first.body, "accept_overlap"), intent.overlap_accepted)
+        _require_equal("source_node_ids", first.body.texts("source_node_ids"), intent.eligible)
+    _require_equal(
+        "accept_overlap", last is first and _read_flag(first.body, "accept_overlap"), intent.overlap_accepted
+    )
     return VerifiedRequest(
         requester=intent.requester.api_key,
         external_id=external_id,
@@ -154,7 +156,7 @@ def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
     )
 
 
-def _verified_call(request: SignedCall, api_key: str) -> _Call:
+def _verify_http_request(request: SignedHttpRequest, api_key: str) -> _ParsedHttpRequest:
     if not re.fullmatch("[0-9a-f]{64}|[0-9a-f]{66}", api_key):
         raise WireError("requester", "the intent names no API key")
     if not is_signed_by(bytes.fromhex(api_key), request.signature, request.message):
@@ -162,37 +164,37 @@ def _verified_call(request: SignedCall, api_key: str) -> _Call:
     parts = _MESSAGE.fullmatch(request.message)
     if parts is None:
         raise WireError("message", "is not a POST request")
-    return _Call(parts[1], int(parts[2]), GivenFields(parse_json(parts[3], compose=True), ""))
+    return _ParsedHttpRequest(parts[1], int(parts[2]), ClientFields(parse_json(parts[3], compose=True), ""))
 
 
-def _with_batch(intent: Intent, batch: Batch) -> Intent:
-    return replace(intent, sign=resolved(batch, intent.expected))
+def _with_batch(intent: Intent, batch: SignBatch) -> Intent:
+    return replace(intent, sign=resolve_batch(batch, intent.expected))
 
 
-def _flag(body: GivenFields, name: str) -> bool:
+def _read_flag(body: ClientFields, name: str) -> bool:
     return body.has(name) and body.boolean(name)
 
 
-def _same(field: str, requested: object, actual: object) -> None:
+def _require_equal(field: str, requested: object, actual: object) -> None:
     if requested != actual:
         raise WireError(field, "differs from what the requester signed")
 
 
 def _payments_hash(intent: Intent) -> str:
     """Return a hash that stays the same when only fees change."""
-    parts = [list(_without_fee(intent, each)) for each in intent.readings]
+    parts = [list(_without_fee(intent, each)) for each in intent.decoded_payloads]
     return sha256(b"quorate/payments/v1" + canonical_bytes([intent.vault_id, parts])).hexdigest()
 
 
-def _without_fee(intent: Intent, payload: Reading) -> Iterator[Json]:
+def _without_fee(intent: Intent, payload: DecodedPayload) -> Iterator[Json]:
     """Yield the JSON values that identify a decoded payload regardless of its fee."""
-    if isinstance(payload, Spend):
+    if isinstance(payload, BitcoinSpend):
         # A higher fee comes out of the change.
         spend = payload.psbt.transaction
         outputs = (each for each, change in zip(spend.outputs, payload.change, strict=True) if change is None)
         yield sorted(f"{coin.txid.hex()}:{coin.index}" for coin in spend.inputs)
         yield sorted(f"{each.script.hex()}:{each.amount}" for each in outputs)
-    elif payment := next(payments(intent, payload.items), None):
+    elif payment := next(evm_payments(intent, payload.items), None):
         # The type and the access list change what a transaction costs, not what it does.
         transaction = payment.transaction
         yield [

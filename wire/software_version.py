@@ -4,7 +4,7 @@ from functools import lru_cache
 
 
 @lru_cache(maxsize=64)
-def version_of(text: str) -> tuple[int, ...]:
+def parse_version(text: str) -> tuple[int, ...]:
     """Parse a version such as "1.2.3" into a comparable tuple. Invalid text gives (), the oldest version."""
     parts = text.split(".")
     if not all(part.isascii() and part.isdigit() and len(part) <= 6 for part in parts):

@@ -3,16 +3,16 @@
 import re
 from collections.abc import Iterable, Mapping
 
-from chains.amounts import MAX_DECIMALS, Amounts, decimal
-from chains.decoders.effects import Allow, Effect, Pay, Text
-from wire.address_book import Book
-from wire.fields import Fields, WireError
-from wire.record import Form
+from chains.amounts import MAX_DECIMALS, Amounts, format_decimal
+from chains.decoders.effects import AllowanceEffect, Effect, PaymentEffect, TextEffect
+from wire.address_book import AddressBook
+from wire.fields import FieldReader, WireError
+from wire.record import Codec
 
 _DECIMAL = re.compile(r"(0|[1-9][0-9]{0,40})(?:\.([0-9]{1,36}))?")
 
 
-def total(effects: Iterable[Effect], book: Book) -> Amounts | None:
+def total_spent(effects: Iterable[Effect], book: AddressBook) -> Amounts | None:
     """Return the sum per symbol of all payments, fees and allowances in `effects`.
 
     Return None if the sum cannot be determined: an effect is not a payment or an allowance, an allowance has
@@ -20,28 +20,36 @@ def total(effects: Iterable[Effect], book: Book) -> Amounts | None:
     """
     sums: dict[str, int] = {}
     for effect in effects:
-        if isinstance(effect, Text):
+        if isinstance(effect, TextEffect):
             continue
-        symbol_and_decimals = book.money(effect.asset) if isinstance(effect, Pay | Allow) else None
-        if symbol_and_decimals is None or not isinstance(effect, Pay | Allow) or effect.amount is None:
+        symbol_and_decimals = (
+            book.symbol_and_decimals(effect.asset)
+            if isinstance(effect, PaymentEffect | AllowanceEffect)
+            else None
+        )
+        if (
+            symbol_and_decimals is None
+            or not isinstance(effect, PaymentEffect | AllowanceEffect)
+            or effect.amount is None
+        ):
             return None
         symbol, decimals = symbol_and_decimals
         sums[symbol] = sums.get(symbol, 0) + effect.amount * 10 ** (MAX_DECIMALS - decimals)
     return sums
 
 
-def _written(amounts: Amounts) -> dict[str, str]:
-    return {symbol: decimal(amount).replace(",", "") for symbol, amount in amounts.items()}
+def _serialize_amounts(amounts: Amounts) -> dict[str, str]:
+    return {symbol: format_decimal(amount).replace(",", "") for symbol, amount in amounts.items()}
 
 
-def amounts(*, one_form: bool) -> Form:
+def amounts_codec(*, canonical: bool) -> Codec:
     """Return the codec for an object of amounts such as {"ETH": "0.5"}.
 
     With `canonical`, trailing zeros as in "0.50" are rejected, because a hashed object must have exactly one
     encoding (R8).
     """
 
-    def read(fields: Fields, name: str) -> Amounts:
+    def read(fields: FieldReader, name: str) -> Amounts:
         path, value = fields.path(name), fields.take(name)
         if not isinstance(value, Mapping):
             raise WireError(path, 'must have symbols with amounts, as in ETH = "0.5"')
@@ -52,8 +60,8 @@ def amounts(*, one_form: bool) -> Form:
                 raise WireError(f"{path}.{symbol}", 'must be an amount in quotes, as "12500" or "0.5"')
             whole, fraction = match[1], match[2] or ""
             parsed[symbol] = int(whole + fraction.ljust(MAX_DECIMALS, "0"))
-        if one_form and _written(parsed) != value:
+        if canonical and _serialize_amounts(parsed) != value:
             raise WireError(path, "has an amount with zeros that say nothing")
         return parsed
 
-    return Form(read, _written)
+    return Codec(read, _serialize_amounts)

@@ -12,13 +12,13 @@ from mnemonic import Mnemonic
 
 from mpc.encoding import tagged_hash
 from wire.intent import CURVES, ExpectedKey
-from wire.record import Hash, Id, Record, Time, several
+from wire.record import Hash, Id, Record, Time, list_of
 
 _TAG, _VAULT_TAG = "quorate/anchor/v1", "quorate/vault-words/v1"
 
 
 @dataclass(frozen=True)
-class Anchor(Record):
+class TrustAnchor(Record):
     """A vault's trust anchor.
 
     `certificate_hash` is the hash of the KeyGen certificate, and `root_keys` has one key per curve.
@@ -32,19 +32,19 @@ class Anchor(Record):
     organisation_id: Id
     vault_id: Id
     certificate_hash: Hash
-    root_keys: Annotated[tuple[ExpectedKey, ...], several(ExpectedKey, len(CURVES))]
+    root_keys: Annotated[tuple[ExpectedKey, ...], list_of(ExpectedKey, len(CURVES))]
     policy_hash: Hash
     main_group_id: Id
     main_since: Time
 
-    def words(self) -> str:
+    def fingerprint(self) -> str:
         """Return the anchor's fingerprint, for comparison by voice.
 
         The fingerprint is the first 128 bits of the anchor's hash, as 12 words of the English BIP 39 list.
         """
         return Mnemonic("english").to_mnemonic(tagged_hash(_TAG, self.encode())[:16])
 
-    def vault_words(self) -> str:
+    def vault_fingerprint(self) -> str:
         """Return the fingerprint of the vault's first certificate, as 12 BIP 39 words.
 
         Unlike the anchor's fingerprint, it is the same on all nodes for the whole life of the vault.

@@ -6,52 +6,52 @@ from uuid import UUID
 
 # The UTF-16 byte order marks, which PowerShell and Notepad write. Without a mark, UTF-16 is recognized by a
 # zero among the first two bytes.
-_UTF16 = (b"\xff\xfe", b"\xfe\xff")
-MARK = "\ufeff"
+_UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
+BYTE_ORDER_MARK = "\ufeff"
 # The characters that word processors and messengers put around an id or substitute for its dashes.
-_BESIDE_DIGITS = re.compile(r"[\s{}\"'\u200b-\u200d\u2060\ufeff\u2010-\u2015\u2212-]|urn:uuid:")
+_ID_DECORATION = re.compile(r"[\s{}\"'\u200b-\u200d\u2060\ufeff\u2010-\u2015\u2212-]|urn:uuid:")
 _DIGITS = re.compile(r"[0-9a-f]{32}")
 
 
-class TypedError(ValueError):
+class UserInputError(ValueError):
     """User input is invalid. The message completes a sentence about the input: "is saved as UTF-16"."""
 
 
 def read_text(data: bytes) -> str:
     """Decode a UTF-8 text file, remove its byte order mark and normalize its line endings to LF.
 
-    Raises `TypedError`.
+    Raises `UserInputError`.
     """
     _refuse_utf16(data)
     try:
-        return data.decode("utf-8").removeprefix(MARK).replace("\r\n", "\n").replace("\r", "\n")
+        return data.decode("utf-8").removeprefix(BYTE_ORDER_MARK).replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError:
-        raise TypedError("is not UTF-8 (an older encoding?): save it as UTF-8") from None
+        raise UserInputError("is not UTF-8 (an older encoding?): save it as UTF-8") from None
 
 
 def read_lines(data: bytes) -> list[bytes]:
     """Return the non-empty lines of an ASCII file without surrounding white space.
 
-    Any line endings are accepted. Raises `TypedError`.
+    Any line endings are accepted. Raises `UserInputError`.
     """
     _refuse_utf16(data)
-    lines = data.removeprefix(MARK.encode()).splitlines()
+    lines = data.removeprefix(BYTE_ORDER_MARK.encode()).splitlines()
     return [stripped for line in lines if (stripped := line.strip(b" \t"))]
 
 
 def _refuse_utf16(data: bytes) -> None:
-    if data[:2] in _UTF16 or b"\0" in data[:2]:
-        raise TypedError("is saved as UTF-16: save it as UTF-8")
+    if data[:2] in _UTF16_MARKS or b"\0" in data[:2]:
+        raise UserInputError("is saved as UTF-16: save it as UTF-8")
 
 
-def read_id(text: str) -> str:
+def normalize_id(text: str) -> str:
     """Return a vault's or organisation's id in the canonical UUID form that signed objects use.
 
-    Letter case, dashes and quotes in the input are ignored. Raises `TypedError`.
+    Letter case, dashes and quotes in the input are ignored. Raises `UserInputError`.
     """
-    digits = _BESIDE_DIGITS.sub("", text.lower())
+    digits = _ID_DECORATION.sub("", text.lower())
     if not _DIGITS.fullmatch(digits):
-        raise TypedError("is no id, which has 32 hex digits; names are not known here")
+        raise UserInputError("is no id, which has 32 hex digits; names are not known here")
     return str(UUID(digits))
 
 
@@ -60,16 +60,16 @@ def password_forms(text: str, *, of_files: bool = False) -> tuple[str, ...]:
 
     The normalized form is the OpaqueString of RFC 8265 (composed letters and one kind of space), without the
     surrounding spaces that nobody sees. With `of_files`, the variants include what 0.1.0 made of a password
-    file in another encoding. Raises `TypedError`.
+    file in another encoding. Raises `UserInputError`.
     """
     if any("\ud800" <= character <= "\udfff" for character in text):
-        raise TypedError("has characters that are not UTF-8: set the terminal to it")
+        raise UserInputError("has characters that are not UTF-8: set the terminal to it")
     spaced = "".join(" " if unicodedata.category(part) == "Zs" else part for part in text)
     normal = unicodedata.normalize("NFC", spaced).strip()
     forms = [normal, text, unicodedata.normalize("NFC", text), unicodedata.normalize("NFD", text)]
     if of_files:
         # Release 0.1.0 retained a byte order mark, and turned every byte that was not UTF-8 into U+FFFD.
-        utf16 = f"{MARK}{normal}".encode("utf-16-le").decode("utf-8", "replace")
+        utf16 = f"{BYTE_ORDER_MARK}{normal}".encode("utf-16-le").decode("utf-8", "replace")
         old_code_page = "".join(part if part.isascii() else "\ufffd" for part in normal)
-        forms += [*(MARK + part for part in forms), old_code_page, utf16]
+        forms += [*(BYTE_ORDER_MARK + part for part in forms), old_code_page, utf16]
     return tuple(dict.fromkeys(forms))

@@ -21,7 +21,7 @@ _MAX_PEM = 16 * 1024
 # An issuer's clock may be ahead by this many seconds.
 _SKEW_S = 60
 # Larger times are treated as milliseconds. In seconds, this value is in the year 5138.
-_MILLISECONDS = 100_000_000_000
+_MILLISECONDS_THRESHOLD = 100_000_000_000
 
 
 class TokenError(ValueError):
@@ -41,7 +41,7 @@ class Issuer(Record):
     if the key is not a public key of the algorithm.
     """
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
     name: Annotated[str, text()]
     algorithm: Annotated[str, text()]
@@ -74,7 +74,7 @@ def claimed_environment(text: str) -> str:
 
     Raises `TokenError` with the code malformed.
     """
-    return _text(_unverified(text), "environment_id")
+    return _text_claim(_unverified_claims(text), "environment_id")
 
 
 def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
@@ -83,7 +83,7 @@ def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
 
     Raises `TokenError` with the code malformed, unknown_issuer, bad_signature, expired or not_yet_valid.
     """
-    name = _unverified(text).get("iss")
+    name = _unverified_claims(text).get("iss")
     candidates = [issuer for issuer in issuers if issuer.name == name]
     if not candidates:
         raise TokenError("unknown_issuer", "was not made by an issuer of its environment")
@@ -106,11 +106,11 @@ def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
             )
         except jwt.InvalidTokenError:
             continue
-        return _read(claims, now)
+        return _validate_claims(claims, now)
     raise TokenError("bad_signature", "is not signed by its issuer")
 
 
-def _unverified(text: str) -> dict[str, Any]:
+def _unverified_claims(text: str) -> dict[str, Any]:
     parts = text.split(".")
     if len(text) > MAX_TOKEN or len(parts) != 3:
         raise TokenError("malformed", "is not a token")
@@ -123,26 +123,28 @@ def _unverified(text: str) -> dict[str, Any]:
     return claims
 
 
-def _read(claims: dict[str, Any], now: int) -> UserToken:
-    expires = _time(claims, "exp")
+def _validate_claims(claims: dict[str, Any], now: int) -> UserToken:
+    expires = _time_claim(claims, "exp")
     if expires <= now:
         raise TokenError("expired", "has expired")
     for name in ("nbf", "iat"):
-        if name in claims and _time(claims, name) > now + _SKEW_S:
+        if name in claims and _time_claim(claims, name) > now + _SKEW_S:
             raise TokenError("not_yet_valid", f"is not valid yet ({name})")
-    return UserToken(_text(claims, "environment_id"), _text(claims, "sub"), _text(claims, "jti"), expires)
+    return UserToken(
+        _text_claim(claims, "environment_id"), _text_claim(claims, "sub"), _text_claim(claims, "jti"), expires
+    )
 
 
-def _text(claims: dict[str, Any], name: str) -> str:
+def _text_claim(claims: dict[str, Any], name: str) -> str:
     value = claims.get(name)
     if not isinstance(value, str) or not 0 < len(value) <= MAX_ID or not value.isprintable():
         raise TokenError("malformed", f"needs the claim {name}, text of at most {MAX_ID} characters")
     return value
 
 
-def _time(claims: dict[str, Any], name: str) -> int:
+def _time_claim(claims: dict[str, Any], name: str) -> int:
     value = claims.get(name)
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < 2**53:
         raise TokenError("malformed", f"needs the claim {name}, a time in seconds")
     # Some issuers write milliseconds. If these were taken as seconds, the token would never expire.
-    return int(value if value < _MILLISECONDS else value / 1000)
+    return int(value if value < _MILLISECONDS_THRESHOLD else value / 1000)

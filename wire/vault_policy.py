@@ -5,48 +5,48 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated
 
-from chains.amounts import Amounts, within
+from chains.amounts import Amounts, is_within
 from chains.decoders.effects import Effect
 from mpc.encoding import tagged_hash
-from wire.address_book import EMPTY, Book
-from wire.fields import Fields, WireError
-from wire.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, TYPES
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.fields import FieldReader, WireError
+from wire.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, REQUEST_TYPES
 from wire.manifest import MAX_PARTICIPANTS
-from wire.record import Form, Id, OptionalHash, Record, integer, one, several
-from wire.spending import amounts, total
+from wire.record import Codec, Id, OptionalHash, Record, integer, list_of, nested
+from wire.spending import amounts_codec, total_spent
 
 # The possible creators of a request: members by their role, and service accounts ("robot"), whose API keys
 # belong to no member.
 CREATORS = ("admin", "operator", "approver", "robot")
 # A single approval never decides anything.
-LEAST_APPROVALS = 2
+MIN_APPROVALS = 2
 MAX_GRACE_MS = 90 * 24 * 3600 * 1000
-MAX_SPENDING = 16
+MAX_SPENDING_TIERS = 16
 _TAG = "quorate/policy/v1"
 
 
-def _creators(fields: Fields, name: str) -> dict[str, tuple[str, ...]]:
+def _parse_creators(fields: FieldReader, name: str) -> dict[str, tuple[str, ...]]:
     entries, path = fields.take(name), fields.path(name)
-    allowed = Fields(entries, path)
-    if unknown := set(entries) - set(TYPES):
+    allowed = FieldReader(entries, path)
+    if unknown := set(entries) - set(REQUEST_TYPES):
         raise WireError(f"{path}.{min(unknown)}", "is no request type")
-    # The result follows the order of `TYPES`, so that equal policies compare equal whatever their input order
-    # was.
-    return {type: allowed.texts(type, choices=CREATORS) for type in TYPES if type in entries}
+    # The result follows the order of `REQUEST_TYPES`, so that equal policies compare equal whatever their
+    # input order was.
+    return {type: allowed.texts(type, choices=CREATORS) for type in REQUEST_TYPES if type in entries}
 
 
-_CREATORS = Form(_creators, lambda creators: {type: list(who) for type, who in creators.items()})
-_APPROVALS = integer(low=LEAST_APPROVALS, high=MAX_PARTICIPANTS)
+_CREATORS = Codec(_parse_creators, lambda creators: {type: list(who) for type, who in creators.items()})
+_APPROVALS = integer(low=MIN_APPROVALS, high=MAX_PARTICIPANTS)
 
 
 @dataclass(frozen=True)
-class Spending(Record):
+class SpendingTier(Record):
     """A spending tier.
 
     A Sign request that pays more than `above` in any one symbol needs `approvals` source holders.
     """
 
-    above: Annotated[Amounts, amounts(one_form=True)]
+    above: Annotated[Amounts, amounts_codec(canonical=True)]
     approvals: Annotated[int, _APPROVALS]
 
 
@@ -56,7 +56,7 @@ class VaultPolicy(Record):
 
     * `creators` maps each request type to those who may request it. A missing type is not allowed.
     * `request_lifetime` is the time from a request's creation to its expiry, in milliseconds.
-    * `required_approvals` is the number of source holders who must approve, at least `LEAST_APPROVALS`. The
+    * `required_approvals` is the number of source holders who must approve, at least `MIN_APPROVALS`. The
       protocol's threshold applies if it is higher.
     * `export_approvals` is that number for an Export and for a PolicyChange. A policy that allows Export must
       set it.
@@ -79,15 +79,17 @@ class VaultPolicy(Record):
     shared_nodes: bool
     predecessor: OptionalHash = b""
     export_approvals: Annotated[int, replace(_APPROVALS, sparse=True)] = 0
-    book: Annotated[Book, one(Book, sparse=True)] = EMPTY
-    spending: Annotated[tuple[Spending, ...], replace(several(Spending, MAX_SPENDING), sparse=True)] = ()
+    book: Annotated[AddressBook, nested(AddressBook, sparse=True)] = EMPTY_ADDRESS_BOOK
+    spending: Annotated[
+        tuple[SpendingTier, ...], replace(list_of(SpendingTier, MAX_SPENDING_TIERS), sparse=True)
+    ] = ()
 
     @property
     def request_types(self) -> tuple[str, ...]:
         """Return the request types that the policy allows."""
         return tuple(self.creators)
 
-    def approvals(self, type: str, holders: int) -> int:
+    def approvals_for(self, type: str, holders: int) -> int:
         """Return how many of the `holders` source holders must approve a request of this type."""
         if type == EXPORT:
             return max(self.required_approvals, self.export_approvals)
@@ -107,9 +109,9 @@ class VaultPolicy(Record):
         """
         if not self.spending:
             return 0
-        paid = total(effects, self.book)
+        paid = total_spent(effects, self.book)
         return max(
-            (tier.approvals for tier in self.spending if paid is None or not within(paid, tier.above)),
+            (tier.approvals for tier in self.spending if paid is None or not is_within(paid, tier.above)),
             default=0,
         )
 
@@ -120,7 +122,7 @@ class VaultPolicy(Record):
     def _hash(self) -> bytes:
         return policy_hash(self.encode())
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         if bool(self.export_approvals) != (EXPORT in self.creators):
             raise WireError(
                 fields.path("export_approvals"), "must be there if somebody may ask for an Export"
@@ -129,7 +131,7 @@ class VaultPolicy(Record):
             path = f"{fields.path('spending')}[{position}].above"
             if unknown := sorted(set(tier.above) - self.book.symbols):
                 raise WireError(f"{path}.{unknown[0]}", "is no coin, and no token in the book")
-            if not self.book.coins(tier.above):
+            if not self.book.fee_symbols(tier.above):
                 raise WireError(
                     path, "names no coin in which fees are paid, as ETH: every payment would be above it"
                 )

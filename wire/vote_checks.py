@@ -40,13 +40,13 @@ def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, Hol
         )
     if vote.node_id not in cards:
         raise PasskeyError("unknown_approver", f"{vote.node_id} is no holder of source or target group")
-    credential = cards[vote.node_id].credential(vote.credential_id)
+    credential = cards[vote.node_id].find_credential(vote.credential_id)
     if credential is None:
         raise PasskeyError("unknown_credential", f"the passkey is not on the card of {vote.node_id}")
     return vote.verify(credential)
 
 
-def check_passkey(
+def verify_passkey_for_intent(
     vote: PasskeyApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> int:
     """Verify a passkey vote as `verify_passkey` does, and check the time of an approval.
@@ -62,7 +62,7 @@ def check_passkey(
     return counter
 
 
-def complete(
+def complete_voters(
     cards: Mapping[str, HolderCard], by_node: Collection[str], by_passkey: Collection[str]
 ) -> frozenset[str]:
     """Return the node ids of the holders whose approval has every signature that their card requires.

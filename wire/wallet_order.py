@@ -11,8 +11,8 @@ from typing import Annotated
 from mpc.encoding import HASH_SIZE
 from mpc.session import MAX_PARTICIPANTS
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
-from wire.record import Form, Id, Record, integer, text, texts
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Id, Record, integer, text, texts
 
 DOMAIN = "wallet"
 # The role that states what a wallet's keys are for.
@@ -21,7 +21,7 @@ MAX_ORDER = 16 * 1024
 _MAX_ID = 100
 
 
-class Operation(StrEnum):
+class WalletOperation(StrEnum):
     CREATE = "create"
     IMPORT = "import"
     REFRESH = "refresh"
@@ -32,11 +32,13 @@ class Operation(StrEnum):
     @property
     def makes_shares(self) -> bool:
         """Return whether the operation creates a new share set."""
-        return self not in (Operation.SIGN, Operation.EXPORT)
+        return self not in (WalletOperation.SIGN, WalletOperation.EXPORT)
 
 
-_OPERATION = Form(lambda fields, name: Operation(fields.text(name, choices=tuple(Operation))), str)
-_HASH = Form(lambda fields, name: fields.optional_hex(name, HASH_SIZE).hex())
+_OPERATION = Codec(
+    lambda fields, name: WalletOperation(fields.text(name, choices=tuple(WalletOperation))), str
+)
+_HASH = Codec(lambda fields, name: fields.optional_hex(name, HASH_SIZE).hex())
 _PARTIES = integer(high=MAX_PARTICIPANTS)
 
 
@@ -55,7 +57,7 @@ class WalletOrder(Record):
 
     NAME, VERSION, MAX_BYTES = "order", 1, MAX_ORDER
 
-    operation: Annotated[Operation, _OPERATION]
+    operation: Annotated[WalletOperation, _OPERATION]
     environment_id: Id
     wallet_id: Id
     room_id: Id
@@ -72,7 +74,7 @@ class WalletOrder(Record):
     recipient: Annotated[str, text(max_length=_MAX_ID, empty=True)] = ""
 
     def __post_init__(self) -> None:
-        if bool(self.share_set) != (self.operation not in (Operation.CREATE, Operation.IMPORT)):
+        if bool(self.share_set) != (self.operation not in (WalletOperation.CREATE, WalletOperation.IMPORT)):
             raise WireError("order.share_set", "is that of a wallet that exists")
         if self.operation.makes_shares:
             # The server's shares alone must never reach the threshold (R1, R32).
@@ -80,11 +82,11 @@ class WalletOrder(Record):
                 raise WireError("order.threshold", "must be above the server's shares, and not above all")
         elif self.threshold or self.client_ids or self.server_shares:
             raise WireError("order.threshold", f"{self.operation} makes no shares")
-        if bool(self.old_threshold) != (self.operation is Operation.RESHARE):
+        if bool(self.old_threshold) != (self.operation is WalletOperation.RESHARE):
             raise WireError("order.old_threshold", "goes with a reshare")
-        if bool(self.recipient) != (self.operation is Operation.EXPORT):
+        if bool(self.recipient) != (self.operation is WalletOperation.EXPORT):
             raise WireError("order.recipient", "goes with an export")
-        if bool(self.message_hash) != (self.operation is Operation.SIGN):
+        if bool(self.message_hash) != (self.operation is WalletOperation.SIGN):
             raise WireError("order.message_hash", "goes with a signature")
 
     @property
@@ -96,20 +98,20 @@ class WalletOrder(Record):
         return {**super().to_json(), "domain": DOMAIN}
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> "WalletOrder":
+    def from_fields(cls, fields: FieldReader) -> "WalletOrder":
         fields.text("domain", choices=(DOMAIN,))
         return super().from_fields(fields)
 
 
 # The order is embedded as a string, so that the parties bind exactly the bytes that they received.
-_TEXT = Form(
+_TEXT = Codec(
     lambda fields, name: WalletOrder.parse(fields.text(name, max_length=MAX_ORDER).encode()),
     lambda order: order.encode().decode(),
 )
 
 
 @dataclass(frozen=True)
-class Invitation(Record):
+class RoomInvitation(Record):
     """The stated purpose of a wallet ceremony's room.
 
     `server_ids` are the ids of the wallet signer's parties in the room, as the coordinator claims them.

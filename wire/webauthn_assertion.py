@@ -4,7 +4,7 @@ import base64
 from hashlib import sha256
 
 from wire.canonical_json import CanonicalError, parse_json
-from wire.passkey_credential import Credential
+from wire.passkey_credential import PasskeyCredential
 
 MAX_CLIENT_DATA, MAX_AUTHENTICATOR_DATA, MAX_SIGNATURE = 2048, 1024, 512
 # Authenticator data consists of the SHA-256 of the rp_id, one byte of flags and a 32-bit counter. Extensions
@@ -23,7 +23,7 @@ class PasskeyError(ValueError):
 
 
 def verify_assertion(
-    credential: Credential,
+    credential: PasskeyCredential,
     *,
     challenge: bytes,
     authenticator_data: bytes,
@@ -42,7 +42,7 @@ def verify_assertion(
     return counter
 
 
-def _check_client_data(credential: Credential, challenge: bytes, data: bytes) -> None:
+def _check_client_data(credential: PasskeyCredential, challenge: bytes, data: bytes) -> None:
     try:
         client_data = parse_json(data, max_bytes=MAX_CLIENT_DATA)
     except CanonicalError as error:
@@ -59,7 +59,7 @@ def _check_client_data(credential: Credential, challenge: bytes, data: bytes) ->
         raise PasskeyError("cross_origin", "it was given inside another site's page")
 
 
-def _check_authenticator_data(credential: Credential, data: bytes) -> int:
+def _check_authenticator_data(credential: PasskeyCredential, data: bytes) -> int:
     """Check the rp_id hash and the flags, and return the signature counter."""
     flags = data[32] if len(data) >= _FIXED_SIZE else _ATTESTED
     # An assertion never contains attested credential data, and has trailing bytes only if the flags announce

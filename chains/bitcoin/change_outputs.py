@@ -7,7 +7,7 @@ watches the account, and justifies change only up to the input's own amount.
 from collections import Counter
 from collections.abc import Iterable
 
-from chains.bitcoin.key_finder import Key
+from chains.bitcoin.key_finder import ScriptKey
 
 # Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
 MAX_INDEX = 1000
@@ -16,10 +16,10 @@ _LEGACY_MAX_INDEX = 1_000_000
 _BRANCHES = 0, 1
 
 # The vault's key of an input or output, None for other people's, and the amount in satoshis.
-Coin = tuple[Key | None, int]
+Coin = tuple[ScriptKey | None, int]
 
 
-def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Key | None, ...]:
+def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[ScriptKey | None, ...]:
     """Return the key of each output that is change, and None for each payment.
 
     Change goes to a standard account on the inputs' network, or back to another account up to the amount that
@@ -30,11 +30,11 @@ def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Key | 
         if key:
             contributed[key.account] += amount
             networks.add(key.is_test)
-    change: list[Key | None] = []
+    change: list[ScriptKey | None] = []
     for key, amount in outputs:
         if key is None or not is_watched(key) or networks != {key.is_test}:
             change.append(None)
-        elif key.is_usual:
+        elif key.is_standard_account:
             change.append(key)
         elif key.account in contributed and amount <= contributed[key.account]:
             contributed[key.account] -= amount
@@ -44,7 +44,9 @@ def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Key | 
     return tuple(change)
 
 
-def legacy_change(inputs: Iterable[Key | None], outputs: Iterable[Key | None]) -> tuple[Key | None, ...]:
+def legacy_change(
+    inputs: Iterable[ScriptKey | None], outputs: Iterable[ScriptKey | None]
+) -> tuple[ScriptKey | None, ...]:
     """Return the outputs that release 0.2.0 treated as change: any amount to the account of any input."""
     accounts = {key.account for key in inputs if key}
     return tuple(
@@ -53,7 +55,7 @@ def legacy_change(inputs: Iterable[Key | None], outputs: Iterable[Key | None]) -
     )
 
 
-def is_watched(key: Key, max_index: int = MAX_INDEX) -> bool:
+def is_watched(key: ScriptKey, max_index: int = MAX_INDEX) -> bool:
     """Return whether a wallet that knows the key's account looks at the key's branch and index."""
     return all(step in _BRANCHES for step in key.path[-2:-1]) and all(
         step < max_index for step in key.path[-1:]

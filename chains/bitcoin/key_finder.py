@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from chains.bitcoin import script
-from chains.bitcoin.psbt import Path
+from chains.bitcoin.psbt import KeyPath
 from mpc.xpub import HARDENED, ExtendedPublicKey
 
 # Each derivation step costs a curve multiplication. Wallets use five steps.
@@ -19,7 +19,7 @@ _MAIN, _TEST = 0, 1
 
 
 @dataclass(frozen=True)
-class Kind:
+class ScriptType:
     """A type of single-key output script.
 
     `purpose` is the BIP 43 purpose with which the standard paths of this type begin. `script` builds the
@@ -30,10 +30,10 @@ class Kind:
     script: Callable[[bytes], bytes]
 
 
-P2PKH, P2SH_P2WPKH = Kind(44, script.p2pkh), Kind(49, script.p2sh_p2wpkh)
-P2WPKH, P2TR = Kind(84, script.p2wpkh), Kind(86, script.p2tr)
+P2PKH, P2SH_P2WPKH = ScriptType(44, script.p2pkh), ScriptType(49, script.p2sh_p2wpkh)
+P2WPKH, P2TR = ScriptType(84, script.p2wpkh), ScriptType(86, script.p2tr)
 # The script types, by the first two bytes and the length of the script.
-_KINDS: Mapping[tuple[bytes, int], Kind] = {
+_SCRIPT_TYPES: Mapping[tuple[bytes, int], ScriptType] = {
     (b"\x76\xa9", 25): P2PKH,
     (b"\xa9\x14", 23): P2SH_P2WPKH,
     (b"\x00\x14", 22): P2WPKH,
@@ -41,21 +41,21 @@ _KINDS: Mapping[tuple[bytes, int], Kind] = {
 }
 
 
-def kind_of(output: bytes) -> Kind | None:
+def detect_script_type(output: bytes) -> ScriptType | None:
     """Return the type of a single-key output script, or None for any other script."""
-    return _KINDS.get((output[:2], len(output)))
+    return _SCRIPT_TYPES.get((output[:2], len(output)))
 
 
 @dataclass(frozen=True)
-class Key:
+class ScriptKey:
     """A key below the root key.
 
     `kind` is the type of script that the key spends, `path` is its derivation path from the root, and
     `public` is the compressed public key of 33 bytes.
     """
 
-    kind: Kind
-    path: Path
+    kind: ScriptType
+    path: KeyPath
     public: bytes
 
     @property
@@ -64,39 +64,39 @@ class Key:
         return self.path[:2] == (self.kind.purpose, _TEST)
 
     @property
-    def is_usual(self) -> bool:
+    def is_standard_account(self) -> bool:
         """Return whether the key is in an account of the vault's descriptors (wire.address_list)."""
         return self.path[:-2] in ((self.kind.purpose, _MAIN, 0), (self.kind.purpose, _TEST, 0))
 
     @property
-    def account(self) -> tuple[Kind, Path, int]:
+    def account(self) -> tuple[ScriptType, KeyPath, int]:
         """Return a value that is equal for all keys of one account."""
         return self.kind, self.path[:-2], len(self.path)
 
 
 @dataclass(frozen=True)
-class Owner:
+class KeyFinder:
     """Finder for the keys below one root key that spend given output scripts."""
 
     root: ExtendedPublicKey
-    _derived: dict[Path, ExtendedPublicKey] = field(default_factory=dict, compare=False, repr=False)
+    _derived: dict[KeyPath, ExtendedPublicKey] = field(default_factory=dict, compare=False, repr=False)
 
-    def key(self, output: bytes, claimed_paths: Collection[Path]) -> Key | None:
+    def find_key(self, output: bytes, claimed_paths: Collection[KeyPath]) -> ScriptKey | None:
         """Return the key that spends the script `output`, or None if the script is foreign.
 
         `claimed_paths` are the derivation paths that the PSBT states for the script.
         """
-        kind = kind_of(output)
+        kind = detect_script_type(output)
         # A single-key script has exactly one path.
         if kind is None or len(claimed_paths) != 1:
             return None
-        for path in _paths(kind, *claimed_paths):
+        for path in _candidate_paths(kind, *claimed_paths):
             public = self._derive(path).key
             if kind.script(public) == output:
-                return Key(kind, path, public)
+                return ScriptKey(kind, path, public)
         return None
 
-    def _derive(self, path: Path) -> ExtendedPublicKey:
+    def _derive(self, path: KeyPath) -> ExtendedPublicKey:
         """Derive the key at `path`, with a cache because neighbouring keys share most of their path."""
         if not path:
             return self.root
@@ -105,7 +105,7 @@ class Owner:
         return self._derived[path]
 
 
-def _paths(kind: Kind, path: Path) -> Iterator[Path]:
+def _candidate_paths(kind: ScriptType, path: KeyPath) -> Iterator[KeyPath]:
     """Yield the full paths that a path in a PSBT may stand for.
 
     The first candidate is the path itself. A path of two steps may be relative to an account key, so it is

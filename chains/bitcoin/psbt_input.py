@@ -4,37 +4,37 @@ import re
 from base64 import b64decode
 
 from chains.bitcoin.psbt import MAGIC, Psbt
-from chains.decoders.effects import Unreadable
+from chains.decoders.effects import DecodeError
 
 # This matches white space, quotes, byte order marks, and the zero bytes of PowerShell's UTF-16 output.
-_AROUND = re.compile(rb"[^0-9A-Za-z+/=]")
-_IN_BASE64 = b"cHNidP"
+_IGNORED_CHARACTERS = re.compile(rb"[^0-9A-Za-z+/=]")
+_BASE64_MAGIC = b"cHNidP"
 
 
-def read_saved(data: bytes, max_bytes: int) -> bytes:
-    """Parse a binary, Base64 or hex PSBT, and return it in binary, reduced by `Psbt.lean`.
+def parse_psbt_input(data: bytes, max_bytes: int) -> bytes:
+    """Parse a binary, Base64 or hex PSBT, and return it in binary, reduced by `Psbt.minimized`.
 
-    Raises `Unreadable` if the PSBT is invalid or the result is longer than `max_bytes`.
+    Raises `DecodeError` if the PSBT is invalid or the result is longer than `max_bytes`.
     """
-    psbt = _bytes(data)
+    psbt = _decode_text(data)
     if not psbt.startswith(MAGIC):
-        raise Unreadable("no PSBT, which is binary, Base64 or hex")
-    minimized = Psbt.parse(psbt).lean().encode()
+        raise DecodeError("no PSBT, which is binary, Base64 or hex")
+    minimized = Psbt.parse(psbt).minimized().encode()
     if len(minimized) > max_bytes:
-        raise Unreadable(
+        raise DecodeError(
             f"a PSBT of {len(minimized)} bytes without witnesses, at most {max_bytes} can be signed:"
             " spend fewer coins at once"
         )
     return minimized
 
 
-def _bytes(data: bytes) -> bytes:
+def _decode_text(data: bytes) -> bytes:
     """Decode Base64 or hex, and return binary PSBTs unchanged. Return b"" for anything else."""
     if data.startswith(MAGIC):
         return data
-    text = _AROUND.sub(b"", data)
+    text = _IGNORED_CHARACTERS.sub(b"", data)
     try:
-        if text.startswith(_IN_BASE64):
+        if text.startswith(_BASE64_MAGIC):
             # Selecting the text with a double click omits the padding at its end.
             text = text.rstrip(b"=")
             return b64decode(text + b"=" * (-len(text) % 4), validate=True)

@@ -8,69 +8,69 @@ from dataclasses import replace
 from functools import lru_cache
 
 from chains.bitcoin import psbt
-from chains.bitcoin.key_finder import P2TR, Key, Kind, Owner, kind_of
-from chains.bitcoin.psbt import INPUT_KEYS, OUTPUT_KEYS, Fields, Psbt
+from chains.bitcoin.key_finder import P2TR, KeyFinder, ScriptKey, ScriptType, detect_script_type
+from chains.bitcoin.psbt import INPUT_KEYS, OUTPUT_KEYS, Psbt, PsbtMap
 from chains.bitcoin.serialization import u32
-from chains.bitcoin.spend import keys_of, next_scheme, spent_by
-from chains.bitcoin.transaction import Output
-from chains.decoders.effects import Unreadable
+from chains.bitcoin.spend import input_keys, next_scheme, spent_outputs
+from chains.bitcoin.transaction import TxOutput
+from chains.decoders.effects import DecodeError
 from chains.schemes import BIP340
 from mpc.xpub import ExtendedPublicKey
 
 # The number of addresses that are searched in each branch of each network. Deriving them takes about a tenth
 # of a second.
-FOUND_WITHOUT_PATH = 100
+ADDRESS_SEARCH_LIMIT = 100
 
 
-def with_paths(data: bytes, root: ExtendedPublicKey) -> bytes:
+def add_key_paths(data: bytes, root: ExtendedPublicKey) -> bytes:
     """Return the PSBT with derivation paths added for the keys below `root`.
 
     The PSBT is unchanged if every input is final or already has a path. Otherwise the keys are found by
-    comparing scripts with the first standard addresses. Raises `Unreadable`.
+    comparing scripts with the first standard addresses. Raises `DecodeError`.
     """
     parsed = Psbt.parse(data)
-    if all(psbt.is_final(each) or psbt.paths(each, INPUT_KEYS) for each in parsed.inputs):
+    if all(psbt.is_final(each) or psbt.key_paths(each, INPUT_KEYS) for each in parsed.inputs):
         return data
-    inputs = _named(parsed.inputs, spent_by(parsed, BIP340), root, INPUT_KEYS)
-    outputs = _named(parsed.outputs, parsed.transaction.outputs, root, OUTPUT_KEYS)
+    inputs = _add_key_origins(parsed.inputs, spent_outputs(parsed, BIP340), root, INPUT_KEYS)
+    outputs = _add_key_origins(parsed.outputs, parsed.transaction.outputs, root, OUTPUT_KEYS)
     return replace(parsed, inputs=inputs, outputs=outputs).encode()
 
 
-def scheme_for(data: bytes, root: ExtendedPublicKey) -> str:
+def first_scheme(data: bytes, root: ExtendedPublicKey) -> str:
     """Return the signature scheme in which the keys below `root` sign the PSBT first.
 
-    Raises `Unreadable` if these keys have nothing to sign.
+    Raises `DecodeError` if these keys have nothing to sign.
     """
     parsed = Psbt.parse(data)
     # ECDSA also needs the previous transactions. That is checked later, when the PSBT is decoded for ECDSA.
-    scheme = next_scheme(keys_of(Owner(root), spent_by(parsed, BIP340), parsed), parsed)
+    scheme = next_scheme(input_keys(KeyFinder(root), spent_outputs(parsed, BIP340), parsed), parsed)
     if not scheme:
-        raise Unreadable(
+        raise DecodeError(
             "a PSBT with nothing to sign for this vault: it is signed already, spends none of the vault's"
             " coins, or does not say where their keys are"
         )
     return scheme
 
 
-def _named(
-    maps: Sequence[Fields],
-    outputs: Sequence[Output],
+def _add_key_origins(
+    maps: Sequence[PsbtMap],
+    outputs: Sequence[TxOutput],
     root: ExtendedPublicKey,
     field_types: tuple[bytes, bytes],
-) -> tuple[Fields, ...]:
+) -> tuple[PsbtMap, ...]:
     """Return the PSBT maps with a key origin field added wherever the script belongs to `root`.
 
     `outputs` are the outputs that the maps describe. `field_types` is `INPUT_KEYS` or `OUTPUT_KEYS`.
     """
     updated = []
     for fields, output in zip(maps, outputs, strict=True):
-        kind = kind_of(output.script)
-        key = _usual(root, kind).get(output.script) if kind and not psbt.is_final(fields) else None
-        updated.append({**fields, **_place(key, root, field_types)} if key else fields)
+        kind = detect_script_type(output.script)
+        key = _standard_keys(root, kind).get(output.script) if kind and not psbt.is_final(fields) else None
+        updated.append({**fields, **_key_origin_field(key, root, field_types)} if key else fields)
     return tuple(updated)
 
 
-def _place(key: Key, root: ExtendedPublicKey, field_types: tuple[bytes, bytes]) -> Fields:
+def _key_origin_field(key: ScriptKey, root: ExtendedPublicKey, field_types: tuple[bytes, bytes]) -> PsbtMap:
     """Return the PSBT field that states the key's root fingerprint and derivation path."""
     origin = root.fingerprint() + b"".join(map(u32, key.path))
     if key.kind == P2TR:
@@ -79,12 +79,12 @@ def _place(key: Key, root: ExtendedPublicKey, field_types: tuple[bytes, bytes]) 
 
 
 @lru_cache(maxsize=64)
-def _usual(root: ExtendedPublicKey, kind: Kind) -> dict[bytes, Key]:
+def _standard_keys(root: ExtendedPublicKey, kind: ScriptType) -> dict[bytes, ScriptKey]:
     """Return the keys of the first standard receiving and change addresses, by their output scripts."""
     keys = {}
     for branch in ((kind.purpose, coin, 0, change) for coin in (0, 1) for change in (0, 1)):
         parent = root.derive(branch)
-        for index in range(FOUND_WITHOUT_PATH):
+        for index in range(ADDRESS_SEARCH_LIMIT):
             public = parent.child(index).key
-            keys[kind.script(public)] = Key(kind, (*branch, index), public)
+            keys[kind.script(public)] = ScriptKey(kind, (*branch, index), public)
     return keys

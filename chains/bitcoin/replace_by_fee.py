@@ -3,29 +3,29 @@
 from dataclasses import replace
 
 from chains.bitcoin.change_outputs import is_watched
-from chains.bitcoin.psbt import Psbt, as_output
-from chains.bitcoin.spend import Spend
-from chains.bitcoin.transaction import Output
+from chains.bitcoin.psbt import Psbt, key_origins_for_output
+from chains.bitcoin.spend import BitcoinSpend
+from chains.bitcoin.transaction import TxOutput
 
 # Nodes do not relay an output that is worth less than it costs to spend. This is Bitcoin Core's dust limit
 # for the largest script type.
 _DUST = 546
 # The maximum number of bytes that signing adds to an input.
-_SIGNATURE = 108
+_MAX_SIGNATURE_SIZE = 108
 
 
-class Irreplaceable(ValueError):
+class NotReplaceableError(ValueError):
     """A transaction cannot be replaced. The message gives the reason."""
 
 
-def replacement(stuck: Spend, rise: int, *, call_off: bool) -> Psbt:
+def build_replacement(stuck: BitcoinSpend, rise: int, *, call_off: bool) -> Psbt:
     """Return an unsigned PSBT that replaces `stuck`, with a fee that is at least `rise` percent higher.
 
     The additional fee is taken from the change. With `call_off`, the payment is cancelled and all coins
-    return to the vault. Raises `Irreplaceable`.
+    return to the vault. Raises `NotReplaceableError`.
     """
     if None in stuck.keys:
-        raise Irreplaceable("others pay a part of it, and would have to sign again")
+        raise NotReplaceableError("others pay a part of it, and would have to sign again")
     outputs = list(zip(stuck.psbt.transaction.outputs, stuck.psbt.outputs, strict=True))
     change = [index for index, key in enumerate(stuck.change) if key]
     if call_off:
@@ -35,18 +35,22 @@ def replacement(stuck: Spend, rise: int, *, call_off: bool) -> Psbt:
             (stuck.change[index], outputs[index][0].script, outputs[index][1]) for index in change
         ]
         inputs = zip(stuck.keys, stuck.spent, stuck.psbt.inputs, strict=True)
-        destinations += [(key, spent.script, as_output(fields)) for key, spent, fields in inputs]
-        standard = (each for each in destinations if each[0] and each[0].is_usual and is_watched(each[0]))
+        destinations += [(key, spent.script, key_origins_for_output(fields)) for key, spent, fields in inputs]
+        standard = (
+            each for each in destinations if each[0] and each[0].is_standard_account and is_watched(each[0])
+        )
         _, script, fields = next(standard, destinations[0])
-        outputs, change = [(Output(stuck.total - stuck.fee, script), fields)], [0]
+        outputs, change = [(TxOutput(stuck.input_total - stuck.fee, script), fields)], [0]
     if not change:
-        raise Irreplaceable("nothing of it comes back to the vault, from which a higher fee could be taken")
+        raise NotReplaceableError(
+            "nothing of it comes back to the vault, from which a higher fee could be taken"
+        )
     index = max(change, key=lambda index: outputs[index][0].amount)
     output, fields = outputs[index]
     # BIP 125, rule 4: the replacement must pay for its own relay, at one satoshi per byte.
-    size = len(stuck.psbt.transaction.encode()) + _SIGNATURE * len(stuck.keys)
+    size = len(stuck.psbt.transaction.encode()) + _MAX_SIGNATURE_SIZE * len(stuck.keys)
     remaining = output.amount - max(-(-stuck.fee * rise // 100), size)
     if remaining < _DUST:
-        raise Irreplaceable("too little of it comes back to the vault for a higher fee")
+        raise NotReplaceableError("too little of it comes back to the vault for a higher fee")
     outputs[index] = replace(output, amount=remaining), fields
-    return stuck.psbt.paying(outputs)
+    return stuck.psbt.with_outputs(outputs)

@@ -6,15 +6,15 @@ from mpc.curves import SECP256K1
 from mpc.hash160 import hash160
 
 # The bytes before and after the hash in a P2PKH script and in a P2SH script.
-TO_KEY_HASH, TO_SCRIPT_HASH = (b"\x76\xa9\x14", b"\x88\xac"), (b"\xa9\x14", b"\x87")
+P2PKH_FRAME, P2SH_FRAME = (b"\x76\xa9\x14", b"\x88\xac"), (b"\xa9\x14", b"\x87")
 
 
 def p2pkh(key: bytes) -> bytes:
-    return to_key_hash(hash160(key))
+    return p2pkh_from_hash(hash160(key))
 
 
 def p2sh_p2wpkh(key: bytes) -> bytes:
-    return to_script(p2wpkh(key))
+    return p2sh(p2wpkh(key))
 
 
 def p2wpkh(key: bytes) -> bytes:
@@ -28,14 +28,14 @@ def p2tr(key: bytes) -> bytes:
     return b"\x51\x20" + output.encoded[1:]
 
 
-def to_key_hash(hash: bytes) -> bytes:
+def p2pkh_from_hash(hash: bytes) -> bytes:
     """Return the P2PKH output script for a 20-byte key hash."""
-    return hash.join(TO_KEY_HASH)
+    return hash.join(P2PKH_FRAME)
 
 
-def to_script(script: bytes) -> bytes:
+def p2sh(script: bytes) -> bytes:
     """Return the P2SH output script (BIP 16) of a redeem script or a witness program (BIP 141)."""
-    return hash160(script).join(TO_SCRIPT_HASH)
+    return hash160(script).join(P2SH_FRAME)
 
 
 def tap_tweak(key: bytes) -> bytes:

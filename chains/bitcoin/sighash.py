@@ -9,11 +9,11 @@ from functools import cached_property
 from hashlib import sha256
 
 from chains.bitcoin.script import tagged_hash
-from chains.bitcoin.serialization import sized, u32
-from chains.bitcoin.transaction import Output, Transaction
+from chains.bitcoin.serialization import encode_var_bytes, u32
+from chains.bitcoin.transaction import BitcoinTransaction, TxOutput
 from mpc.message_hash import hash_message
 
-DEFAULT, ALL = 0, 1
+SIGHASH_DEFAULT, SIGHASH_ALL = 0, 1
 
 
 @dataclass(frozen=True)
@@ -23,8 +23,8 @@ class Sighashes:
     `spent` holds the outputs that the inputs spend, in input order.
     """
 
-    transaction: Transaction
-    spent: tuple[Output, ...]
+    transaction: BitcoinTransaction
+    spent: tuple[TxOutput, ...]
 
     def legacy(self, index: int, script_code: bytes) -> bytes:
         """Return the pre-SegWit signature hash of an input. `script_code` is the spent output's script."""
@@ -33,7 +33,7 @@ class Sighashes:
             for at, each in enumerate(self.transaction.inputs)
         )
         transaction = replace(self.transaction, inputs=tuple(inputs))
-        return hash_message("sha256d", transaction.encode() + u32(ALL))
+        return hash_message("sha256d", transaction.encode() + u32(SIGHASH_ALL))
 
     def segwit(self, index: int, script_code: bytes) -> bytes:
         """Return the BIP 143 signature hash of an input. `script_code` is the key's P2PKH script."""
@@ -48,14 +48,16 @@ class Sighashes:
             + outpoints
             + sequences
             + spending.outpoint
-            + sized(script_code)
+            + encode_var_bytes(script_code)
             + amount
         )
-        message += u32(spending.sequence) + outputs + u32(self.transaction.lock_time) + u32(ALL)
+        message += u32(spending.sequence) + outputs + u32(self.transaction.lock_time) + u32(SIGHASH_ALL)
         return hash_message("sha256d", message)
 
     def taproot(self, index: int, sighash_type: int) -> bytes:
-        """Return the BIP 341 signature hash for a key-path spend. `sighash_type` is `DEFAULT` or `ALL`."""
+        """Return the BIP 341 signature hash for a key-path spend. `sighash_type` is `SIGHASH_DEFAULT` or
+        `SIGHASH_ALL`.
+        """
         transaction = self.transaction
         message = bytes([0, sighash_type]) + u32(transaction.version) + u32(transaction.lock_time)
         message += self._outpoints + self._amounts + self._scripts + self._sequences + self._outputs
@@ -79,7 +81,7 @@ class Sighashes:
 
     @cached_property
     def _scripts(self) -> bytes:
-        return _hash(sized(each.script) for each in self.spent)
+        return _hash(encode_var_bytes(each.script) for each in self.spent)
 
 
 def _hash(parts: Iterable[bytes]) -> bytes:

@@ -10,15 +10,15 @@ from typing import Self
 from chains import addresses
 from chains.bitcoin import psbt, script
 from chains.bitcoin.change_outputs import find_change, legacy_change
-from chains.bitcoin.key_finder import P2PKH, P2TR, Key, Owner
-from chains.bitcoin.psbt import Fields, Psbt
-from chains.bitcoin.psbt_finalizer import finish, lacking
-from chains.bitcoin.serialization import Reader
-from chains.bitcoin.sighash import ALL, DEFAULT, Sighashes
-from chains.bitcoin.transaction import Input, Output, Transaction
-from chains.decoders.effects import NETWORK, Asset, Effect, Pay, Unknown, Unreadable
+from chains.bitcoin.key_finder import P2PKH, P2TR, KeyFinder, ScriptKey
+from chains.bitcoin.psbt import Psbt, PsbtMap
+from chains.bitcoin.psbt_finalizer import finalize_psbt, unsigned_script_types
+from chains.bitcoin.serialization import BitcoinReader
+from chains.bitcoin.sighash import SIGHASH_ALL, SIGHASH_DEFAULT, Sighashes
+from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
+from chains.decoders.effects import NETWORK, Asset, DecodeError, Effect, PaymentEffect, UnknownEffect
 from chains.schemes import BIP340, ECDSA
-from mpc.signing import MAX_ITEMS, Item, Signature, Tweak
+from mpc.signing import MAX_ITEMS, Signature, SigningItem, Tweak
 from mpc.xpub import ExtendedPublicKey, path_text
 
 _COIN = Asset("Bitcoin", symbol="BTC", decimals=8)
@@ -26,13 +26,13 @@ _COIN = Asset("Bitcoin", symbol="BTC", decimals=8)
 _TEST_COIN = Asset("Bitcoin's test networks", symbol="test BTC", decimals=8)
 _SATOSHIS = 10**8
 _MAX_MONEY = 21_000_000 * _SATOSHIS
-_RETURN = b"\x6a"
+_OP_RETURN = b"\x6a"
 # The number of bytes that are shown of a script that has no address.
 _MAX_SHOWN = 80
 
 
 @dataclass(frozen=True)
-class Spend:
+class BitcoinSpend:
     """A validated PSBT in which the vault's inputs and outputs are identified.
 
     `spent` holds the outputs that the inputs spend. `keys` and `output_keys` hold the vault's key for each
@@ -40,38 +40,41 @@ class Spend:
     """
 
     psbt: Psbt
-    spent: tuple[Output, ...]
-    keys: tuple[Key | None, ...]
-    output_keys: tuple[Key | None, ...]
+    spent: tuple[TxOutput, ...]
+    keys: tuple[ScriptKey | None, ...]
+    output_keys: tuple[ScriptKey | None, ...]
     scheme: str
 
     @classmethod
-    def read(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> Self:
-        """Parse and validate a PSBT. Raises `Unreadable` if the keys below `root` should not sign it."""
+    def decode(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> Self:
+        """Parse and validate a PSBT. Raises `DecodeError` if the keys below `root` should not sign it."""
         parsed = Psbt.parse(data)
-        transaction, owner = parsed.transaction, Owner(root)
+        transaction, owner = parsed.transaction, KeyFinder(root)
         if len({each.outpoint for each in transaction.inputs}) < len(transaction.inputs):
-            raise Unreadable("a PSBT that spends an output twice")
-        spent = spent_by(parsed, scheme)
-        if not _sum(transaction.outputs) <= _sum(spent) <= _MAX_MONEY:
-            raise Unreadable("a PSBT that pays more than its inputs have")
-        keys = keys_of(owner, spent, parsed)
+            raise DecodeError("a PSBT that spends an output twice")
+        spent = spent_outputs(parsed, scheme)
+        if not _total_amount(transaction.outputs) <= _total_amount(spent) <= _MAX_MONEY:
+            raise DecodeError("a PSBT that pays more than its inputs have")
+        keys = input_keys(owner, spent, parsed)
         output_keys = tuple(
-            owner.key(output.script, psbt.paths(fields, psbt.OUTPUT_KEYS))
+            owner.find_key(output.script, psbt.key_paths(fields, psbt.OUTPUT_KEYS))
             for output, fields in zip(transaction.outputs, parsed.outputs, strict=True)
         )
         spend = cls(parsed, spent, keys, output_keys, scheme)
-        if not 0 < len(spend.mine) <= MAX_ITEMS:
-            raise Unreadable(
-                f"a PSBT with {len(spend.mine)} inputs that this key signs with {scheme}: it needs 1 to"
-                f" {MAX_ITEMS}, each with the path of its key"
+        if not 0 < len(spend.inputs_to_sign) <= MAX_ITEMS:
+            raise DecodeError(
+                f"a PSBT with {len(spend.inputs_to_sign)} inputs that this key signs with {scheme}: it needs"
+                f" 1 to {MAX_ITEMS}, each with the path of its key"
             )
-        if any(psbt.sighash(parsed.inputs[index]) not in (DEFAULT, ALL) for index in spend.mine):
-            raise Unreadable("a PSBT that wants signatures with which others can change it")
+        if any(
+            psbt.sighash_type(parsed.inputs[index]) not in (SIGHASH_DEFAULT, SIGHASH_ALL)
+            for index in spend.inputs_to_sign
+        ):
+            raise DecodeError("a PSBT that wants signatures with which others can change it")
         return spend
 
     @cached_property
-    def change(self) -> tuple[Key | None, ...]:
+    def change(self) -> tuple[ScriptKey | None, ...]:
         """Return the key of each output that is change, and None for each payment."""
         inputs = zip(self.keys, (each.amount for each in self.spent), strict=True)
         outputs = zip(self.output_keys, (each.amount for each in self.psbt.transaction.outputs), strict=True)
@@ -86,59 +89,61 @@ class Spend:
         return len({key.is_test for key in (*self.keys, *self.output_keys) if key}) > 1
 
     @cached_property
-    def mine(self) -> dict[int, Key]:
+    def inputs_to_sign(self) -> dict[int, ScriptKey]:
         """Return the keys of the vault's inputs that this scheme signs, by input index."""
         taproot = self.scheme == BIP340
         return {index: key for index, key in enumerate(self.keys) if key and (key.kind == P2TR) == taproot}
 
     @cached_property
-    def signing_items(self) -> tuple[Item, ...]:
+    def signing_items(self) -> tuple[SigningItem, ...]:
         """Return the signature hash, derivation path and tweaks of each input to sign."""
         sighashes = Sighashes(self.psbt.transaction, self.spent)
-        return tuple(self._item(sighashes, index, key) for index, key in self.mine.items())
+        return tuple(self._sighash_item(sighashes, index, key) for index, key in self.inputs_to_sign.items())
 
-    def _item(self, sighashes: Sighashes, index: int, key: Key) -> Item:
+    def _sighash_item(self, sighashes: Sighashes, index: int, key: ScriptKey) -> SigningItem:
         if key.kind == P2TR:
             tweak = Tweak(script.tap_tweak(key.public), x_only=True)
-            return Item(sighashes.taproot(index, psbt.sighash(self.psbt.inputs[index])), key.path, (tweak,))
+            return SigningItem(
+                sighashes.taproot(index, psbt.sighash_type(self.psbt.inputs[index])), key.path, (tweak,)
+            )
         digest = sighashes.legacy if key.kind == P2PKH else sighashes.segwit
-        return Item(digest(index, script.p2pkh(key.public)), key.path)
+        return SigningItem(digest(index, script.p2pkh(key.public)), key.path)
 
     @property
-    def total(self) -> int:
+    def input_total(self) -> int:
         """Return the sum of all inputs, in satoshis."""
-        return _sum(self.spent)
+        return _total_amount(self.spent)
 
     @property
     def fee(self) -> int:
-        return self.total - _sum(self.psbt.transaction.outputs)
+        return self.input_total - _total_amount(self.psbt.transaction.outputs)
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """Return the payments and warnings of the transaction, with the fee last."""
-        mixed = [Unknown("it mixes test and main paths, so real coins may pass for test coins")]
+        mixed = [UnknownEffect("it mixes test and main paths, so real coins may pass for test coins")]
         return *(mixed if self.mixes_networks else ()), *self._effects(self.change)
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
         return tuple(self._effects(legacy_change(self.keys, self.output_keys)))
 
-    def _effects(self, changes: Sequence[Key | None]) -> Iterator[Effect]:
+    def _effects(self, changes: Sequence[ScriptKey | None]) -> Iterator[Effect]:
         outputs = self.psbt.transaction.outputs
         if others := [str(index) for index, key in enumerate(self.keys) if key is None]:
-            yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
+            yield UnknownEffect(f"others pay a part of it, with input {', '.join(others)}")
         for output, change in zip(outputs, changes, strict=True):
             if change is None:
-                yield self._effect(output)
-        yield Pay(self._coin, self.fee, NETWORK)
+                yield self._output_effect(output)
+        yield PaymentEffect(self._coin, self.fee, NETWORK)
 
-    def _effect(self, output: Output) -> Effect:
+    def _output_effect(self, output: TxOutput) -> Effect:
         if address := self._address(output):
-            return Pay(self._coin, output.amount, address)
+            return PaymentEffect(self._coin, output.amount, address)
         data = f"0x{output.script[:_MAX_SHOWN].hex()}{'...' * (len(output.script) > _MAX_SHOWN)}"
-        if output.script.startswith(_RETURN) and not output.amount:
-            return Unknown(f"it publishes {data} (OP_RETURN)")
-        return Unknown(f"{self._amount(output)} go to a script that has no address, {data}")
+        if output.script.startswith(_OP_RETURN) and not output.amount:
+            return UnknownEffect(f"it publishes {data} (OP_RETURN)")
+        return UnknownEffect(f"{self._format_amount(output)} go to a script that has no address, {data}")
 
     @property
     def data(self) -> bytes:
@@ -157,18 +162,20 @@ class Spend:
             for index, (output, key) in enumerate(zip(outputs, keys, strict=True)):
                 ownership = f" (this vault's, {path_text(key.path)})" if key else ""
                 destination = self._address(output) or f"script 0x{output.script.hex()}"
-                yield f"{name} {index}: {self._amount(output)}, {destination}{ownership}"
+                yield f"{name} {index}: {self._format_amount(output)}, {destination}{ownership}"
         if other_inputs := [
-            str(index) for index, key in enumerate(self.keys) if key and index not in self.mine
+            str(index) for index, key in enumerate(self.keys) if key and index not in self.inputs_to_sign
         ]:
             yield f"Signed by another request, with another scheme: input {', '.join(other_inputs)}"
 
-    def _amount(self, output: Output) -> str:
+    def _format_amount(self, output: TxOutput) -> str:
         whole, rest = divmod(output.amount, _SATOSHIS)
         return f"{whole:,}.{rest:08} {self._coin.symbol}"
 
-    def _address(self, output: Output) -> str:
-        return addresses.bitcoin(output.script, addresses.MAIN if self._coin == _COIN else addresses.TEST)
+    def _address(self, output: TxOutput) -> str:
+        return addresses.bitcoin_script_address(
+            output.script, addresses.MAINNET if self._coin == _COIN else addresses.TESTNET
+        )
 
     @cached_property
     def _coin(self) -> Asset:
@@ -184,7 +191,9 @@ class Spend:
         scheme.
         """
         raw_signatures = (each.signature for each in signatures)
-        signed, transaction = finish(self.psbt, self.keys, dict(zip(self.mine, raw_signatures, strict=True)))
+        signed, transaction = finalize_psbt(
+            self.psbt, self.keys, dict(zip(self.inputs_to_sign, raw_signatures, strict=True))
+        )
         result = {"psbt": b64encode(signed.encode()).decode()}
         if transaction:
             result["transaction"] = transaction.encode().hex()
@@ -193,67 +202,67 @@ class Spend:
         return result
 
 
-def spent_by(parsed: Psbt, scheme: str) -> tuple[Output, ...]:
+def spent_outputs(parsed: Psbt, scheme: str) -> tuple[TxOutput, ...]:
     """Return the outputs that the PSBT's inputs spend.
 
-    Raises `Unreadable` if the PSBT does not prove them well enough for `scheme`.
+    Raises `DecodeError` if the PSBT does not prove them well enough for `scheme`.
     """
     inputs = zip(parsed.transaction.inputs, parsed.inputs, strict=True)
-    return tuple(_spent(f"input {index}", *each, scheme) for index, each in enumerate(inputs))
+    return tuple(_verified_spent_output(f"input {index}", *each, scheme) for index, each in enumerate(inputs))
 
 
-def keys_of(owner: Owner, spent: Sequence[Output], parsed: Psbt) -> tuple[Key | None, ...]:
+def input_keys(owner: KeyFinder, spent: Sequence[TxOutput], parsed: Psbt) -> tuple[ScriptKey | None, ...]:
     """Return the vault's key for each input, or None for a foreign input."""
     return tuple(
-        owner.key(output.script, psbt.paths(fields, psbt.INPUT_KEYS))
+        owner.find_key(output.script, psbt.key_paths(fields, psbt.INPUT_KEYS))
         for output, fields in zip(spent, parsed.inputs, strict=True)
     )
 
 
-def next_scheme(keys: Sequence[Key | None], parsed: Psbt) -> str:
+def next_scheme(keys: Sequence[ScriptKey | None], parsed: Psbt) -> str:
     """Return the scheme of the signatures that the vault's inputs still lack, or "" if they lack none.
 
-    `keys` is the result of `keys_of`.
+    `keys` is the result of `input_keys`.
     """
-    kinds = lacking(keys, parsed.inputs)
+    kinds = unsigned_script_types(keys, parsed.inputs)
     if not kinds:
         return ""
     return BIP340 if kinds == {P2TR} else ECDSA
 
 
-def _sum(outputs: Sequence[Output]) -> int:
+def _total_amount(outputs: Sequence[TxOutput]) -> int:
     return sum(each.amount for each in outputs)
 
 
-def _spent(name: str, spending: Input, fields: Fields, scheme: str) -> Output:
+def _verified_spent_output(name: str, spending: TxInput, fields: PsbtMap, scheme: str) -> TxOutput:
     """Return the output that an input spends, after checking what the PSBT claims about it.
 
     An ECDSA signature commits to no amount, or only to the amount of its own input. Two requests with
     different false amounts could therefore combine into a transaction with a huge fee. For ECDSA the previous
     transaction must be present, because its id proves the amount. Taproot signatures commit to all amounts.
     """
-    claimed = Output.read(Reader(fields[psbt.SPENT])) if psbt.SPENT in fields else None
-    if psbt.PREVIOUS in fields:
-        previous = Transaction.parse(fields[psbt.PREVIOUS])
+    claimed = TxOutput.read(BitcoinReader(fields[psbt.WITNESS_UTXO])) if psbt.WITNESS_UTXO in fields else None
+    if psbt.NON_WITNESS_UTXO in fields:
+        previous = BitcoinTransaction.parse(fields[psbt.NON_WITNESS_UTXO])
         if previous.txid != spending.txid or spending.index >= len(previous.outputs):
-            raise Unreadable(
+            raise DecodeError(
                 f"a PSBT whose {name} comes with another transaction than the one that it spends"
             )
         output = previous.outputs[spending.index]
         if claimed not in (None, output):
-            raise Unreadable(f"a PSBT whose {name} spends something else than it says")
+            raise DecodeError(f"a PSBT whose {name} spends something else than it says")
     elif claimed and scheme == BIP340:
         output = claimed
     else:
-        raise Unreadable(f"a PSBT whose {name} lacks the transaction that it spends (non_witness_utxo)")
+        raise DecodeError(f"a PSBT whose {name} lacks the transaction that it spends (non_witness_utxo)")
     _check_scripts(name, output.script, fields)
     return output
 
 
-def _check_scripts(name: str, output: bytes, fields: Fields) -> None:
+def _check_scripts(name: str, output: bytes, fields: PsbtMap) -> None:
     """Check that the redeem and witness scripts match the hashes in the output (BIP 174, "Signer")."""
     redeem, witness = fields.get(psbt.REDEEM_SCRIPT), fields.get(psbt.WITNESS_SCRIPT)
     program = output if redeem is None else redeem
-    redeem_matches = redeem is None or output == script.to_script(redeem)
+    redeem_matches = redeem is None or output == script.p2sh(redeem)
     if not redeem_matches or (witness is not None and program != b"\0\x20" + sha256(witness).digest()):
-        raise Unreadable(f"a PSBT whose {name} comes with another script than the one that it spends")
+        raise DecodeError(f"a PSBT whose {name} comes with another script than the one that it spends")

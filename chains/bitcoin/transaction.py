@@ -3,18 +3,18 @@
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from chains.bitcoin.serialization import Reader, size, sized, u32
-from chains.decoders.effects import Unreadable
+from chains.bitcoin.serialization import BitcoinReader, encode_compact_size, encode_var_bytes, u32
+from chains.decoders.effects import DecodeError
 from mpc.message_hash import hash_message
 
 # The marker and flag of a transaction with witnesses. They are placed where other transactions have the input
 # count.
-_WITH_WITNESSES = b"\0\1"
-NO_SEQUENCE = 0xFFFFFFFF
+_SEGWIT_MARKER = b"\0\1"
+SEQUENCE_FINAL = 0xFFFFFFFF
 
 
 @dataclass(frozen=True)
-class Input:
+class TxInput:
     """A transaction input that spends output number `index` of the transaction `txid`.
 
     `txid` is in hash byte order, which is the reverse of how it is displayed.
@@ -22,7 +22,7 @@ class Input:
 
     txid: bytes
     index: int
-    sequence: int = NO_SEQUENCE
+    sequence: int = SEQUENCE_FINAL
     script: bytes = b""
     witness: tuple[bytes, ...] = ()
 
@@ -32,83 +32,83 @@ class Input:
 
     def encode(self) -> bytes:
         """Serialize the input without its witness."""
-        return self.outpoint + sized(self.script) + u32(self.sequence)
+        return self.outpoint + encode_var_bytes(self.script) + u32(self.sequence)
 
 
 @dataclass(frozen=True)
-class Output:
+class TxOutput:
     """A transaction output. `amount` is in satoshis."""
 
     amount: int
     script: bytes
 
     @classmethod
-    def read(cls, reader: Reader) -> "Output":
-        return cls(reader.number(8), reader.sized())
+    def read(cls, reader: BitcoinReader) -> "TxOutput":
+        return cls(reader.read_uint(8), reader.read_var_bytes())
 
     def encode(self) -> bytes:
-        return self.amount.to_bytes(8, "little") + sized(self.script)
+        return self.amount.to_bytes(8, "little") + encode_var_bytes(self.script)
 
 
 @dataclass(frozen=True)
-class Transaction:
+class BitcoinTransaction:
     version: int
-    inputs: tuple[Input, ...]
-    outputs: tuple[Output, ...]
+    inputs: tuple[TxInput, ...]
+    outputs: tuple[TxOutput, ...]
     lock_time: int
 
     @classmethod
-    def parse(cls, data: bytes, *, signed: bool = True) -> "Transaction":
-        """Parse a transaction. Raises `Unreadable` unless it is in its canonical encoding (R34).
+    def parse(cls, data: bytes, *, signed: bool = True) -> "BitcoinTransaction":
+        """Parse a transaction. Raises `DecodeError` unless it is in its canonical encoding (R34).
 
         With `signed=False` the transaction has no witnesses and may have no inputs (BIP 174).
         """
-        reader = Reader(data)
-        version = reader.number(4)
-        has_witnesses = signed and data.startswith(_WITH_WITNESSES, 4)
+        reader = BitcoinReader(data)
+        version = reader.read_uint(4)
+        has_witnesses = signed and data.startswith(_SEGWIT_MARKER, 4)
         if has_witnesses:
-            reader.take(len(_WITH_WITNESSES))
+            reader.take(len(_SEGWIT_MARKER))
         # An inflated count does no harm, because the first truncated entry raises an error.
-        inputs = tuple(_input(reader) for _ in range(reader.size()))
-        outputs = tuple(Output.read(reader) for _ in range(reader.size()))
+        inputs = tuple(_read_input(reader) for _ in range(reader.read_compact_size()))
+        outputs = tuple(TxOutput.read(reader) for _ in range(reader.read_compact_size()))
         if has_witnesses:
             inputs = tuple(replace(each, witness=read_witness(reader)) for each in inputs)
-        parsed = cls(version, inputs, outputs, reader.number(4))
+        parsed = cls(version, inputs, outputs, reader.read_uint(4))
         if parsed.encode() != data:
-            raise Unreadable("a transaction in another form than Bitcoin's")
+            raise DecodeError("a transaction in another form than Bitcoin's")
         return parsed
 
     def encode(self) -> bytes:
         """Serialize the transaction in the network format."""
         if not any(each.witness for each in self.inputs):
             return self._encode()
-        return self._encode(_WITH_WITNESSES, b"".join(encode_witness(each.witness) for each in self.inputs))
+        return self._encode(_SEGWIT_MARKER, b"".join(encode_witness(each.witness) for each in self.inputs))
 
     @cached_property
     def txid(self) -> bytes:
         """Return the transaction id in hash byte order. The id does not cover witnesses."""
         return hash_message("sha256d", self._encode())
 
-    def bare(self) -> "Transaction":
+    def without_witnesses(self) -> "BitcoinTransaction":
         """Return a copy without witnesses, which has the same id."""
         return replace(self, inputs=tuple(replace(each, witness=()) for each in self.inputs))
 
     def _encode(self, marker: bytes = b"", witnesses: bytes = b"") -> bytes:
         inputs, outputs = (
-            size(len(entries)) + b"".join(each.encode() for each in entries)
+            encode_compact_size(len(entries)) + b"".join(each.encode() for each in entries)
             for entries in (self.inputs, self.outputs)
         )
         return u32(self.version) + marker + inputs + outputs + witnesses + u32(self.lock_time)
 
 
-def read_witness(reader: Reader) -> tuple[bytes, ...]:
-    return tuple(reader.sized() for _ in range(reader.size()))
+def read_witness(reader: BitcoinReader) -> tuple[bytes, ...]:
+    return tuple(reader.read_var_bytes() for _ in range(reader.read_compact_size()))
 
 
 def encode_witness(items: tuple[bytes, ...]) -> bytes:
-    return size(len(items)) + b"".join(map(sized, items))
+    return encode_compact_size(len(items)) + b"".join(map(encode_var_bytes, items))
 
 
-def _input(reader: Reader) -> Input:
-    txid, index, script = reader.take(32), reader.number(4), reader.sized()
-    return Input(txid, index, reader.number(4), script)
+def _read_input(reader: BitcoinReader) -> TxInput:
+    txid, index, script = reader.take(32), reader.read_uint(4), reader.read_var_bytes()
+    return TxInput(txid, index, reader.read_uint(4), script)

@@ -5,24 +5,24 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from chains.confusables import visible_text
-from chains.decoders.effects import NETWORK, Asset, Effect, Pay, Text, Unreadable
-from chains.decoders.protobuf import fields, sized
+from chains.decoders.effects import NETWORK, Asset, DecodeError, Effect, PaymentEffect, TextEffect
+from chains.decoders.protobuf import encode_bytes_field, parse_message
 from mpc.signing import Signature
 
 # The field numbers are from cosmos/tx/v1beta1/tx.proto, bank/v1beta1/tx.proto and base/v1beta1/coin.proto.
-_DOCUMENT = {1: bytes, 2: bytes, 3: bytes, 4: int}
-_BODY, _STEP, _SEND = {1: list, 2: bytes, 3: int}, {1: bytes, 2: bytes}, {1: bytes, 2: bytes, 3: list}
-_AUTHORIZATION, _FEE = {1: list, 2: bytes}, {1: list, 2: int, 3: bytes, 4: bytes}
+_SIGN_DOC = {1: bytes, 2: bytes, 3: bytes, 4: int}
+_BODY, _ANY, _SEND = {1: list, 2: bytes, 3: int}, {1: bytes, 2: bytes}, {1: bytes, 2: bytes, 3: list}
+_AUTH_INFO, _FEE = {1: list, 2: bytes}, {1: list, 2: int, 3: bytes, 4: bytes}
 _COIN = {1: bytes, 2: bytes}
-_PAYS = b"/cosmos.bank.v1beta1.MsgSend"
+_MSG_SEND = b"/cosmos.bank.v1beta1.MsgSend"
 # These values appear in summaries for approvers, so the patterns exclude free text.
 _CHAIN = re.compile(rb"[A-Za-z0-9][A-Za-z0-9_.-]{0,49}")
 _ACCOUNT = re.compile(rb"[a-z]{1,20}1[qpzry9x8gf2tvdw0s3jn54khce6mua7l]{38,58}")
-_NAME, _AMOUNT = re.compile(rb"[A-Za-z][A-Za-z0-9/:._-]{2,127}"), re.compile(rb"[1-9][0-9]{0,77}")
+_DENOMINATION, _AMOUNT = re.compile(rb"[A-Za-z][A-Za-z0-9/:._-]{2,127}"), re.compile(rb"[1-9][0-9]{0,77}")
 
 
 @dataclass(frozen=True)
-class Transaction:
+class CosmosTransaction:
     """A Cosmos transaction that only makes payments.
 
     `body` and `authorization` are the signed bytes of TxBody and AuthInfo. `signers` is the number of
@@ -32,21 +32,21 @@ class Transaction:
     body: bytes
     authorization: bytes
     signers: int
-    paid: tuple[Pay | Text, ...]
+    paid: tuple[PaymentEffect | TextEffect, ...]
 
     @classmethod
-    def parse(cls, message: bytes) -> "Transaction":
-        """Parse a SignDoc. Raises `Unreadable` if the transaction does anything but pay."""
-        document = fields(message, _DOCUMENT)
-        body, authorization = fields(document[1], _BODY), fields(document[2], _AUTHORIZATION)
-        fee, signers = fields(authorization[2], _FEE), len(authorization[1])
+    def parse(cls, message: bytes) -> "CosmosTransaction":
+        """Parse a SignDoc. Raises `DecodeError` if the transaction does anything but pay."""
+        document = parse_message(message, _SIGN_DOC)
+        body, authorization = parse_message(document[1], _BODY), parse_message(document[2], _AUTH_INFO)
+        fee, signers = parse_message(authorization[2], _FEE), len(authorization[1])
         # Fields 3 and 4 name another fee payer or a fee granter, in which case the fee is not the signer's.
         if not signers or not body[1] or fee[3] or fee[4]:
-            raise Unreadable("no payment on a chain of Cosmos")
+            raise DecodeError("no payment on a chain of Cosmos")
         chain = chain_name(document[3])
-        paid = [each for packed_message in body[1] for each in _payments(chain, packed_message)]
-        fees = [_pay(chain, coin, NETWORK, paid[0].payer) for coin in fee[1]]
-        return cls(document[1], document[2], signers, (*paid, *memo(body[2]), *fees))
+        paid = [each for packed_message in body[1] for each in _decode_send(chain, packed_message)]
+        fees = [_decode_coin(chain, coin, NETWORK, paid[0].payer) for coin in fee[1]]
+        return cls(document[1], document[2], signers, (*paid, *decode_memo(body[2]), *fees))
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects, with the fees last. Release 0.2.0 found the same effects."""
@@ -56,57 +56,64 @@ class Transaction:
         """Return the signed transaction for broadcasting, or None if it has other signers too."""
         parts = self.body, self.authorization, signature.signature
         return (
-            b"".join(sized(number, part) for number, part in enumerate(parts, 1))
+            b"".join(encode_bytes_field(number, part) for number, part in enumerate(parts, 1))
             if self.signers == 1
             else None
         )
 
 
-def _payments(chain: str, packed_message: bytes) -> Iterator[Pay]:
-    wrapped = fields(packed_message, _STEP)
-    if wrapped[1] != _PAYS:
-        raise Unreadable("a transaction on a chain of Cosmos that does more than pay")
-    send = fields(wrapped[2], _SEND)
-    payer, recipient = account(send[1]), account(send[2])
+def _decode_send(chain: str, packed_message: bytes) -> Iterator[PaymentEffect]:
+    wrapped = parse_message(packed_message, _ANY)
+    if wrapped[1] != _MSG_SEND:
+        raise DecodeError("a transaction on a chain of Cosmos that does more than pay")
+    send = parse_message(wrapped[2], _SEND)
+    payer, recipient = parse_account(send[1]), parse_account(send[2])
     if not send[3]:
-        raise Unreadable("a payment of nothing")
+        raise DecodeError("a payment of nothing")
     for coin in send[3]:
-        yield _pay(chain, coin, recipient, payer)
+        yield _decode_coin(chain, coin, recipient, payer)
 
 
-def _pay(chain: str, coin: bytes, recipient: str, payer: str) -> Pay:
-    parts = fields(coin, _COIN)
-    return payment(chain, parts[1], parts[2], recipient, payer)
+def _decode_coin(chain: str, coin: bytes, recipient: str, payer: str) -> PaymentEffect:
+    parts = parse_message(coin, _COIN)
+    return build_payment(chain, parts[1], parts[2], recipient, payer)
 
 
 def chain_name(chain_id: bytes) -> str:
-    """Return the name that effects use for a chain id. Raises `Unreadable` for an invalid id."""
-    return f"{_text(_CHAIN, chain_id)} (Cosmos)"
+    """Return the name that effects use for a chain id. Raises `DecodeError` for an invalid id."""
+    return f"{_match_text(_CHAIN, chain_id)} (Cosmos)"
 
 
-def account(address: bytes) -> str:
-    """Return a Bech32 address as text. Raises `Unreadable` if it is malformed."""
-    return _text(_ACCOUNT, address)
+def parse_account(address: bytes) -> str:
+    """Return a Bech32 address as text. Raises `DecodeError` if it is malformed."""
+    return _match_text(_ACCOUNT, address)
 
 
-def payment(chain: str, denomination: bytes, amount: bytes, recipient: str, payer: str) -> Pay:
-    """Return the effect of sending one coin. Raises `Unreadable` for a malformed denomination or amount."""
-    return Pay(Asset(chain, _text(_NAME, denomination)), int(_text(_AMOUNT, amount)), recipient, payer)
+def build_payment(
+    chain: str, denomination: bytes, amount: bytes, recipient: str, payer: str
+) -> PaymentEffect:
+    """Return the effect of sending one coin. Raises `DecodeError` for a malformed denomination or amount."""
+    return PaymentEffect(
+        Asset(chain, _match_text(_DENOMINATION, denomination)),
+        int(_match_text(_AMOUNT, amount)),
+        recipient,
+        payer,
+    )
 
 
-def memo(data: bytes) -> Iterator[Text]:
+def decode_memo(data: bytes) -> Iterator[TextEffect]:
     """Yield the memo, by which an exchange identifies the customer, unless it is empty.
 
-    Raises `Unreadable` if the memo is not visible text.
+    Raises `DecodeError` if the memo is not visible text.
     """
     text = visible_text(data)
     if text is None:
-        raise Unreadable("a note that is no visible text")
+        raise DecodeError("a note that is no visible text")
     if text:
-        yield Text(text)
+        yield TextEffect(text)
 
 
-def _text(form: re.Pattern[bytes], value: bytes) -> str:
+def _match_text(form: re.Pattern[bytes], value: bytes) -> str:
     if not form.fullmatch(value):
-        raise Unreadable("a transaction on a chain of Cosmos in another form")
+        raise DecodeError("a transaction on a chain of Cosmos in another form")
     return value.decode()

@@ -1,8 +1,8 @@
 """Effects, the results of decoding. Together they describe everything that a signed message does.
 
-Whatever a decoder does not understand becomes `Unknown`. The field `via` lists the Safes whose transactions
-lead to an effect, outermost first. The bytes do not prove that such a contract is a Safe, so people and rules
-must see its address.
+Whatever a decoder does not understand becomes `UnknownEffect`. The field `via` lists the Safes whose
+transactions lead to an effect, outermost first. The bytes do not prove that such a contract is a Safe, so
+people and rules must see its address.
 """
 
 from dataclasses import dataclass
@@ -12,15 +12,15 @@ NETWORK = "the network"
 # The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
 # The year 10000, in Unix seconds.
-FOR_EVER = 253_402_300_800
+FOREVER = 253_402_300_800
 
 
-def end(seconds: int) -> int | None:
+def deadline_or_none(seconds: int) -> int | None:
     """Return a deadline in Unix seconds, or None if it is so late that it never expires."""
-    return seconds if seconds < FOR_EVER else None
+    return seconds if seconds < FOREVER else None
 
 
-class Unreadable(ValueError):
+class DecodeError(ValueError):
     """A decoder cannot decode its input. The message is a noun phrase that describes the input."""
 
 
@@ -42,7 +42,7 @@ class Asset:
 
 
 @dataclass(frozen=True)
-class Pay:
+class PaymentEffect:
     """A payment or a network fee.
 
     `to` is a full address or `NETWORK`, and `payer` is "" for the signing key. `deadline` is the last time at
@@ -60,12 +60,12 @@ class Pay:
 
 
 @dataclass(frozen=True)
-class Allow:
+class AllowanceEffect:
     """An allowance that lets `spender` take an asset from now on.
 
     `amount` is None for everything. `more` means that the amount is added to the existing allowance. `owner`
     is "" for the signing key. `until` is the end of the allowance in Unix seconds, or None if it never ends.
-    `deadline` has the same meaning as in `Pay`.
+    `deadline` has the same meaning as in `PaymentEffect`.
     """
 
     asset: Asset
@@ -79,7 +79,7 @@ class Allow:
 
 
 @dataclass(frozen=True)
-class Call:
+class ContractCallEffect:
     """A call of a contract function that no decoder knows.
 
     `selector` is the start of the call data in hex, and `caller` is "" for the signing key.
@@ -93,7 +93,7 @@ class Call:
 
 
 @dataclass(frozen=True)
-class OwnerChange:
+class OwnerChangeEffect:
     """A change of who controls a Safe.
 
     `added` and `removed` are owners' addresses, or "" for none. `threshold` is the number of owners who must
@@ -109,14 +109,14 @@ class OwnerChange:
 
 
 @dataclass(frozen=True)
-class Text:
+class TextEffect:
     """Untrusted text that is signed. It is shown to approvers and has no known effect on a chain."""
 
     text: str
 
 
 @dataclass(frozen=True)
-class Unknown:
+class UnknownEffect:
     """Content that could not be decoded, which `why` describes.
 
     `forbidden` means that the content could give away an account. A node then signs it only under a rule that
@@ -128,5 +128,5 @@ class Unknown:
     via: tuple[str, ...] = ()
 
 
-Action = Pay | Allow | Call | OwnerChange | Unknown
-Effect = Action | Text
+Action = PaymentEffect | AllowanceEffect | ContractCallEffect | OwnerChangeEffect | UnknownEffect
+Effect = Action | TextEffect

@@ -11,12 +11,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from chains.confusables import is_visible
-from chains.decoders.effects import Unreadable
+from chains.decoders.effects import DecodeError
 from mpc.message_hash import hash_message
 
-# An integer, a string, an `Address`, bytes, a boolean, a list, or a dict with the members of a struct.
+# An integer, a string, an `ChecksumAddress`, bytes, a boolean, a list, or a dict with the members of a
+# struct.
 Value = Any
 
 _DOMAIN = "EIP712Domain"
@@ -62,55 +63,58 @@ class TypedData:
 
     @classmethod
     def parse(cls, data: bytes) -> "TypedData":
-        """Parse typed data from JSON. Raises `Unreadable` if it is invalid."""
-        document = _object(_json(data), ("types", "domain", "primaryType", "message"))
-        types, primary = _Types(document["types"], document["domain"]), document["primaryType"]
+        """Parse typed data from JSON. Raises `DecodeError` if it is invalid."""
+        document = _expect_object(_parse_json(data), ("types", "domain", "primaryType", "message"))
+        types, primary = _StructTypes(document["types"], document["domain"]), document["primaryType"]
         if not isinstance(primary, str) or primary == _DOMAIN or primary not in types.members:
-            raise Unreadable("typed data whose primaryType is none of its types")
-        encoder = _Reader(types)
-        domain, separator = encoder.struct(_DOMAIN, document["domain"], 0)
-        message, encoded = encoder.struct(primary, document["message"], 0)
+            raise DecodeError("typed data whose primaryType is none of its types")
+        encoder = _StructEncoder(types)
+        domain, separator = encoder.encode_struct(_DOMAIN, document["domain"], 0)
+        message, encoded = encoder.encode_struct(primary, document["message"], 0)
         signed = b"\x19\x01" + _keccak(separator) + _keccak(encoded)
-        return cls(domain, types.text(primary), message, encoded, signed, tuple(encoder.lines))
+        return cls(domain, types.encode_type(primary), message, encoded, signed, tuple(encoder.lines))
 
 
-def _json(data: bytes) -> Value:
+def _parse_json(data: bytes) -> Value:
     """Parse JSON without duplicate keys or floats. Integers of any size pass, as Python writes them."""
     try:
         return json.loads(
-            data.decode(), object_pairs_hook=_unique, parse_float=_no_number, parse_constant=_no_number
+            data.decode(),
+            object_pairs_hook=_reject_duplicate_keys,
+            parse_float=_reject_non_integer,
+            parse_constant=_reject_non_integer,
         )
-    except Unreadable:
+    except DecodeError:
         raise
     except (ValueError, RecursionError):
-        raise Unreadable("typed data that is no JSON") from None
+        raise DecodeError("typed data that is no JSON") from None
 
 
-def _unique(pairs: list[tuple[str, Value]]) -> dict[str, Value]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Value]]) -> dict[str, Value]:
     members = dict(pairs)
     if len(members) != len(pairs):
-        raise Unreadable("typed data that has a name twice")
+        raise DecodeError("typed data that has a name twice")
     return members
 
 
-def _no_number(text: str) -> Value:
-    raise Unreadable("typed data with a number that is no whole one")
+def _reject_non_integer(text: str) -> Value:
+    raise DecodeError("typed data with a number that is no whole one")
 
 
-def _object(value: Value, names: tuple[str, ...]) -> dict[str, Value]:
+def _expect_object(value: Value, names: tuple[str, ...]) -> dict[str, Value]:
     """Return `value`, which must be a dict with exactly the keys `names`."""
     if not isinstance(value, dict):
-        raise Unreadable("typed data with something else where an object belongs")
+        raise DecodeError("typed data with something else where an object belongs")
     expected = set(names)
     if missing := expected - value.keys():
-        raise Unreadable(f"typed data without {min(missing)}")
+        raise DecodeError(f"typed data without {min(missing)}")
     if undeclared := value.keys() - expected:
-        raise Unreadable(f"typed data whose types do not name {ascii(min(undeclared))[:80]}")
+        raise DecodeError(f"typed data whose types do not name {ascii(min(undeclared))[:80]}")
     return value
 
 
 @dataclass(frozen=True)
-class _Member:
+class _StructMember:
     """A member of a struct.
 
     `base` is its type without array suffixes. `sizes` holds the lengths of its array dimensions, innermost
@@ -123,22 +127,22 @@ class _Member:
     sizes: tuple[int | None, ...]
 
 
-class _Types:
+class _StructTypes:
     """The validated struct types of one document, by name."""
 
     def __init__(self, raw: Value, domain: Value) -> None:
         if not isinstance(raw, dict) or not isinstance(domain, dict) or len(raw) > _MAX_TYPES:
-            raise Unreadable(f"typed data without domain and up to {_MAX_TYPES} types")
+            raise DecodeError(f"typed data without domain and up to {_MAX_TYPES} types")
         fields = [{"name": name, "type": type} for name, type in _DOMAIN_FIELDS.items() if name in domain]
-        self.members = {name: _members(name, each) for name, each in ({_DOMAIN: fields} | raw).items()}
+        self.members = {name: _parse_members(name, each) for name, each in ({_DOMAIN: fields} | raw).items()}
         if any(_DOMAIN_FIELDS.get(each.name) != each.type for each in self.members[_DOMAIN]):
-            raise Unreadable("typed data with a domain that is none of EIP-712")
+            raise DecodeError("typed data with a domain that is none of EIP-712")
         for member in (member for members in self.members.values() for member in members):
-            if member.base not in _ATOMS and member.base not in self.members:
-                raise Unreadable(f"typed data that lacks the type {member.base}")
+            if member.base not in _ATOMIC_ENCODERS and member.base not in self.members:
+                raise DecodeError(f"typed data that lacks the type {member.base}")
         self._hashes: dict[str, bytes] = {}
 
-    def text(self, name: str) -> str:
+    def encode_type(self, name: str) -> str:
         """Return a struct's type string: the struct, then all structs that it uses, sorted (encodeType)."""
         used, pending = {name}, [name]
         while pending:
@@ -150,89 +154,91 @@ class _Types:
             for each in (name, *sorted(used - {name}))
         )
 
-    def hash(self, name: str) -> bytes:
+    def type_hash(self, name: str) -> bytes:
         if name not in self._hashes:
-            self._hashes[name] = _keccak(self.text(name).encode())
+            self._hashes[name] = _keccak(self.encode_type(name).encode())
         return self._hashes[name]
 
 
-def _members(struct: str, raw: Value) -> tuple[_Member, ...]:
-    if not _NAME.fullmatch(struct) or struct in _ATOMS or not isinstance(raw, list):
-        raise Unreadable("typed data with a type that is no struct")
+def _parse_members(struct: str, raw: Value) -> tuple[_StructMember, ...]:
+    if not _NAME.fullmatch(struct) or struct in _ATOMIC_ENCODERS or not isinstance(raw, list):
+        raise DecodeError("typed data with a type that is no struct")
     members = {}
     for entry in raw:
-        field = _object(entry, ("name", "type"))
+        field = _expect_object(entry, ("name", "type"))
         name, type = (field[part] if isinstance(field[part], str) else "" for part in ("name", "type"))
         parts = _TYPE.fullmatch(type)
         if not parts or not _NAME.fullmatch(name) or name in members:
-            raise Unreadable(f"typed data with a field of {struct} that no struct has")
+            raise DecodeError(f"typed data with a field of {struct} that no struct has")
         sizes = tuple(int(size) if size else None for size in re.findall(r"\[([0-9]*)\]", parts[2]))
-        members[name] = _Member(name, type, parts[1], sizes)
+        members[name] = _StructMember(name, type, parts[1], sizes)
     return tuple(members.values())
 
 
-class _Reader:
+class _StructEncoder:
     """An encoder for the values of typed data, which also collects their display in `lines`."""
 
-    def __init__(self, types: _Types) -> None:
+    def __init__(self, types: _StructTypes) -> None:
         self.lines: list[str] = []
         self._types = types
 
-    def struct(self, type: str, raw: Value, depth: int, name: str = "") -> tuple[dict[str, Value], bytes]:
+    def encode_struct(
+        self, type: str, raw: Value, depth: int, name: str = ""
+    ) -> tuple[dict[str, Value], bytes]:
         """Return a struct's members by name, and its type hash followed by encodeData."""
         members = self._types.members[type]
-        self._say(depth, name or type, "")
-        raw = _without_old_name(raw) if type == "SafeTx" else raw
-        fields = _object(raw, tuple(each.name for each in members))
-        values, encoded = {}, [self._types.hash(type)]
+        self._add_line(depth, name or type, "")
+        raw = _drop_data_gas_alias(raw) if type == "SafeTx" else raw
+        fields = _expect_object(raw, tuple(each.name for each in members))
+        values, encoded = {}, [self._types.type_hash(type)]
         for each in members:
-            values[each.name], word = self._value(
+            values[each.name], word = self._encode_value(
                 each.name, each.base, each.sizes, fields[each.name], depth + 1
             )
             encoded.append(word)
         return values, b"".join(encoded)
 
-    def _value(
+    def _encode_value(
         self, name: str, base: str, sizes: tuple[int | None, ...], raw: Value, depth: int
     ) -> tuple[Value, bytes]:
         """Return a parsed value and its 32-byte encoding."""
         if depth > _MAX_DEPTH:
-            raise Unreadable(f"typed data nested deeper than {_MAX_DEPTH} levels")
+            raise DecodeError(f"typed data nested deeper than {_MAX_DEPTH} levels")
         if sizes:
             if not isinstance(raw, list) or sizes[-1] not in (None, len(raw)):
-                raise Unreadable(f"typed data whose {name} is no such list")
-            self._say(depth, name, "" if raw else "none")
+                raise DecodeError(f"typed data whose {name} is no such list")
+            self._add_line(depth, name, "" if raw else "none")
             entries = [
-                self._value(f"{position}", base, sizes[:-1], each, depth + 1)
+                self._encode_value(f"{position}", base, sizes[:-1], each, depth + 1)
                 for position, each in enumerate(raw, start=1)
             ]
             return [value for value, _ in entries], _keccak(b"".join(word for _, word in entries))
-        if base not in _ATOMS:
-            values, encoded = self.struct(base, raw, depth, name)
+        if base not in _ATOMIC_ENCODERS:
+            values, encoded = self.encode_struct(base, raw, depth, name)
             return values, _keccak(encoded)
-        result = _ATOMS[base](raw)
+        result = _ATOMIC_ENCODERS[base](raw)
         if result is None:
-            raise Unreadable(f"typed data whose {name} is no {base}")
+            raise DecodeError(f"typed data whose {name} is no {base}")
         value, word = result
-        self._say(depth, name, _shown(value))
+        self._add_line(depth, name, _format_value(value))
         return value, word
 
-    def _say(self, depth: int, name: str, value: str) -> None:
+    def _add_line(self, depth: int, name: str, value: str) -> None:
         self.lines.append(f"{'  ' * depth}{name}:{' ' * bool(value)}{value}")
 
 
-def _without_old_name(raw: Value) -> Value:
+def _drop_data_gas_alias(raw: Value) -> Value:
     """Remove `dataGas`, the old name under which safe-eth-py repeats a Safe transaction's `baseGas`."""
     if isinstance(raw, dict) and "baseGas" in raw and raw.get("dataGas") == raw["baseGas"]:
         return {name: value for name, value in raw.items() if name != "dataGas"}
     return raw
 
 
-def _shown(value: Value) -> str:
+def _format_value(value: Value) -> str:
     """Format a value for display. Invisible characters and line breaks in strings are escaped."""
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
-    if isinstance(value, Address):
+    if isinstance(value, ChecksumAddress):
         return value
     return "".join(
         character if is_visible(character) else character.encode("unicode_escape").decode()
@@ -243,14 +249,14 @@ def _shown(value: Value) -> str:
 # Each of the following encoders converts a JSON value to the parsed value and its 32-byte encoding. It
 # returns None if the value does not have the type.
 
-_Found = tuple[Value, bytes] | None
+_Encoded = tuple[Value, bytes] | None
 
 
-class Address(str):
+class ChecksumAddress(str):
     """A full EVM address with its EIP-55 checksum."""
 
 
-def _integer(bits: int, signed: bool, raw: Value) -> _Found:
+def _encode_integer(bits: int, signed: bool, raw: Value) -> _Encoded:
     """Encode an integer that is given as a JSON number, a decimal string or a hex string."""
     if isinstance(raw, str) and _NUMBER.fullmatch(raw):
         raw = int(raw, 16 if raw.startswith("0x") else 10)
@@ -260,44 +266,48 @@ def _integer(bits: int, signed: bool, raw: Value) -> _Found:
     return raw, (raw % 2**256).to_bytes(_WORD)
 
 
-def _hex(raw: Value) -> bytes | None:
+def _parse_hex(raw: Value) -> bytes | None:
     """Parse a hex string. The prefix 0x is required, because some wallets treat other strings as text."""
     whole = isinstance(raw, str) and len(raw) % 2 == 0 and _HEX.fullmatch(raw)
     return bytes.fromhex(raw[2:]) if whole else None
 
 
-def _fixed(size: int, raw: Value) -> _Found:
-    data = _hex(raw)
+def _encode_fixed_bytes(size: int, raw: Value) -> _Encoded:
+    data = _parse_hex(raw)
     return (data, data.ljust(_WORD, b"\0")) if data is not None and len(data) == size else None
 
 
-def _bytes(raw: Value) -> _Found:
-    data = _hex(raw)
+def _encode_bytes(raw: Value) -> _Encoded:
+    data = _parse_hex(raw)
     return None if data is None else (data, _keccak(data))
 
 
-def _address(raw: Value) -> _Found:
-    data = _hex(raw)
-    return (Address(evm_address(data)), data.rjust(_WORD, b"\0")) if data and len(data) == 20 else None
+def _encode_address(raw: Value) -> _Encoded:
+    data = _parse_hex(raw)
+    return (
+        (ChecksumAddress(evm_checksum_address(data)), data.rjust(_WORD, b"\0"))
+        if data and len(data) == 20
+        else None
+    )
 
 
-def _boolean(raw: Value) -> _Found:
+def _encode_bool(raw: Value) -> _Encoded:
     return (raw, bytes(_WORD - 1) + bytes([raw])) if isinstance(raw, bool) else None
 
 
-def _text(raw: Value) -> _Found:
+def _encode_string(raw: Value) -> _Encoded:
     try:
         return (raw, _keccak(raw.encode())) if isinstance(raw, str) else None
     except UnicodeEncodeError:
         return None
 
 
-_ATOMS: Mapping[str, Callable[[Value], _Found]] = {
-    "address": _address,
-    "bool": _boolean,
-    "bytes": _bytes,
-    "string": _text,
-    **{f"bytes{size}": partial(_fixed, size) for size in range(1, _WORD + 1)},
-    **{f"uint{bits}": partial(_integer, bits, False) for bits in range(8, 257, 8)},
-    **{f"int{bits}": partial(_integer, bits, True) for bits in range(8, 257, 8)},
+_ATOMIC_ENCODERS: Mapping[str, Callable[[Value], _Encoded]] = {
+    "address": _encode_address,
+    "bool": _encode_bool,
+    "bytes": _encode_bytes,
+    "string": _encode_string,
+    **{f"bytes{size}": partial(_encode_fixed_bytes, size) for size in range(1, _WORD + 1)},
+    **{f"uint{bits}": partial(_encode_integer, bits, False) for bits in range(8, 257, 8)},
+    **{f"int{bits}": partial(_encode_integer, bits, True) for bits in range(8, 257, 8)},
 }

@@ -9,10 +9,18 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from chains.confusables import visible_text
-from chains.decoders.effects import UNLIMITED, Allow, Asset, Effect, Pay, Unknown, end
-from chains.decoders.eip712 import Address, TypedData, Value
-from chains.decoders.evm_contracts import Caller, permit_deadline, safe_transaction
-from chains.evm_networks import spoken
+from chains.decoders.effects import (
+    UNLIMITED,
+    AllowanceEffect,
+    Asset,
+    Effect,
+    PaymentEffect,
+    UnknownEffect,
+    deadline_or_none,
+)
+from chains.decoders.eip712 import ChecksumAddress, TypedData, Value
+from chains.decoders.evm_contracts import ContractCaller, decode_safe_transaction, permit_deadline
+from chains.evm_networks import display_name
 
 # Permit2 has this address on nearly all chains (Uniswap/permit2). Permits for another address are reported as
 # unknown.
@@ -21,47 +29,49 @@ _PERMIT2_UNLIMITED = 2**160 - 1
 
 
 @dataclass(frozen=True)
-class _Signed:
+class _Eip712Context:
     """The chain and contract for which typed data is signed. `signer` is the address of the signing key."""
 
     chain: str
-    contract: Address
+    contract: ChecksumAddress
     signer: str
     legacy: bool
 
     def token(self) -> Asset:
         return Asset(self.chain, self.contract)
 
-    def of(self, owner: str) -> str:
+    def owner_field(self, owner: str) -> str:
         """Return `owner` as effects store it, which is "" for the signing key itself."""
         return "" if owner == self.signer else str(owner)
 
 
-def effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
+def decode_effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
     """Yield the effects of typed data, at least one. `signer` is the address of the signing key."""
     domain, name = data.domain, data.type.partition("(")[0]
     chain = f"chain {domain['chainId']}" if "chainId" in domain else "any chain"
     contract = domain.get("verifyingContract")
-    decoder = _KNOWN.get(data.type, _transfer_from if _TRANSFER_FROM.fullmatch(data.type) else None)
+    decoder = _DECODERS.get(
+        data.type, _decode_permit2_transfer if _TRANSFER_FROM.fullmatch(data.type) else None
+    )
     decoded: list[Effect] = []
-    if decoder and contract and (decoder not in _OF_PERMIT2 or contract == _PERMIT2):
-        decoded += decoder(_Signed(chain, contract, signer, legacy), data.message)
+    if decoder and contract and (decoder not in _PERMIT2_DECODERS or contract == _PERMIT2):
+        decoded += decoder(_Eip712Context(chain, contract, signer, legacy), data.message)
     # A known type can also yield nothing, such as a batch permit with an empty list of tokens.
     if not decoded:
-        unknown = f"typed data ({name}) for {contract or 'any contract'} on {spoken(chain)}"
-        warning = _hidden(name, data.message)
-        yield Unknown(f"{unknown}{warning}", forbidden=bool(warning))
+        unknown = f"typed data ({name}) for {contract or 'any contract'} on {display_name(chain)}"
+        warning = _blind_signing_warning(name, data.message)
+        yield UnknownEffect(f"{unknown}{warning}", forbidden=bool(warning))
         # An ERC-4337 operation of a Safe. Its type differs between versions of the module.
         safe, call = data.message.get("safe"), data.message.get("callData")
-        if name == "SafeOp" and isinstance(safe, Address) and isinstance(call, bytes):
-            yield from Caller(chain).dangers(safe, call)
+        if name == "SafeOp" and isinstance(safe, ChecksumAddress) and isinstance(call, bytes):
+            yield from ContractCaller(chain).find_safe_takeovers(safe, call)
         return
     if "chainId" not in domain:
-        yield Unknown("it names no chain, so that it counts on every one")
+        yield UnknownEffect("it names no chain, so that it counts on every one")
     yield from decoded
 
 
-def _hidden(name: str, message: Mapping[str, Value]) -> str:
+def _blind_signing_warning(name: str, message: Mapping[str, Value]) -> str:
     """Return a warning if the message may stand for any permit or payment, or else "".
 
     Contract accounts sign digests in their own name. A Safe that owns another Safe signs that Safe's
@@ -77,15 +87,15 @@ def _hidden(name: str, message: Mapping[str, Value]) -> str:
     return ""
 
 
-_Known = Callable[[_Signed, Mapping[str, Value]], Iterator[Effect]]
-_KNOWN: dict[str, _Known] = {}
+_MessageDecoder = Callable[[_Eip712Context, Mapping[str, Value]], Iterator[Effect]]
+_DECODERS: dict[str, _MessageDecoder] = {}
 
 
-def _typed(*types: str) -> Callable[[_Known], _Known]:
+def _decodes(*types: str) -> Callable[[_MessageDecoder], _MessageDecoder]:
     """Return a decorator that registers a decoder for messages with these EIP-712 type strings."""
 
-    def register(decoder: _Known) -> _Known:
-        _KNOWN.update(dict.fromkeys(types, decoder))
+    def register(decoder: _MessageDecoder) -> _MessageDecoder:
+        _DECODERS.update(dict.fromkeys(types, decoder))
         return decoder
 
     return register
@@ -94,35 +104,37 @@ def _typed(*types: str) -> Callable[[_Known], _Known]:
 # Tokens
 
 
-@_typed("Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)")
-def _permit(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+@_decodes("Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)")
+def _decode_permit(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the allowance that an ERC-2612 permit grants."""
-    owner, deadline = signed.of(message["owner"]), permit_deadline(message["deadline"])
-    yield Allow(signed.token(), message["value"], message["spender"], owner=owner, deadline=deadline)
+    owner, deadline = signed.owner_field(message["owner"]), permit_deadline(message["deadline"])
+    yield AllowanceEffect(
+        signed.token(), message["value"], message["spender"], owner=owner, deadline=deadline
+    )
 
 
-@_typed("Permit(address holder,address spender,uint256 nonce,uint256 expiry,bool allowed)")
-def _all_or_nothing(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+@_decodes("Permit(address holder,address spender,uint256 nonce,uint256 expiry,bool allowed)")
+def _decode_dai_permit(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the allowance of a DAI permit, which predates ERC-2612 and is either unlimited or zero.
 
     An expiry of 0 means that the permit never expires.
     """
-    amount, owner = UNLIMITED if message["allowed"] else 0, signed.of(message["holder"])
+    amount, owner = UNLIMITED if message["allowed"] else 0, signed.owner_field(message["holder"])
     deadline = permit_deadline(message["expiry"])
-    yield Allow(signed.token(), amount, message["spender"], owner=owner, deadline=deadline)
+    yield AllowanceEffect(signed.token(), amount, message["spender"], owner=owner, deadline=deadline)
 
 
-@_typed(
+@_decodes(
     *(
         f"{name}WithAuthorization(address from,address to,uint256 value,uint256 validAfter,"
         "uint256 validBefore,bytes32 nonce)"
         for name in ("Transfer", "Receive")
     )
 )
-def _transfer(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_transfer_authorization(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the payment that an ERC-3009 authorization allows."""
-    payer, deadline = signed.of(message["from"]), end(message["validBefore"])
-    yield Pay(signed.token(), message["value"], message["to"], payer, deadline)
+    payer, deadline = signed.owner_field(message["from"]), deadline_or_none(message["validBefore"])
+    yield PaymentEffect(signed.token(), message["value"], message["to"], payer, deadline)
 
 
 # Permit2, a contract that can transfer every token for which the owner has approved it
@@ -135,39 +147,42 @@ _TRANSFER_FROM = re.compile(
 )
 
 
-@_typed(
+@_decodes(
     f"PermitSingle(PermitDetails details,address spender,uint256 sigDeadline){_DETAILS}",
     f"PermitBatch(PermitDetails[] details,address spender,uint256 sigDeadline){_DETAILS}",
 )
-def _allowances(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
-    for details in _several(message["details"]):
+def _decode_permit2_allowances(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+    for details in _as_list(message["details"]):
         amount = UNLIMITED if details["amount"] == _PERMIT2_UNLIMITED else details["amount"]
         # Expiration 0 means the block in which the permit is submitted (Allowance.updateAll), and the
         # spender may choose any block up to the signature's deadline.
-        until, deadline = end(details["expiration"] or message["sigDeadline"]), end(message["sigDeadline"])
+        until, deadline = (
+            deadline_or_none(details["expiration"] or message["sigDeadline"]),
+            deadline_or_none(message["sigDeadline"]),
+        )
         token = Asset(signed.chain, details["token"])
-        yield Allow(token, amount, message["spender"], until=until, deadline=deadline)
+        yield AllowanceEffect(token, amount, message["spender"], until=until, deadline=deadline)
 
 
-def _transfer_from(context: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_permit2_transfer(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the one-time allowances of a Permit2 signature transfer. A witness is reported as unknown."""
-    for permission in _several(message["permitted"]):
-        token, until = Asset(context.chain, permission["token"]), end(message["deadline"])
-        yield Allow(token, permission["amount"], message["spender"], until=until)
+    for permission in _as_list(message["permitted"]):
+        token, until = Asset(context.chain, permission["token"]), deadline_or_none(message["deadline"])
+        yield AllowanceEffect(token, permission["amount"], message["spender"], until=until)
     if len(message) > len(("permitted", "spender", "nonce", "deadline")):
-        yield Unknown(f"what {message['spender']} has to do for it ({', '.join([*message][4:])})")
+        yield UnknownEffect(f"what {message['spender']} has to do for it ({', '.join([*message][4:])})")
 
 
-def _several(value: Value) -> list[Value]:
+def _as_list(value: Value) -> list[Value]:
     return value if isinstance(value, list) else [value]
 
 
-_OF_PERMIT2 = (_allowances, _transfer_from)
+_PERMIT2_DECODERS = (_decode_permit2_allowances, _decode_permit2_transfer)
 
 # Safe
 
 
-@_typed(
+@_decodes(
     *(
         f"SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 {gas},"
         "uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)"
@@ -175,19 +190,19 @@ _OF_PERMIT2 = (_allowances, _transfer_from)
         for gas in ("dataGas", "baseGas")
     )
 )
-def _safe(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_safe_transaction(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the effects of a Safe transaction that the key signs as one of the Safe's owners."""
-    yield from safe_transaction(
-        Caller(signed.chain, legacy=signed.legacy),
+    yield from decode_safe_transaction(
+        ContractCaller(signed.chain, legacy=signed.legacy),
         signed.contract,
-        _number(message["to"]),
+        _address_to_int(message["to"]),
         message["value"],
         message["data"],
         message["operation"],
         message["gasPrice"],
-        _number(message["refundReceiver"]),
+        _address_to_int(message["refundReceiver"]),
     )
 
 
-def _number(account: Address) -> int:
+def _address_to_int(account: ChecksumAddress) -> int:
     return int(account, 16)

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from chains.decoders import rlp
-from chains.decoders.effects import NETWORK, Effect, Pay, Unknown, Unreadable
-from chains.decoders.evm_contracts import Caller, address, coin
-from chains.evm_networks import spoken
+from chains.decoders.effects import NETWORK, DecodeError, Effect, PaymentEffect, UnknownEffect
+from chains.decoders.evm_contracts import ContractCaller, format_address, native_coin
+from chains.evm_networks import display_name
 from mpc.signing import Signature
 
 _LEGACY = 0
@@ -26,11 +26,11 @@ _FIELDS: Mapping[int, tuple[str, ...]] = {
     4: (*_SINCE_1559, "authorizations"),
 }
 _MAX_NUMBER, _HASH, _ACCOUNT = 32, 32, 20
-_GAS_OF_A_BLOB = 2**17
+_GAS_PER_BLOB = 2**17
 
 
 @dataclass(frozen=True)
-class Transaction:
+class EvmTransaction:
     """An unsigned EVM transaction.
 
     `gas_price` and `blob_price` are the maximum prices per unit of gas. An empty `to` creates a contract.
@@ -46,14 +46,14 @@ class Transaction:
     data: bytes
     chain_id: int | None = None
     tip: int = 0
-    access_list: tuple[rlp.Item, ...] = ()
+    access_list: tuple[rlp.RlpItem, ...] = ()
     blob_price: int = 0
     blobs: tuple[bytes, ...] = ()
     authorizations: tuple[tuple[bytes, ...], ...] = ()
 
     @classmethod
-    def parse(cls, message: bytes) -> "Transaction":
-        """Parse an unsigned transaction. Raises `Unreadable` unless it is in its canonical encoding.
+    def parse(cls, message: bytes) -> "EvmTransaction":
+        """Parse an unsigned transaction. Raises `DecodeError` unless it is in its canonical encoding.
 
         If two encodings were accepted, approvers could see one transaction and sign another (R34).
         """
@@ -64,11 +64,13 @@ class Transaction:
             # EIP-155 appends two empty items in place of the signature.
             items = items[:-2]
         if isinstance(items, bytes) or len(items) != len(names):
-            raise Unreadable("no transaction of Ethereum")
-        fields = {name: _READ.get(name, _number)(item) for name, item in zip(names, items, strict=True)}
+            raise DecodeError("no transaction of Ethereum")
+        fields = {
+            name: _FIELD_PARSERS.get(name, _parse_uint)(item) for name, item in zip(names, items, strict=True)
+        }
         parsed = cls(type, **fields)
         if parsed.encode() != message:
-            raise Unreadable("a transaction in another form than Ethereum's")
+            raise DecodeError("a transaction in another form than Ethereum's")
         return parsed
 
     def encode(self) -> bytes:
@@ -91,64 +93,70 @@ class Transaction:
 
     def _encode(self, *end: int) -> bytes:
         fields = [*(getattr(self, name) for name in _FIELDS[self.type]), *end]
-        items = [rlp.integer(each) if isinstance(each, int) else each for each in fields]
+        items = [rlp.encode_integer(each) if isinstance(each, int) else each for each in fields]
         return (bytes([self.type]) if self.type else b"") + rlp.encode(items)
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""
         chain = "any chain" if self.chain_id is None else f"chain {self.chain_id}"
         if self.chain_id is None:
-            yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
+            yield UnknownEffect("it names no chain, so that it can be sent on every one (EIP-155)")
         if self.to:
-            yield from Caller(chain, legacy=legacy).call(self.to, self.value, self.data)
+            yield from ContractCaller(chain, legacy=legacy).decode_call(self.to, self.value, self.data)
         else:
-            yield Unknown(f"a new contract on {spoken(chain)}, which has {len(self.data)} bytes of code")
+            yield UnknownEffect(
+                f"a new contract on {display_name(chain)}, which has {len(self.data)} bytes of code"
+            )
             if self.value:
-                yield Pay(coin(chain), self.value, "that contract")
+                yield PaymentEffect(native_coin(chain), self.value, "that contract")
         for _, contract, *_ in self.authorizations:
-            what = f"an account on {spoken(chain)} is handed to the contract {address(contract)}"
-            yield Unknown(f"{what} (EIP-7702)")
+            what = f"an account on {display_name(chain)} is handed to the contract {format_address(contract)}"
+            yield UnknownEffect(f"{what} (EIP-7702)")
         if self.blobs:
-            yield Unknown(f"{len(self.blobs)} blobs of data, of which it has only the hashes (EIP-4844)")
-        blobs = len(self.blobs) * _GAS_OF_A_BLOB * self.blob_price
-        yield Pay(coin(chain), self.gas * self.gas_price + blobs, NETWORK)
+            yield UnknownEffect(
+                f"{len(self.blobs)} blobs of data, of which it has only the hashes (EIP-4844)"
+            )
+        blobs = len(self.blobs) * _GAS_PER_BLOB * self.blob_price
+        yield PaymentEffect(native_coin(chain), self.gas * self.gas_price + blobs, NETWORK)
 
 
-def _number(item: rlp.Item) -> int:
-    return int.from_bytes(_bytes(item, *range(_MAX_NUMBER + 1)))
+def _parse_uint(item: rlp.RlpItem) -> int:
+    return int.from_bytes(_parse_bytes(item, *range(_MAX_NUMBER + 1)))
 
 
-def _bytes(item: rlp.Item, *sizes: int) -> bytes:
+def _parse_bytes(item: rlp.RlpItem, *sizes: int) -> bytes:
     """Return an RLP item that must be a byte string, and must have one of `sizes` if any are given."""
     if not isinstance(item, bytes) or (sizes and len(item) not in sizes):
-        raise Unreadable("a transaction with a field that Ethereum's have not")
+        raise DecodeError("a transaction with a field that Ethereum's have not")
     return item
 
 
-def _list(item: rlp.Item, parse_entry: Callable[[rlp.Item], Any], size: int | None = None) -> tuple[Any, ...]:
+def _parse_list(
+    item: rlp.RlpItem, parse_entry: Callable[[rlp.RlpItem], Any], size: int | None = None
+) -> tuple[Any, ...]:
     """Parse each entry of an RLP list with `parse_entry`. `size` is the required length, if any."""
     if isinstance(item, bytes) or size not in (None, len(item)):
-        raise Unreadable("a transaction with a field that Ethereum's have not")
+        raise DecodeError("a transaction with a field that Ethereum's have not")
     return tuple(map(parse_entry, item))
 
 
-def _access(item: rlp.Item) -> tuple[Any, ...]:
+def _parse_access_entry(item: rlp.RlpItem) -> tuple[Any, ...]:
     """Parse an access list entry: an account and storage keys. It prepays gas and has no other effect."""
-    account, keys = _list(item, lambda part: part, 2)
-    return _bytes(account, _ACCOUNT), _list(keys, lambda key: _bytes(key, _HASH))
+    account, keys = _parse_list(item, lambda part: part, 2)
+    return _parse_bytes(account, _ACCOUNT), _parse_list(keys, lambda key: _parse_bytes(key, _HASH))
 
 
-def _authorization(item: rlp.Item) -> tuple[bytes, ...]:
+def _parse_authorization(item: rlp.RlpItem) -> tuple[bytes, ...]:
     """Parse an EIP-7702 authorization: chain id, contract, nonce and three signature values."""
-    parts = _list(item, _bytes, 6)
-    _bytes(parts[1], _ACCOUNT)
+    parts = _parse_list(item, _parse_bytes, 6)
+    _parse_bytes(parts[1], _ACCOUNT)
     return parts
 
 
-_READ: Mapping[str, Callable[[rlp.Item], Any]] = {
-    "to": lambda item: _bytes(item, 0, _ACCOUNT),
-    "data": _bytes,
-    "access_list": lambda item: _list(item, _access),
-    "blobs": lambda item: _list(item, lambda each: _bytes(each, _HASH)),
-    "authorizations": lambda item: _list(item, _authorization),
+_FIELD_PARSERS: Mapping[str, Callable[[rlp.RlpItem], Any]] = {
+    "to": lambda item: _parse_bytes(item, 0, _ACCOUNT),
+    "data": _parse_bytes,
+    "access_list": lambda item: _parse_list(item, _parse_access_entry),
+    "blobs": lambda item: _parse_list(item, lambda each: _parse_bytes(each, _HASH)),
+    "authorizations": lambda item: _parse_list(item, _parse_authorization),
 }

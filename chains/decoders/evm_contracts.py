@@ -5,19 +5,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from chains import evm_networks
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from chains.decoders import solidity_abi
 from chains.decoders.effects import (
-    FOR_EVER,
+    FOREVER,
     Action,
-    Allow,
+    AllowanceEffect,
     Asset,
-    Call,
-    OwnerChange,
-    Pay,
-    Unknown,
-    Unreadable,
-    end,
+    ContractCallEffect,
+    DecodeError,
+    OwnerChangeEffect,
+    PaymentEffect,
+    UnknownEffect,
+    deadline_or_none,
 )
 from mpc.message_hash import hash_message
 
@@ -38,24 +38,24 @@ _MULTI_SEND_150 = {
 # The maximum nesting of Safes that own Safes. It is more than people use, and far below Python's recursion
 # limit.
 _MAX_DEPTH = 4
-_SELECTOR = 4
+_SELECTOR_SIZE = 4
 # A Safe's other operation, 1 (DELEGATECALL), lets foreign code do anything with the account.
-_PLAIN_CALL = 0
-_MANY = hash_message("keccak256", b"multiSend(bytes)")[:_SELECTOR]
+_OPERATION_CALL = 0
+_MULTI_SEND_SELECTOR = hash_message("keccak256", b"multiSend(bytes)")[:_SELECTOR_SIZE]
 
 
-def address(account: bytes | int) -> str:
+def format_address(account: bytes | int) -> str:
     """Format an account, given as bytes or as an integer, as a full address with its EIP-55 checksum."""
-    return evm_address(account if isinstance(account, bytes) else account.to_bytes(20))
+    return evm_checksum_address(account if isinstance(account, bytes) else account.to_bytes(20))
 
 
-def coin(chain: str) -> Asset:
+def native_coin(chain: str) -> Asset:
     """Return the native coin of an EVM chain, which always has 18 decimals."""
-    return Asset(chain, symbol=evm_networks.symbol(chain), decimals=18)
+    return Asset(chain, symbol=evm_networks.native_symbol(chain), decimals=18)
 
 
 @dataclass(frozen=True)
-class Caller:
+class ContractCaller:
     """The account on whose behalf contract calls are decoded.
 
     `account` is "" for the signing key. `depth` is the number of Safes through which the key acts. `native`
@@ -69,155 +69,183 @@ class Caller:
     native: Asset | None = None
     legacy: bool = False
 
-    def call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Action]:
+    def decode_call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Action]:
         """Yield all effects of one call to the account `to`."""
-        contract, selector = address(to), data[:_SELECTOR]
+        contract, selector = format_address(to), data[:_SELECTOR_SIZE]
         if value or not data:
-            yield Pay(self.native or coin(self.chain), value, contract, self.account)
+            yield PaymentEffect(self.native or native_coin(self.chain), value, contract, self.account)
         if not data:
             return
         types, decoder = _FUNCTIONS.get(selector, ((), None))
         try:
-            arguments = solidity_abi.arguments(types, data[_SELECTOR:]) if decoder else None
-        except Unreadable:
+            arguments = solidity_abi.decode_arguments(types, data[_SELECTOR_SIZE:]) if decoder else None
+        except DecodeError:
             arguments = None
         if decoder is None or arguments is None:
-            yield Call(self.chain, contract, selector.hex(), self.account)
-            yield from self.dangers(contract, data)
+            yield ContractCallEffect(self.chain, contract, selector.hex(), self.account)
+            yield from self.find_safe_takeovers(contract, data)
         else:
             yield from decoder(self, contract, *arguments)
 
-    def dangers(self, contract: str, data: bytes) -> Iterator[Action]:
+    def find_safe_takeovers(self, contract: str, data: bytes) -> Iterator[Action]:
         """Yield the ways in which a call that is not fully decoded could take over a Safe or change its
         owners.
 
         Contracts accept arguments in many non-canonical forms, and none of them may hide such a change.
         """
-        if data[:_SELECTOR] not in _GUARDED:
+        if data[:_SELECTOR_SIZE] not in _GUARDED:
             return
-        types, decoder = _GUARDED[data[:_SELECTOR]]
+        types, decoder = _GUARDED[data[:_SELECTOR_SIZE]]
         try:
-            arguments = solidity_abi.lenient_arguments(types, data[_SELECTOR:])
-        except Unreadable:
-            yield Unknown(f"a malformed transaction may take Safe {contract} and all that it has", True)
+            arguments = solidity_abi.decode_arguments_leniently(types, data[_SELECTOR_SIZE:])
+        except DecodeError:
+            yield UnknownEffect(f"a malformed transaction may take Safe {contract} and all that it has", True)
             return
         for effect in decoder(self, contract, *arguments):
-            if isinstance(effect, OwnerChange) or (isinstance(effect, Unknown) and effect.forbidden):
+            if isinstance(effect, OwnerChangeEffect) or (
+                isinstance(effect, UnknownEffect) and effect.forbidden
+            ):
                 yield effect
 
 
-_Effects = Callable[..., Iterator[Action]]
-_Table = dict[bytes, tuple[tuple[str, ...], _Effects]]
+_FunctionDecoder = Callable[..., Iterator[Action]]
+_Table = dict[bytes, tuple[tuple[str, ...], _FunctionDecoder]]
 # Decoders by selector: for the functions that are decoded from their canonical form, and for the functions
-# that `Caller.dangers` searches for.
+# that `ContractCaller.find_safe_takeovers` searches for.
 _FUNCTIONS: _Table = {}
 _GUARDED: _Table = {}
 
 
-def _function(signature: str, tables: Iterable[_Table] = (_FUNCTIONS,)) -> Callable[[_Effects], _Effects]:
+def _decodes(
+    signature: str, tables: Iterable[_Table] = (_FUNCTIONS,)
+) -> Callable[[_FunctionDecoder], _FunctionDecoder]:
     """Return a decorator that registers a decoder for the function with this Solidity signature.
 
     The decoder receives the caller, the contract's address and the function's arguments.
     """
     types = tuple(signature.partition("(")[2].rstrip(")").split(","))
 
-    def register(decoder: _Effects) -> _Effects:
+    def register(decoder: _FunctionDecoder) -> _FunctionDecoder:
         for table in tables:
-            table[hash_message("keccak256", signature.encode())[:_SELECTOR]] = types, decoder
+            table[hash_message("keccak256", signature.encode())[:_SELECTOR_SIZE]] = types, decoder
         return decoder
 
     return register
 
 
-_guarded = partial(_function, tables=(_FUNCTIONS, _GUARDED))
-_only_guarded = partial(_function, tables=(_GUARDED,))
+_decodes_and_guards = partial(_decodes, tables=(_FUNCTIONS, _GUARDED))
+_guards = partial(_decodes, tables=(_GUARDED,))
 
 
 def permit_deadline(seconds: int) -> int | None:
     """Return the deadline of an ERC-2612 or DAI permit. Some tokens take 0 to mean that there is none."""
-    return end(seconds or FOR_EVER)
+    return deadline_or_none(seconds or FOREVER)
 
 
 # ERC-20, and the functions of ERC-721 that have the same selectors
 
 
-@_function("transfer(address,uint256)")
-def _transfer(caller: Caller, token: str, to: int, amount: int) -> Iterator[Action]:
-    yield Pay(Asset(caller.chain, token), amount, address(to), caller.account)
+@_decodes("transfer(address,uint256)")
+def _transfer(caller: ContractCaller, token: str, to: int, amount: int) -> Iterator[Action]:
+    yield PaymentEffect(Asset(caller.chain, token), amount, format_address(to), caller.account)
 
 
-@_function("transferFrom(address,address,uint256)")
-def _transfer_from(caller: Caller, token: str, owner: int, to: int, amount: int) -> Iterator[Action]:
-    yield Pay(Asset(caller.chain, token, unsure=True), amount, address(to), address(owner))
+@_decodes("transferFrom(address,address,uint256)")
+def _transfer_from(caller: ContractCaller, token: str, owner: int, to: int, amount: int) -> Iterator[Action]:
+    yield PaymentEffect(
+        Asset(caller.chain, token, unsure=True), amount, format_address(to), format_address(owner)
+    )
 
 
-@_function("approve(address,uint256)")
-def _approve(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Action]:
-    yield Allow(Asset(caller.chain, token, unsure=True), amount, address(spender), owner=caller.account)
+@_decodes("approve(address,uint256)")
+def _approve(caller: ContractCaller, token: str, spender: int, amount: int) -> Iterator[Action]:
+    yield AllowanceEffect(
+        Asset(caller.chain, token, unsure=True), amount, format_address(spender), owner=caller.account
+    )
 
 
-@_function("permit(address,address,uint256,uint256,uint8,bytes32,bytes32)")
+@_decodes("permit(address,address,uint256,uint256,uint8,bytes32,bytes32)")
 def _permit(
-    caller: Caller, token: str, owner: int, spender: int, amount: int, deadline: int, *_signature: int
+    caller: ContractCaller, token: str, owner: int, spender: int, amount: int, deadline: int, *_signature: int
 ) -> Iterator[Action]:
     """Yield the allowance of an ERC-2612 permit, which the owner signed and this call submits."""
     asset = Asset(caller.chain, token)
-    yield Allow(asset, amount, address(spender), owner=address(owner), deadline=permit_deadline(deadline))
+    yield AllowanceEffect(
+        asset,
+        amount,
+        format_address(spender),
+        owner=format_address(owner),
+        deadline=permit_deadline(deadline),
+    )
 
 
-@_function("increaseAllowance(address,uint256)")
-def _increase(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Action]:
-    yield Allow(Asset(caller.chain, token), amount, address(spender), more=True, owner=caller.account)
+@_decodes("increaseAllowance(address,uint256)")
+def _increase_allowance(caller: ContractCaller, token: str, spender: int, amount: int) -> Iterator[Action]:
+    yield AllowanceEffect(
+        Asset(caller.chain, token), amount, format_address(spender), more=True, owner=caller.account
+    )
 
 
 # ERC-721 and ERC-1155
 
 
-@_function("safeTransferFrom(address,address,uint256)")
-def _item(
-    caller: Caller, token: str, owner: int, to: int, number: int, data: bytes = b""
+@_decodes("safeTransferFrom(address,address,uint256)")
+def _transfer_erc721(
+    caller: ContractCaller, token: str, owner: int, to: int, number: int, data: bytes = b""
 ) -> Iterator[Action]:
-    yield from _items(caller, token, owner, to, [number], [1], data)
+    yield from _transfer_erc1155_batch(caller, token, owner, to, [number], [1], data)
 
 
-_function("safeTransferFrom(address,address,uint256,bytes)")(_item)
+_decodes("safeTransferFrom(address,address,uint256,bytes)")(_transfer_erc721)
 
 
-@_function("safeTransferFrom(address,address,uint256,uint256,bytes)")
-def _some(
-    caller: Caller, token: str, owner: int, to: int, number: int, amount: int, data: bytes
+@_decodes("safeTransferFrom(address,address,uint256,uint256,bytes)")
+def _transfer_erc1155(
+    caller: ContractCaller, token: str, owner: int, to: int, number: int, amount: int, data: bytes
 ) -> Iterator[Action]:
-    yield from _items(caller, token, owner, to, [number], [amount], data)
+    yield from _transfer_erc1155_batch(caller, token, owner, to, [number], [amount], data)
 
 
-@_function("safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)")
-def _items(
-    caller: Caller, token: str, owner: int, to: int, numbers: list[int], amounts: list[int], data: bytes
+@_decodes("safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)")
+def _transfer_erc1155_batch(
+    caller: ContractCaller,
+    token: str,
+    owner: int,
+    to: int,
+    numbers: list[int],
+    amounts: list[int],
+    data: bytes,
 ) -> Iterator[Action]:
     # Compliant contracts reject lists of different lengths. Decoding them would hide the rest of the longer
     # list.
     if len(numbers) != len(amounts):
-        yield Unknown(f"a transfer in collection {token} with more items than amounts, or fewer")
+        yield UnknownEffect(f"a transfer in collection {token} with more items than amounts, or fewer")
         return
     if not numbers and not caller.legacy:
-        yield Unknown(f"a call of collection {token} that transfers no item")
+        yield UnknownEffect(f"a call of collection {token} that transfers no item")
     for number, amount in zip(numbers, amounts, strict=True):
-        yield Pay(Asset(caller.chain, token, number=number), amount, address(to), address(owner))
+        yield PaymentEffect(
+            Asset(caller.chain, token, number=number), amount, format_address(to), format_address(owner)
+        )
     if data:
-        yield Unknown(f"{len(data)} bytes that {address(to)} gets with it")
+        yield UnknownEffect(f"{len(data)} bytes that {format_address(to)} gets with it")
 
 
-@_function("setApprovalForAll(address,bool)")
-def _approve_all(caller: Caller, token: str, spender: int, approved: int) -> Iterator[Action]:
-    yield Allow(Asset(caller.chain, token), None if approved else 0, address(spender), owner=caller.account)
+@_decodes("setApprovalForAll(address,bool)")
+def _approve_all(caller: ContractCaller, token: str, spender: int, approved: int) -> Iterator[Action]:
+    yield AllowanceEffect(
+        Asset(caller.chain, token), None if approved else 0, format_address(spender), owner=caller.account
+    )
 
 
 # Safe
 
 
-@_guarded("execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)")
-def _execute(
-    caller: Caller,
+@_decodes_and_guards(
+    "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
+)
+def _exec_transaction(
+    caller: ContractCaller,
     safe: str,
     to: int,
     value: int,
@@ -230,11 +258,11 @@ def _execute(
     refund_to: int,
     _signatures: bytes,
 ) -> Iterator[Action]:
-    yield from safe_transaction(caller, safe, to, value, data, operation, gas_price, refund_to)
+    yield from decode_safe_transaction(caller, safe, to, value, data, operation, gas_price, refund_to)
 
 
-def safe_transaction(
-    caller: Caller,
+def decode_safe_transaction(
+    caller: ContractCaller,
     safe: str,
     to: int,
     value: int,
@@ -246,98 +274,110 @@ def safe_transaction(
     """Yield the effects of a Safe transaction once enough of the Safe's owners have signed it."""
     if caller.depth == _MAX_DEPTH:
         # The inner transaction stays undecoded, and may be a DELEGATECALL.
-        yield Unknown(f"a transaction of Safe {safe} within too many others", forbidden=True)
+        yield UnknownEffect(f"a transaction of Safe {safe} within too many others", forbidden=True)
         return
     inner = replace(caller, account=safe, depth=caller.depth + 1)
-    operations = _operations(inner, operation, to, value, data)
+    operations = _expand_multi_send(inner, operation, to, value, data)
     for each in operations:
-        yield from (replace(effect, via=(safe, *effect.via)) for effect in _operate(inner, *each))
+        yield from (replace(effect, via=(safe, *effect.via)) for effect in _decode_operation(inner, *each))
     if not operations and not caller.legacy:
-        yield Unknown(f"a call of Safe {safe} with an empty batch")
+        yield UnknownEffect(f"a call of Safe {safe} with an empty batch")
     if gas_price:
-        recipient = address(refund_to) if refund_to else "whoever sends it"
-        yield Unknown(f"Safe {safe} pays {recipient} for gas, and nothing here says how much")
+        recipient = format_address(refund_to) if refund_to else "whoever sends it"
+        yield UnknownEffect(f"Safe {safe} pays {recipient} for gas, and nothing here says how much")
 
 
-@_only_guarded("execTransactionFromModule(address,uint256,bytes,uint8)")
-@_only_guarded("execTransactionFromModuleReturnData(address,uint256,bytes,uint8)")
-@_only_guarded("executeUserOp(address,uint256,bytes,uint8)")
-@_only_guarded("executeUserOpWithErrorString(address,uint256,bytes,uint8)")
+@_guards("execTransactionFromModule(address,uint256,bytes,uint8)")
+@_guards("execTransactionFromModuleReturnData(address,uint256,bytes,uint8)")
+@_guards("executeUserOp(address,uint256,bytes,uint8)")
+@_guards("executeUserOpWithErrorString(address,uint256,bytes,uint8)")
 def _execute_as_module(
-    caller: Caller, safe: str, to: int, value: int, data: bytes, operation: int
+    caller: ContractCaller, safe: str, to: int, value: int, data: bytes, operation: int
 ) -> Iterator[Action]:
     """Yield what a Safe does for one of its modules, or for its ERC-4337 module."""
-    yield from safe_transaction(caller, safe, to, value, data, operation, 0, 0)
+    yield from decode_safe_transaction(caller, safe, to, value, data, operation, 0, 0)
 
 
-def _takeover(role: str, _caller: Caller, safe: str, contract: int) -> Iterator[Action]:
-    yield Unknown(f"{role} {address(contract)} may take Safe {safe} and all that it has", forbidden=True)
+def _takeover(role: str, _caller: ContractCaller, safe: str, contract: int) -> Iterator[Action]:
+    yield UnknownEffect(
+        f"{role} {format_address(contract)} may take Safe {safe} and all that it has", forbidden=True
+    )
 
 
 # A module needs no signatures, a fallback handler vouches for any message in the Safe's name (ERC-1271), and
 # Safes up to 1.2.0 can replace their own code.
-_guarded("enableModule(address)")(partial(_takeover, "module"))
-_guarded("setFallbackHandler(address)")(partial(_takeover, "fallback handler"))
-_guarded("changeMasterCopy(address)")(partial(_takeover, "implementation"))
+_decodes_and_guards("enableModule(address)")(partial(_takeover, "module"))
+_decodes_and_guards("setFallbackHandler(address)")(partial(_takeover, "fallback handler"))
+_decodes_and_guards("changeMasterCopy(address)")(partial(_takeover, "implementation"))
 
 
-@_only_guarded("setGuard(address)")
-def _guard(_caller: Caller, safe: str, guard: int) -> Iterator[Action]:
+@_guards("setGuard(address)")
+def _set_guard(_caller: ContractCaller, safe: str, guard: int) -> Iterator[Action]:
     """Yield the danger of a new guard, which can also block its own removal."""
     if guard:
-        yield Unknown(f"guard {address(guard)} may lock Safe {safe} for ever", forbidden=True)
+        yield UnknownEffect(f"guard {format_address(guard)} may lock Safe {safe} for ever", forbidden=True)
 
 
-@_guarded("approveHash(bytes32)")
-@_guarded("signMessage(bytes)")
-def _approve_hash(_caller: Caller, safe: str, _content: int | bytes) -> Iterator[Action]:
-    yield Unknown(f"an approved hash may stand for any transaction of Safe {safe}", forbidden=True)
+@_decodes_and_guards("approveHash(bytes32)")
+@_decodes_and_guards("signMessage(bytes)")
+def _approve_hash(_caller: ContractCaller, safe: str, _content: int | bytes) -> Iterator[Action]:
+    yield UnknownEffect(f"an approved hash may stand for any transaction of Safe {safe}", forbidden=True)
 
 
-@_guarded("addOwnerWithThreshold(address,uint256)")
-def _add_owner(caller: Caller, safe: str, owner: int, threshold: int) -> Iterator[Action]:
-    yield OwnerChange(caller.chain, safe, added=address(owner), threshold=threshold)
+@_decodes_and_guards("addOwnerWithThreshold(address,uint256)")
+def _add_owner(caller: ContractCaller, safe: str, owner: int, threshold: int) -> Iterator[Action]:
+    yield OwnerChangeEffect(caller.chain, safe, added=format_address(owner), threshold=threshold)
 
 
-@_guarded("removeOwner(address,address,uint256)")
-def _remove_owner(caller: Caller, safe: str, _previous: int, owner: int, threshold: int) -> Iterator[Action]:
-    yield OwnerChange(caller.chain, safe, removed=address(owner), threshold=threshold)
+@_decodes_and_guards("removeOwner(address,address,uint256)")
+def _remove_owner(
+    caller: ContractCaller, safe: str, _previous: int, owner: int, threshold: int
+) -> Iterator[Action]:
+    yield OwnerChangeEffect(caller.chain, safe, removed=format_address(owner), threshold=threshold)
 
 
-@_guarded("swapOwner(address,address,address)")
-def _swap_owner(caller: Caller, safe: str, _previous: int, old: int, new: int) -> Iterator[Action]:
-    yield OwnerChange(caller.chain, safe, added=address(new), removed=address(old))
+@_decodes_and_guards("swapOwner(address,address,address)")
+def _swap_owner(caller: ContractCaller, safe: str, _previous: int, old: int, new: int) -> Iterator[Action]:
+    yield OwnerChangeEffect(caller.chain, safe, added=format_address(new), removed=format_address(old))
 
 
-@_guarded("changeThreshold(uint256)")
-def _change_threshold(caller: Caller, safe: str, threshold: int) -> Iterator[Action]:
-    yield OwnerChange(caller.chain, safe, threshold=threshold)
+@_decodes_and_guards("changeThreshold(uint256)")
+def _change_threshold(caller: ContractCaller, safe: str, threshold: int) -> Iterator[Action]:
+    yield OwnerChangeEffect(caller.chain, safe, threshold=threshold)
 
 
-_Operation = tuple[int, int | bytes, int, bytes]
+_SafeOperation = tuple[int, int | bytes, int, bytes]
 
 
-def _operate(safe: Caller, operation: int, to: int | bytes, value: int, data: bytes) -> Iterator[Action]:
-    if operation == _PLAIN_CALL:
-        yield from safe.call(to, value, data)
+def _decode_operation(
+    safe: ContractCaller, operation: int, to: int | bytes, value: int, data: bytes
+) -> Iterator[Action]:
+    if operation == _OPERATION_CALL:
+        yield from safe.decode_call(to, value, data)
     else:
-        why = f"DELEGATECALL: code of {address(to)} may take Safe {safe.account} and all that it has"
-        yield Unknown(why, forbidden=True)
+        why = f"DELEGATECALL: code of {format_address(to)} may take Safe {safe.account} and all that it has"
+        yield UnknownEffect(why, forbidden=True)
 
 
-def _operations(safe: Caller, operation: int, to: int, value: int, data: bytes) -> list[_Operation]:
+def _expand_multi_send(
+    safe: ContractCaller, operation: int, to: int, value: int, data: bytes
+) -> list[_SafeOperation]:
     """Return the operations in a DELEGATECALL to Safe's own MultiSend contract.
 
     Any other operation is returned unchanged, as a list of one.
     """
-    single: list[_Operation] = [(operation, to, value, data)]
-    is_150 = address(to) in _MULTI_SEND_150 and not safe.legacy
-    if operation == _PLAIN_CALL or not (is_150 or address(to) in _MULTI_SEND) or not data.startswith(_MANY):
+    single: list[_SafeOperation] = [(operation, to, value, data)]
+    is_150 = format_address(to) in _MULTI_SEND_150 and not safe.legacy
+    if (
+        operation == _OPERATION_CALL
+        or not (is_150 or format_address(to) in _MULTI_SEND)
+        or not data.startswith(_MULTI_SEND_SELECTOR)
+    ):
         return single
     try:
-        (packed,) = solidity_abi.arguments(("bytes",), data[_SELECTOR:])
-        steps = list(_unpacked(packed)) if isinstance(packed, bytes) else single
-    except Unreadable:
+        (packed,) = solidity_abi.decode_arguments(("bytes",), data[_SELECTOR_SIZE:])
+        steps = list(_unpack_multi_send(packed)) if isinstance(packed, bytes) else single
+    except DecodeError:
         return single
     safe_account = int(safe.account, 16)
     return [
@@ -346,7 +386,7 @@ def _operations(safe: Caller, operation: int, to: int, value: int, data: bytes) 
     ]
 
 
-def _unpacked(packed: bytes) -> Iterator[_Operation]:
+def _unpack_multi_send(packed: bytes) -> Iterator[_SafeOperation]:
     """Yield the operations in MultiSend's packed encoding.
 
     Each entry consists of operation (1 byte), recipient (20), value (32), data length (32) and data.
@@ -356,7 +396,7 @@ def _unpacked(packed: bytes) -> Iterator[_Operation]:
         start = offset + 85
         end = start + int.from_bytes(packed[offset + 53 : start])
         if end > len(packed):
-            raise Unreadable("a transaction that is cut off")
+            raise DecodeError("a transaction that is cut off")
         yield (
             packed[offset],
             packed[offset + 1 : offset + 21],

@@ -5,53 +5,53 @@ from contextlib import suppress
 
 from chains.confusables import visible_text
 from chains.decoders import cosmos, cosmos_amino, tron
-from chains.decoders.blind_signing import opaque
-from chains.decoders.effects import Effect, Text, Unknown, Unreadable
-from chains.decoders.ethereum import Transaction
-from chains.decoders.solana import Message
-from chains.wallet_chains import EVM_TEXT
+from chains.decoders.blind_signing import blind_signing_reason
+from chains.decoders.effects import DecodeError, Effect, TextEffect, UnknownEffect
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.solana import SolanaMessage
+from chains.wallet_chains import EIP191_PREFIX
 
-_Read = Transaction | Message | tron.Transaction | cosmos.Transaction
+_ParsedTransaction = EvmTransaction | SolanaMessage | tron.TronTransaction | cosmos.CosmosTransaction
 # The parsers to try for each scheme and hash. No message is valid for two of them, so their order does not
 # matter.
-_TRANSACTIONS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _Read]]] = {
-    ("ecdsa", "keccak256"): (Transaction.parse,),
-    ("ecdsa", "sha256"): (tron.Transaction.parse, cosmos.Transaction.parse),
-    ("ed25519", "none"): (Message.parse,),
-    ("ed25519-cobo", "none"): (Message.parse,),
+_PARSERS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _ParsedTransaction]]] = {
+    ("ecdsa", "keccak256"): (EvmTransaction.parse,),
+    ("ecdsa", "sha256"): (tron.TronTransaction.parse, cosmos.CosmosTransaction.parse),
+    ("ed25519", "none"): (SolanaMessage.parse,),
+    ("ed25519-cobo", "none"): (SolanaMessage.parse,),
 }
 
 
-def effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
+def decode_effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
     """Return everything that signing `message` would do, as at least one effect.
 
     `scheme` and `hash` are those of the Sign request (`wire.sign_batch`).
     """
-    text = visible_text(_content(message) if hash == "keccak256" else message)
-    text_effects = () if text is None else (Text(text),)
-    if blind_reason := opaque(message, hash):
-        return Unknown(blind_reason), *text_effects
-    if parsed := transaction(scheme, hash, message):
+    text = visible_text(_strip_eip191_prefix(message) if hash == "keccak256" else message)
+    text_effects = () if text is None else (TextEffect(text),)
+    if blind_reason := blind_signing_reason(message, hash):
+        return UnknownEffect(blind_reason), *text_effects
+    if parsed := parse_transaction(scheme, hash, message):
         return tuple(parsed.effects(legacy=legacy))
     if text is not None and cosmos_amino.is_transaction(text) and not legacy:
-        return cosmos_amino.effects(text)
+        return cosmos_amino.decode_effects(text)
     return text_effects or (
-        Unknown(f"{len(message)} bytes that are no text, and no transaction that is known here"),
+        UnknownEffect(f"{len(message)} bytes that are no text, and no transaction that is known here"),
     )
 
 
-def transaction(scheme: str, hash: str, message: bytes) -> _Read | None:
+def parse_transaction(scheme: str, hash: str, message: bytes) -> _ParsedTransaction | None:
     """Parse `message` as a transaction of a supported chain, or return None if it is not one."""
-    for parse in _TRANSACTIONS.get((scheme, hash), ()):
-        with suppress(Unreadable):
+    for parse in _PARSERS.get((scheme, hash), ()):
+        with suppress(DecodeError):
             return parse(message)
     return None
 
 
-def _content(message: bytes) -> bytes:
+def _strip_eip191_prefix(message: bytes) -> bytes:
     """Return the text of an EIP-191 personal message. Other messages are returned unchanged."""
-    if message.startswith(EVM_TEXT):
-        rest = message.removeprefix(EVM_TEXT)
+    if message.startswith(EIP191_PREFIX):
+        rest = message.removeprefix(EIP191_PREFIX)
         for digits in range(1, len(str(len(rest))) + 1):
             if rest[:digits] == str(len(rest) - digits).encode():
                 return rest[digits:]

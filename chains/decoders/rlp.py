@@ -7,9 +7,9 @@ result again and compares.
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from chains.decoders.effects import Unreadable
+from chains.decoders.effects import DecodeError
 
-Item: TypeAlias = "bytes | Sequence[Item]"
+RlpItem: TypeAlias = "bytes | Sequence[RlpItem]"
 
 _BYTES, _LIST = 0x80, 0xC0
 _MAX_SHORT = 55
@@ -17,35 +17,35 @@ _MAX_SHORT = 55
 _MAX_DEPTH = 4
 
 
-def decode(data: bytes) -> Item:
+def decode(data: bytes) -> RlpItem:
     """Decode the first item in `data`, and ignore any bytes after it."""
-    return _read(data, 0, _MAX_DEPTH)[0]
+    return _decode_at(data, 0, _MAX_DEPTH)[0]
 
 
-def encode(item: Item) -> bytes:
+def encode(item: RlpItem) -> bytes:
     if isinstance(item, bytes):
         is_itself = len(item) == 1 and item[0] < _BYTES
-        return item if is_itself else _head(_BYTES, len(item)) + item
+        return item if is_itself else _length_prefix(_BYTES, len(item)) + item
     content = b"".join(map(encode, item))
-    return _head(_LIST, len(content)) + content
+    return _length_prefix(_LIST, len(content)) + content
 
 
-def integer(number: int) -> bytes:
+def encode_integer(number: int) -> bytes:
     """Convert an integer to an RLP byte string: big-endian, without leading zeros."""
     return number.to_bytes((number.bit_length() + 7) // 8)
 
 
-def _head(kind: int, size: int) -> bytes:
+def _length_prefix(kind: int, size: int) -> bytes:
     if size <= _MAX_SHORT:
         return bytes([kind + size])
-    length = integer(size)
+    length = encode_integer(size)
     return bytes([kind + _MAX_SHORT + len(length)]) + length
 
 
-def _read(data: bytes, offset: int, depth: int) -> tuple[Item, int]:
+def _decode_at(data: bytes, offset: int, depth: int) -> tuple[RlpItem, int]:
     """Decode the item at `offset`, and return it with the offset of the next item."""
     if offset >= len(data):
-        raise Unreadable("an RLP item that is cut off")
+        raise DecodeError("an RLP item that is cut off")
     first = data[offset]
     if first < _BYTES:
         return data[offset : offset + 1], offset + 1
@@ -55,13 +55,13 @@ def _read(data: bytes, offset: int, depth: int) -> tuple[Item, int]:
         size = int.from_bytes(data[offset + 1 : start])
     end = start + size
     if end > len(data):
-        raise Unreadable("an RLP item that is cut off")
+        raise DecodeError("an RLP item that is cut off")
     if first < _LIST:
         return data[start:end], end
     if not depth:
-        raise Unreadable("RLP lists within lists that no transaction has")
+        raise DecodeError("RLP lists within lists that no transaction has")
     items, offset = [], start
     while offset < end:
-        item, offset = _read(data, offset, depth - 1)
+        item, offset = _decode_at(data, offset, depth - 1)
         items.append(item)
     return items, offset

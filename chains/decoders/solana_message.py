@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
-from chains.byte_reader import Cursor
-from chains.decoders.effects import Unreadable
+from chains.byte_reader import ByteReader
+from chains.decoders.effects import DecodeError
 from mpc.signing import Signature
 
 _KEY, _SIGNATURE = 32, 64
@@ -31,14 +31,14 @@ class Instruction:
     accounts: bytes
     data: bytes
 
-    def is_a(self, pattern: tuple[bytes, int, int]) -> bool:
+    def matches(self, pattern: tuple[bytes, int, int]) -> bool:
         """Return whether the instruction has the pattern's data prefix, data length and account count."""
         start, size, accounts = pattern
         return self.data.startswith(start) and (len(self.data), len(self.accounts)) == (size, accounts)
 
 
 @dataclass(frozen=True)
-class Form:
+class SolanaMessageFormat:
     """The fields of a Solana message.
 
     `signers` is the number of accounts that sign, and the first of them pays the fee. `read_only` holds the
@@ -59,35 +59,37 @@ class Form:
 
     @classmethod
     def parse(cls, message: bytes) -> Self:
-        """Parse a message. Raises `Unreadable` unless it is valid and in its canonical encoding (R34)."""
+        """Parse a message. Raises `DecodeError` unless it is valid and in its canonical encoding (R34)."""
         version = message[:1] if message[:1] in (_VERSION_0, VERSION_1) else _LEGACY
-        data = _Bytes(message.removeprefix(version))
+        data = _SolanaReader(message.removeprefix(version))
         signers, read_only = data.take(1)[0], data.take(2)
         # A version 1 transaction has no byte for the number of signatures.
         size = (version != VERSION_1) + _SIGNATURE * signers + len(message)
         if size > (_MAX_TRANSACTION_1 if version == VERSION_1 else _MAX_TRANSACTION):
-            raise Unreadable("more than a transaction of Solana holds")
-        read = cls._read_1 if version == VERSION_1 else cls._read
+            raise DecodeError("more than a transaction of Solana holds")
+        read = cls._parse_v1 if version == VERSION_1 else cls._parse_v0
         parsed = read(data, version, signers, read_only)
-        if parsed.encode() != message or not parsed._fits():
-            raise Unreadable("no message of Solana")
+        if parsed.encode() != message or not parsed._is_valid():
+            raise DecodeError("no message of Solana")
         return parsed
 
     @classmethod
-    def _read(cls, data: "_Bytes", version: bytes, signers: int, read_only: bytes) -> Self:
+    def _parse_v0(cls, data: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
         """Parse the rest of a legacy or version 0 message."""
-        accounts = tuple(data.take(_KEY) for _ in range(data.size()))
+        accounts = tuple(data.take(_KEY) for _ in range(data.read_compact_u16()))
         blockhash = data.take(_KEY)
         instructions = tuple(
-            Instruction(data.take(1)[0], data.sized(), data.sized()) for _ in range(data.size())
+            Instruction(data.take(1)[0], data.read_var_bytes(), data.read_var_bytes())
+            for _ in range(data.read_compact_u16())
         )
         lookups = (
-            (data.take(_KEY), data.sized(), data.sized()) for _ in range(data.size() if version else 0)
+            (data.take(_KEY), data.read_var_bytes(), data.read_var_bytes())
+            for _ in range(data.read_compact_u16() if version else 0)
         )
         return cls(version, signers, read_only, accounts, blockhash, instructions, tuple(lookups))
 
     @classmethod
-    def _read_1(cls, data: "_Bytes", version: bytes, signers: int, read_only: bytes) -> Self:
+    def _parse_v1(cls, data: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
         mask, blockhash = int.from_bytes(data.take(4), "little"), data.take(_KEY)
         instructions, accounts = data.take(2)
         keys = tuple(data.take(_KEY) for _ in range(accounts))
@@ -103,23 +105,28 @@ class Form:
         """Return the bytes that are signed."""
         head = self.version + bytes([self.signers]) + self.read_only
         if self.version == VERSION_1:
-            return head + b"".join(self._parts_1())
-        parts = [_list(self.accounts), self.blockhash]
+            return head + b"".join(self._encode_v1_parts())
+        parts = [_encode_list(self.accounts), self.blockhash]
         parts.append(
-            _list(
+            _encode_list(
                 [
-                    bytes([each.program]) + _sized(each.accounts) + _sized(each.data)
+                    bytes([each.program]) + _encode_var_bytes(each.accounts) + _encode_var_bytes(each.data)
                     for each in self.instructions
                 ]
             )
         )
         if self.version:
             parts.append(
-                _list([table + _sized(written) + _sized(read) for table, written, read in self.lookups])
+                _encode_list(
+                    [
+                        table + _encode_var_bytes(written) + _encode_var_bytes(read)
+                        for table, written, read in self.lookups
+                    ]
+                )
             )
         return head + b"".join(parts)
 
-    def _parts_1(self) -> Sequence[bytes]:
+    def _encode_v1_parts(self) -> Sequence[bytes]:
         return (
             self.mask.to_bytes(4, "little"),
             self.blockhash,
@@ -139,16 +146,16 @@ class Form:
             return None
         if self.version == VERSION_1:
             return self.encode() + signature.signature
-        return _list([signature.signature]) + self.encode()
+        return _encode_list([signature.signature]) + self.encode()
 
     @property
     def priority_fee(self) -> int:
         """Return the total priority fee that a version 1 message sets, in lamports."""
         return int.from_bytes(self.settings[:8], "little") if self.mask & _PRIORITY else 0
 
-    def _fits(self) -> bool:
+    def _is_valid(self) -> bool:
         """Return whether the counts and positions are consistent, as Solana requires before execution."""
-        if self.version == VERSION_1 and not self._fits_1():
+        if self.version == VERSION_1 and not self._is_valid_v1():
             return False
         loaded = sum(len(written) + len(read) for _, written, read in self.lookups)
         return self.read_only[0] < self.signers <= len(self.accounts) - self.read_only[1] and all(
@@ -157,7 +164,7 @@ class Form:
             for each in self.instructions
         )
 
-    def _fits_1(self) -> bool:
+    def _is_valid_v1(self) -> bool:
         return (
             self.mask <= _SETTINGS
             and self.mask & _PRIORITY in (0, _PRIORITY)
@@ -167,8 +174,8 @@ class Form:
         )
 
 
-class _Bytes(Cursor):
-    def size(self) -> int:
+class _SolanaReader(ByteReader):
+    def read_compact_u16(self) -> int:
         """Read a compact-u16: seven bits per byte, least significant first."""
         size = 0
         for shift in (0, 7, 14):
@@ -176,19 +183,19 @@ class _Bytes(Cursor):
             size |= (byte & 0x7F) << shift
             if byte < 0x80:
                 return size
-        raise Unreadable("a length that no message of Solana has")
+        raise DecodeError("a length that no message of Solana has")
 
-    def sized(self) -> bytes:
-        return self.take(self.size())
-
-
-def _size(size: int) -> bytes:
-    return bytes([size]) if size < 0x80 else bytes([size & 0x7F | 0x80]) + _size(size >> 7)
+    def read_var_bytes(self) -> bytes:
+        return self.take(self.read_compact_u16())
 
 
-def _sized(data: bytes) -> bytes:
-    return _size(len(data)) + data
+def _encode_compact_u16(size: int) -> bytes:
+    return bytes([size]) if size < 0x80 else bytes([size & 0x7F | 0x80]) + _encode_compact_u16(size >> 7)
 
 
-def _list(parts: Sequence[bytes]) -> bytes:
-    return _size(len(parts)) + b"".join(parts)
+def _encode_var_bytes(data: bytes) -> bytes:
+    return _encode_compact_u16(len(data)) + data
+
+
+def _encode_list(parts: Sequence[bytes]) -> bytes:
+    return _encode_compact_u16(len(parts)) + b"".join(parts)

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from chains.decoders.effects import NETWORK, Asset, Effect, Pay, Unreadable
-from chains.decoders.evm_contracts import Caller
-from chains.decoders.protobuf import fields, sized
+from chains.decoders.effects import NETWORK, Asset, DecodeError, Effect, PaymentEffect
+from chains.decoders.evm_contracts import ContractCaller
+from chains.decoders.protobuf import encode_bytes_field, parse_message
 from mpc.base58 import b58encode_check
 from mpc.signing import Signature
 
@@ -25,11 +25,11 @@ _TYPES = {
 }
 # The fees in millionths of a TRX for each byte and for a new account, and the bytes that the signature and
 # the result add. The network's voters can change the fees.
-_FEE_OF_A_BYTE, _FEE_OF_AN_ACCOUNT, _REST = 1000, 1_100_000, 134
+_FEE_PER_BYTE, _NEW_ACCOUNT_FEE, _OVERHEAD_BYTES = 1000, 1_100_000, 134
 
 
 @dataclass(frozen=True)
-class Transaction:
+class TronTransaction:
     """An unsigned Tron transaction.
 
     `raw` holds the signed bytes. `data` is the call data of a contract call, or b"" for a payment.
@@ -43,41 +43,43 @@ class Transaction:
     fee_limit: int
 
     @classmethod
-    def parse(cls, message: bytes) -> "Transaction":
-        """Parse a transaction. Raises `Unreadable` unless it has a known type and is canonical (R34)."""
-        raw = fields(message, _RAW)
-        contract = fields(raw[11], _CONTRACT)
-        wrapped = fields(contract[2], _ANY)
+    def parse(cls, message: bytes) -> "TronTransaction":
+        """Parse a transaction. Raises `DecodeError` unless it has a known type and is canonical (R34)."""
+        raw = parse_message(message, _RAW)
+        contract = parse_message(raw[11], _CONTRACT)
+        wrapped = parse_message(contract[2], _ANY)
         schema = _TYPES.get((contract[1], wrapped[1]))
         if schema is None:
-            raise Unreadable("no transaction of Tron that is known here")
-        call = fields(wrapped[2], schema)
+            raise DecodeError("no transaction of Tron that is known here")
+        call = parse_message(wrapped[2], schema)
         accounts = call[1], call[2]
         if any(len(each) != _ACCOUNT or not each.startswith(_PREFIX) for each in accounts):
-            raise Unreadable("a transaction of Tron without its accounts")
+            raise DecodeError("a transaction of Tron without its accounts")
         return cls(message, *accounts, call[3], call.get(4, b""), raw[18])
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""
         payer = _address(self.owner)
         if self.value or not self.data:
-            yield Pay(_COIN, self.value, _address(self.to), payer)
+            yield PaymentEffect(_COIN, self.value, _address(self.to), payer)
         if self.data:
-            caller = Caller(_CHAIN, payer, native=None if legacy else _COIN, legacy=legacy)
-            yield from map(_here, caller.call(self.to[1:], 0, self.data))
-        size = (len(self.raw) + _REST) * _FEE_OF_A_BYTE
-        yield Pay(_COIN, self.fee_limit + size + _FEE_OF_AN_ACCOUNT, NETWORK, payer)
+            caller = ContractCaller(_CHAIN, payer, native=None if legacy else _COIN, legacy=legacy)
+            yield from map(_with_tron_addresses, caller.decode_call(self.to[1:], 0, self.data))
+        size = (len(self.raw) + _OVERHEAD_BYTES) * _FEE_PER_BYTE
+        yield PaymentEffect(_COIN, self.fee_limit + size + _NEW_ACCOUNT_FEE, NETWORK, payer)
 
     def signed(self, signature: Signature) -> bytes:
         """Return the signed transaction for broadcasting."""
-        return sized(1, self.raw) + sized(2, signature.signature + bytes([27 + signature.recovery_id]))
+        return encode_bytes_field(1, self.raw) + encode_bytes_field(
+            2, signature.signature + bytes([27 + signature.recovery_id])
+        )
 
 
 def _address(account: bytes) -> str:
     return b58encode_check(account)
 
 
-def _here(effect: Any) -> Effect:
+def _with_tron_addresses(effect: Any) -> Effect:
     """Return the effect with its EVM addresses in Tron's format. Tron runs the same contracts as Ethereum."""
 
     def convert(value: str) -> str:

@@ -21,26 +21,26 @@ from django.utils.decorators import async_only_middleware
 
 from config.url_parsing import is_ip
 from quorate.runtime import prefer_wait
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 
-_PREFIXES = ("/v2/", "/node/", "/relay/", "/api/v0/", "/rpc/", "/v1/transit/")
-_SHARES = "_shares_threads"
-_STATUS = ("/livez", "/readyz", "/metrics")
-Answer = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
+_API_PREFIXES = ("/v2/", "/node/", "/relay/", "/api/v0/", "/rpc/", "/v1/transit/")
+_USES_THREAD_POOL = "_shares_threads"
+_HEALTH_PATHS = ("/livez", "/readyz", "/metrics")
+AsyncGetResponse = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
 
 @async_only_middleware
-def answer_programs(get_response: Answer) -> Answer:
+def api_fast_path(get_response: AsyncGetResponse) -> AsyncGetResponse:
     """Call the views of API requests and health checks directly, and add the usual security headers."""
     security = SecurityMiddleware(get_response)
 
     async def middleware(request: HttpRequest) -> HttpResponseBase:
-        if not is_of_program(request.path_info):
+        if not is_api_or_health_path(request.path_info):
             return await get_response(request)
-        if request.path_info not in _STATUS or not _asks_by_address(request):
+        if request.path_info not in _HEALTH_PATHS or not _host_is_ip_or_localhost(request):
             request.get_host()  # raises DisallowedHost, which becomes a 400 response
-        match = request.resolver_match = _resolved(request.path_info, settings.ROOT_URLCONF)
-        response: Any = await _answered(match, request)
+        match = request.resolver_match = _cached_resolve(request.path_info, settings.ROOT_URLCONF)
+        response: Any = await _call_view(match, request)
         if isinstance(response, HttpResponse) and response.status_code != HTTPStatus.NO_CONTENT:
             response.headers.setdefault("Content-Length", str(len(response.content)))
         secured: HttpResponseBase = security.process_response(request, response)
@@ -50,29 +50,29 @@ def answer_programs(get_response: Answer) -> Answer:
 
 
 # Resolving is cached because Django tries the URL patterns one by one, and most requests go to a few paths.
-_resolved = lru_cache(maxsize=256)(resolve)
+_cached_resolve = lru_cache(maxsize=256)(resolve)
 
 
-def is_of_program(path: str) -> bool:
+def is_api_or_health_path(path: str) -> bool:
     """Return whether `path` belongs to one of the APIs, a health check or the metrics."""
-    return path in _STATUS or path.startswith(_PREFIXES)
+    return path in _HEALTH_PATHS or path.startswith(_API_PREFIXES)
 
 
-def share_threads(request: HttpRequest) -> None:
+def use_thread_pool(request: HttpRequest) -> None:
     """Mark the request so that its view runs in the shared thread pool, not in a thread of its own."""
-    setattr(request, _SHARES, True)
+    setattr(request, _USES_THREAD_POOL, True)
 
 
-async def _answered(match: ResolverMatch, request: HttpRequest) -> Any:
+async def _call_view(match: ResolverMatch, request: HttpRequest) -> Any:
     """Call the resolved view. A synchronous view runs in a thread and may use `Prefer: wait`."""
     view = match.func
     if iscoroutinefunction(view):
         return await view(request, *match.args, **match.kwargs)
     work = partial(view, request, *match.args, **match.kwargs)
-    run = partial(in_thread, work) if hasattr(request, _SHARES) else sync_to_async(work)
-    return await prefer_wait.answered(request, run)
+    run = partial(run_in_thread, work) if hasattr(request, _USES_THREAD_POOL) else sync_to_async(work)
+    return await prefer_wait.respond_or_wait(request, run)
 
 
-def _asks_by_address(request: HttpRequest) -> bool:
+def _host_is_ip_or_localhost(request: HttpRequest) -> bool:
     host = split_domain_port(request.META.get("HTTP_HOST", ""))[0]
     return host == "localhost" or is_ip(host)

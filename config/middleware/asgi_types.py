@@ -20,7 +20,7 @@ def is_under(scope: Scope, prefix: str) -> bool:
     return path == prefix or path.startswith(f"{prefix}/")
 
 
-def json_answer(
+def json_messages(
     status: int, value: Mapping[str, str | int], *, close: bool = False
 ) -> tuple[Message, Message]:
     """Return the two ASGI messages of a JSON response.

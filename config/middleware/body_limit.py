@@ -15,13 +15,13 @@ from config.middleware.asgi_types import (
     Send,
     error_body,
     is_under,
-    json_answer,
+    json_messages,
 )
-from config.middleware.response_signing import PREFIX
+from config.middleware.response_signing import SIGNED_PREFIX
 
 logger = logging.getLogger("quorate.api")
 
-_INVALID = 2006
+_INVALID_ERROR_CODE = 2006
 # If the server closes the connection while the client is still sending, the client loses the response (RFC
 # 9112, 9.6). The rest of an oversized body is therefore read and discarded, within these limits.
 _DRAIN_BYTES = 64 * 1024 * 1024
@@ -29,7 +29,7 @@ _DRAIN_S = 5.0
 _IDLE_S = 0.5
 
 
-class BodyCap:
+class BodyLimitMiddleware:
     """ASGI middleware that reads the body up to the limit and passes it on in one message, with its true
     length.
     """
@@ -41,12 +41,12 @@ class BodyCap:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        is_client_api = is_under(scope, PREFIX) or is_under(scope, WALLETS_PREFIX)
+        is_client_api = is_under(scope, SIGNED_PREFIX) or is_under(scope, WALLETS_PREFIX)
         limit = settings.MAX_API_BODY_BYTES if is_client_api else settings.MAX_BODY_BYTES
-        body = await _read(scope, receive, limit)
+        body = await _read_body(scope, receive, limit)
         if body is None:
             await _drain(scope, receive)
-            await _refuse(scope, send, limit)
+            await _send_too_large(scope, send, limit)
             return
         sent = False
 
@@ -62,7 +62,7 @@ class BodyCap:
         await self._app({**scope, "headers": headers}, replay, send)
 
 
-async def _read(scope: Scope, receive: Receive, limit: int) -> bytes | None:
+async def _read_body(scope: Scope, receive: Receive, limit: int) -> bytes | None:
     """Return the request body, or None if it exceeds `limit` bytes or its Content-Length is invalid."""
     declared = [value for name, value in scope["headers"] if name == b"content-length"]
     if any(not value.isdigit() or len(value) > 15 or int(value) > limit for value in declared):
@@ -95,11 +95,11 @@ async def _drain(scope: Scope, receive: Receive) -> None:
         left -= len(message.get("body", b""))
 
 
-async def _refuse(scope: Scope, send: Send, limit: int) -> None:
+async def _send_too_large(scope: Scope, send: Send, limit: int) -> None:
     error_id = uuid.uuid4().hex
     logger.info("%s %s %s: body above %d bytes", error_id, scope["method"], ascii(scope["path"]), limit)
     message = f"the body is larger than {limit} bytes"
     is_wallet_api = is_under(scope, WALLETS_PREFIX)
-    body = {"error": message} if is_wallet_api else error_body(_INVALID, message, error_id)
-    for part in json_answer(400, body, close=True):
+    body = {"error": message} if is_wallet_api else error_body(_INVALID_ERROR_CODE, message, error_id)
+    for part in json_messages(400, body, close=True):
         await send(part)

@@ -9,15 +9,15 @@ import re
 from config.middleware.asgi_types import WALLETS_PREFIX, App, Message, Receive, Scope, Send, is_under
 
 # This matches a comma-separated list of header names, as browsers send it.
-_NAMES = re.compile(rb"[a-z0-9-]+(?: *, *[a-z0-9-]+)*", re.IGNORECASE)
-_MAX_NAMES = 4096
-_READABLE = (
+_HEADER_LIST = re.compile(rb"[a-z0-9-]+(?: *, *[a-z0-9-]+)*", re.IGNORECASE)
+_MAX_HEADER_LIST_BYTES = 4096
+_CORS_HEADERS = (
     (b"access-control-allow-origin", b"*"),
     (b"access-control-expose-headers", b"x-request-id, retry-after"),
 )
 
 
-class AnyOrigin:
+class CorsMiddleware:
     """ASGI middleware that responds to preflight requests and adds CORS headers to the wallet API's
     responses.
     """
@@ -32,26 +32,30 @@ class AnyOrigin:
         request_headers = dict(scope["headers"])
         method = request_headers.get(b"access-control-request-method", b"")
         if scope["method"] == "OPTIONS" and method.isalpha():
-            await _allow(method, request_headers.get(b"access-control-request-headers", b""), send)
+            await _send_preflight_response(
+                method, request_headers.get(b"access-control-request-headers", b""), send
+            )
             return
 
         async def send_with_cors(message: Message) -> None:
             if message["type"] == "http.response.start":
-                message = {**message, "headers": [*message.get("headers", ()), *_READABLE]}
+                message = {**message, "headers": [*message.get("headers", ()), *_CORS_HEADERS]}
             await send(message)
 
         await self._app(scope, receive, send_with_cors)
 
 
-async def _allow(method: bytes, header_names: bytes, send: Send) -> None:
+async def _send_preflight_response(method: bytes, header_names: bytes, send: Send) -> None:
     """Respond to a preflight request by allowing the method and the headers that it asks for.
 
     There is no fixed list because Dynamic's clients send more headers with each version. The actual request
     is still checked as usual.
     """
-    well_formed = len(header_names) <= _MAX_NAMES and _NAMES.fullmatch(header_names) is not None
+    well_formed = (
+        len(header_names) <= _MAX_HEADER_LIST_BYTES and _HEADER_LIST.fullmatch(header_names) is not None
+    )
     headers = [
-        *_READABLE,
+        *_CORS_HEADERS,
         (b"access-control-allow-methods", method),
         *([(b"access-control-allow-headers", header_names)] if well_formed else []),
         (b"access-control-max-age", b"600"),

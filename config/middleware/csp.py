@@ -22,17 +22,17 @@ def content_security_policy(get_response: Callable[[HttpRequest], Any]) -> Calla
 
         async def protect_async(request: HttpRequest) -> HttpResponseBase:
             pending: Awaitable[HttpResponseBase] = get_response(request)
-            return _protect(await pending)
+            return _add_policy_header(await pending)
 
         return protect_async
 
     def protect(request: HttpRequest) -> HttpResponseBase:
         response: HttpResponseBase = get_response(request)
-        return _protect(response)
+        return _add_policy_header(response)
 
     return protect
 
 
-def _protect(response: HttpResponseBase) -> HttpResponseBase:
+def _add_policy_header(response: HttpResponseBase) -> HttpResponseBase:
     response.headers.setdefault(HEADER, POLICY)
     return response

@@ -14,10 +14,10 @@ from django.shortcuts import render
 
 from quorate.runtime import rate_limiter
 
-_PAGES = ("/account/", "/admin/")
+_PAGE_PREFIXES = ("/account/", "/admin/")
 
 
-class PageRates:
+class PageRateLimitMiddleware:
     """Middleware that responds with 429 and Retry-After, before the view runs, if the rate limit is exceeded.
 
     It is asynchronous, because all of the coordinator's middleware must be.
@@ -31,23 +31,25 @@ class PageRates:
         markcoroutinefunction(self)
 
     async def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        if request.path.startswith(_PAGES) and (seconds := await sync_to_async(_wait)(request)):
-            return _refusal(request, seconds)
+        if request.path.startswith(_PAGE_PREFIXES) and (
+            seconds := await sync_to_async(_retry_after_s)(request)
+        ):
+            return _too_many_requests(request, seconds)
         return await self._next(request)
 
 
-def _wait(request: HttpRequest) -> int:
+def _retry_after_s(request: HttpRequest) -> int:
     """Count the request and return how many seconds the client must wait, or 0 if the request is allowed."""
-    bucket = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_address(request)}"
+    bucket = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_client_ip(request)}"
     per_second, burst = settings.QUORATE["PAGE_RATE"], settings.QUORATE["PAGE_BURST"]
-    return rate_limiter.take(f"pages:{bucket}", per_second=per_second, burst=burst)
+    return rate_limiter.consume(f"pages:{bucket}", per_second=per_second, burst=burst)
 
 
-def _address(request: HttpRequest) -> str:
+def _client_ip(request: HttpRequest) -> str:
     return str(request.META.get("REMOTE_ADDR", ""))
 
 
-def _refusal(request: HttpRequest, seconds: int) -> HttpResponseBase:
+def _too_many_requests(request: HttpRequest, seconds: int) -> HttpResponseBase:
     message = f"Too many pages at once: wait {seconds} s."
     response: HttpResponseBase
     if request.method == "POST" and request.content_type == "application/json":

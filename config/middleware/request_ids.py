@@ -6,7 +6,7 @@ from config.middleware.asgi_types import App, Message, Receive, Scope, Send
 from quorate.audit import log_context
 
 
-class RequestIds:
+class RequestIdMiddleware:
     """The outermost ASGI middleware, which sets X-Request-Id.
 
     The id is always generated here. With an id of its own choice, a client could forge the log lines of
@@ -25,5 +25,5 @@ class RequestIds:
                 message = {**message, "headers": headers}
             await send(message)
 
-        with log_context.about(request_id=request_id):
+        with log_context.bind_ids(request_id=request_id):
             await self._app(scope, receive, send_with_id)

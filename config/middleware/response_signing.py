@@ -13,19 +13,28 @@ from typing import Any
 from django.conf import settings
 from nacl.signing import SigningKey
 
-from config.middleware.asgi_types import App, Message, Receive, Scope, Send, error_body, is_under, json_answer
-from quorate.runtime.thread_pool import in_thread
-from vaults.api.signatures import sign_answer
+from config.middleware.asgi_types import (
+    App,
+    Message,
+    Receive,
+    Scope,
+    Send,
+    error_body,
+    is_under,
+    json_messages,
+)
+from quorate.runtime.thread_pool import run_in_thread
+from vaults.api.signatures import sign_response
 
 logger = logging.getLogger("quorate.api")
 
-PREFIX = "/v2"
+SIGNED_PREFIX = "/v2"
 _NO_BODY = (204, 304)
 
 
 def signing_key() -> SigningKey:
     """Return the coordinator's current response signing key, from the settings."""
-    return _key(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    return _key_from_seed(settings.QUORATE["RESPONSE_SIGNING_KEY"])
 
 
 def public_key() -> str:
@@ -36,19 +45,19 @@ def public_key() -> str:
 def next_public_key() -> str:
     """Return the next public key, in hex, during a key rotation, or "" if no rotation is in progress."""
     seed = settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]
-    return bytes(_key(seed).verify_key).hex() if seed else ""
+    return bytes(_key_from_seed(seed).verify_key).hex() if seed else ""
 
 
-def key_known_to(client_key: str) -> SigningKey:
+def signing_key_for_client(client_key: str) -> SigningKey:
     """Return the next signing key if the client has already switched to it, and otherwise the current key.
 
     `client_key` is the public key that the client verifies with (`ApiKey.response_key`).
     """
     has_switched = client_key and client_key == next_public_key()
-    return _key(settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]) if has_switched else signing_key()
+    return _key_from_seed(settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]) if has_switched else signing_key()
 
 
-async def _key_for(scope: Scope) -> SigningKey:
+async def _signing_key_for_request(scope: Scope) -> SigningKey:
     """Return the signing key whose public key the request's client verifies with."""
     if not next_public_key():
         return signing_key()
@@ -58,28 +67,28 @@ async def _key_for(scope: Scope) -> SigningKey:
     api_public_key = next((value for name, value in scope["headers"] if name == b"biz-api-key"), b"")
     keys = ApiKey.objects.filter(public_key=api_public_key.decode("latin-1").lower())
     response_keys = keys.values_list("response_key", flat=True)
-    return key_known_to(await in_thread(lambda: response_keys.first() or ""))
+    return signing_key_for_client(await run_in_thread(lambda: response_keys.first() or ""))
 
 
 @lru_cache(maxsize=4)
-def _key(seed: bytes) -> SigningKey:
+def _key_from_seed(seed: bytes) -> SigningKey:
     return SigningKey(seed)
 
 
-class ResponseSigning:
+class ResponseSigningMiddleware:
     """ASGI middleware that signs responses under /v2 and turns an unhandled exception into a signed 500."""
 
     def __init__(self, app: App) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or not is_under(scope, PREFIX):
+        if scope["type"] != "http" or not is_under(scope, SIGNED_PREFIX):
             await self._app(scope, receive, send)
             return
-        key = await _key_for(scope)
-        sender = _Answer(scope["method"], send, key)
+        key = await _signing_key_for_request(scope)
+        sender = _SigningSender(scope["method"], send, key)
         try:
-            await self._app(scope, receive, sender.take)
+            await self._app(scope, receive, sender.send)
         except Exception as error:
             if sender.streaming:
                 raise
@@ -87,13 +96,13 @@ class ResponseSigning:
             # The client controls the path, so ascii() escapes it to prevent forged log lines.
             path = ascii(scope["path"])
             logger.exception("%s %s %s: %s", error_id, scope["method"], path, type(error).__name__)
-            sender = _Answer(scope["method"], send, key)
+            sender = _SigningSender(scope["method"], send, key)
             message = "internal error; the server's log has it under the error_id"
-            for part in json_answer(500, error_body(2000, message, error_id)):
-                await sender.take(part)
+            for part in json_messages(500, error_body(2000, message, error_id)):
+                await sender.send(part)
 
 
-class _Answer:
+class _SigningSender:
     """A wrapper of ASGI's `send` that buffers a response until it is complete, then signs and sends it."""
 
     def __init__(self, method: str, send: Send, key: SigningKey) -> None:
@@ -104,7 +113,7 @@ class _Answer:
         self._body = bytearray()
         self.streaming = False
 
-    async def take(self, message: Message) -> None:
+    async def send(self, message: Message) -> None:
         if self.streaming:
             await self._send(message)
         elif message["type"] == "http.response.start":
@@ -117,11 +126,11 @@ class _Answer:
         elif message["type"] == "http.response.body":
             self._body += message.get("body", b"")
             if not message.get("more_body", False):
-                await self._finish()
+                await self._sign_and_send()
         else:
             await self._send(message)
 
-    async def _finish(self) -> None:
+    async def _sign_and_send(self) -> None:
         status: int = self._start["status"]
         full_body = bytes(self._body)
         # The signature must cover what the client receives, and HTTP sends no body in these cases.
@@ -133,6 +142,6 @@ class _Answer:
         if status not in _NO_BODY:
             headers.append((b"content-length", str(len(full_body)).encode()))
         headers.append((b"biz-timestamp", timestamp.encode()))
-        headers.append((b"biz-resp-signature", sign_answer(self._key, body, timestamp).encode()))
+        headers.append((b"biz-resp-signature", sign_response(self._key, body, timestamp).encode()))
         await self._send({**self._start, "headers": headers})
         await self._send({"type": "http.response.body", "body": body, "more_body": False})

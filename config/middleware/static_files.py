@@ -9,7 +9,7 @@ from whitenoise.middleware import WhiteNoiseMiddleware  # type: ignore[import-un
 from whitenoise.responders import StaticFile  # type: ignore[import-untyped]
 
 
-class StaticFiles(WhiteNoiseMiddleware):  # type: ignore[misc] # the library has no types
+class AsyncStaticFilesMiddleware(WhiteNoiseMiddleware):  # type: ignore[misc] # the library has no types
     """An asynchronous version of WhiteNoise's middleware, which uses a thread only to read a static file.
 
     The original is synchronous, so under ASGI each long poll would occupy a thread for as long as it waits.

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import product
-from config.environment import choice
+from config.environment import read_choice
 
 BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
@@ -29,19 +29,19 @@ INSTALLED_APPS = [
 ]
 
 # Every entry must be async-capable, so that long polls hold no thread.
-# WARNING: `answer_programs` calls the views of the API, the nodes, the relay and the health checks itself.
+# WARNING: `api_fast_path` calls the views of the API, the nodes, the relay and the health checks itself.
 # The entries below it never see these requests: put middleware that must see them above it.
 MIDDLEWARE = [
     "config.middleware.csp.content_security_policy",
-    "config.middleware.api_fast_path.answer_programs",
+    "config.middleware.api_fast_path.api_fast_path",
     "django.middleware.security.SecurityMiddleware",
-    "config.middleware.static_files.StaticFiles",
+    "config.middleware.static_files.AsyncStaticFilesMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
-    "quorate.accounts.sessions.EndWithRole",
-    "config.middleware.page_rate_limit.PageRates",
+    "quorate.accounts.sessions.SessionRevocationMiddleware",
+    "config.middleware.page_rate_limit.PageRateLimitMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
@@ -61,7 +61,7 @@ TEMPLATES = [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
-                "config.views.context_processors.commands",
+                "config.views.context_processors.deployment_context",
             ],
         },
     }
@@ -132,7 +132,7 @@ CELERY_TASK_DEFAULT_QUEUE = "coordinator"
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
 CELERY_IMPORTS = ("quorate.runtime.celery_heartbeats", "quorate.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
-CELERY_BEAT_SCHEDULER = "quorate.runtime.celery_heartbeats:Scheduler"
+CELERY_BEAT_SCHEDULER = "quorate.runtime.celery_heartbeats:HeartbeatScheduler"
 # Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
 # child would open its own connections.
 CELERY_WORKER_POOL = "threads"
@@ -157,7 +157,7 @@ CELERY_BEAT_SCHEDULE = {
 
 def log_format(default: str) -> str:
     """Return LOG_FORMAT from the environment: "line" for plain text, or "json"."""
-    return choice("LOG_FORMAT", ("line", "json"), default)
+    return read_choice("LOG_FORMAT", ("line", "json"), default)
 
 
 # Quorate's own settings. Names that end in _S are in seconds, and names that end in _MS are in milliseconds.
@@ -272,7 +272,7 @@ LOGGING: dict[str, Any] = {
         "line": {"format": "%(asctime)s %(levelname)s %(name)s %(message)s"},
         "json": {"()": "config.json_logging.JsonFormatter"},
     },
-    "filters": {"refusals": {"()": "config.json_logging.RefusalsInOneLine"}},
+    "filters": {"refusals": {"()": "config.json_logging.ClientErrorTracebackFilter"}},
     "handlers": {
         "stderr": {
             "class": "logging.StreamHandler",

@@ -9,9 +9,9 @@ import os
 from pathlib import Path
 
 import product
-from config.database import sqlite
-from config.environment import chains
-from config.secret_files import secret_file
+from config.database import sqlite_settings
+from config.environment import read_rpc_providers
+from config.secret_files import load_or_create_secret
 from config.settings.base import *  # noqa: F403
 from config.settings.base import QUORATE
 
@@ -19,7 +19,7 @@ STATE_DIR = Path(os.environ.get("QUORATE_STATE", product.state_folder())).resolv
 STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
 
 DEBUG = False
-SECRET_KEY = secret_file(STATE_DIR / "secret_key").hex()
+SECRET_KEY = load_or_create_secret(STATE_DIR / "secret_key").hex()
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "[::1]"]
 # The demo's admin is served at http://localhost:PORT, on any port.
 CSRF_TRUSTED_ORIGINS = ["http://localhost"]
@@ -29,19 +29,19 @@ WEBAUTHN_ORIGINS = [f"http://localhost:{os.environ.get('QUORATE_PORT', '8700')}"
 SESSION_COOKIE_SECURE = False
 CSRF_COOKIE_SECURE = False
 
-DATABASES = {"default": sqlite(STATE_DIR / "coordinator.sqlite3", test=STATE_DIR / "test.sqlite3")}
+DATABASES = {"default": sqlite_settings(STATE_DIR / "coordinator.sqlite3", test=STATE_DIR / "test.sqlite3")}
 
 CELERY_BROKER_URL = "memory://"
 # Kombu's in-memory transport polls, and its default interval would delay each task by up to a second.
 CELERY_BROKER_TRANSPORT_OPTIONS = {"polling_interval": 0.01}
 
 QUORATE = QUORATE | {
-    "RESPONSE_SIGNING_KEY": secret_file(STATE_DIR / "response_signing_key"),
-    "RELAY_TOKEN": secret_file(STATE_DIR / "relay_token").hex(),
+    "RESPONSE_SIGNING_KEY": load_or_create_secret(STATE_DIR / "response_signing_key"),
+    "RELAY_TOKEN": load_or_create_secret(STATE_DIR / "relay_token").hex(),
     "WAKEUPS": "memory",
     "EMBEDDED_WORKER": True,
-    "WALLET_TEST_ISSUER_KEY": secret_file(STATE_DIR / "wallet_issuer_key"),
+    "WALLET_TEST_ISSUER_KEY": load_or_create_secret(STATE_DIR / "wallet_issuer_key"),
     "WEBHOOK_NETWORKS": ("127.0.0.0/8",),
-    "ETHEREUM_NODES": chains("ETHEREUM_NODES"),
+    "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "SITE_URL": os.environ.get("SITE_URL", QUORATE["SITE_URL"]),
 }

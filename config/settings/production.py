@@ -26,66 +26,66 @@ Each variable NAME may instead come from the file that NAME_FILE points to.
 import re
 from urllib.parse import urlsplit
 
-from config.database import postgres
+from config.database import postgres_settings
 from config.environment import (
-    BadSetting,
-    chains,
-    choice,
-    networks,
-    port,
-    ports,
-    required,
-    required_secret,
-    secret,
-    text,
-    token,
-    whole_number,
-    words,
+    InvalidSetting,
+    read_choice,
+    read_list,
+    read_networks,
+    read_port,
+    read_ports,
+    read_positive_int,
+    read_rpc_providers,
+    read_secret,
+    read_text,
+    read_token,
+    require_secret,
+    require_text,
 )
 from config.settings.base import *  # noqa: F403
 from config.settings.base import LOGGING, QUORATE, REDIS_TRANSPORT_OPTIONS, log_format
-from config.url_parsing import host, is_ip, origin, redis_url
-from wire.software_version import version_of
+from config.url_parsing import is_ip, normalize_redis_url, parse_host, parse_origin
+from wire.software_version import parse_version
 
 _MIN_SECRET_KEY = 50
 _SMTPS_PORT = 465
 
 
 DEBUG = False
-SECRET_KEY = required_secret("SECRET_KEY")
+SECRET_KEY = require_secret("SECRET_KEY")
 if len(SECRET_KEY) < _MIN_SECRET_KEY:
-    raise BadSetting(f"SECRET_KEY must have at least {_MIN_SECRET_KEY} characters")
-ALLOWED_HOSTS = [host("ALLOWED_HOSTS", word) for word in words("ALLOWED_HOSTS")]
+    raise InvalidSetting(f"SECRET_KEY must have at least {_MIN_SECRET_KEY} characters")
+ALLOWED_HOSTS = [parse_host("ALLOWED_HOSTS", word) for word in read_list("ALLOWED_HOSTS")]
 if not ALLOWED_HOSTS:
-    raise BadSetting("ALLOWED_HOSTS or ALLOWED_HOSTS_FILE must name the site's hosts")
+    raise InvalidSetting("ALLOWED_HOSTS or ALLOWED_HOSTS_FILE must name the site's hosts")
 CSRF_TRUSTED_ORIGINS = [f"https://{each}" for each in ALLOWED_HOSTS]
 # This is the host name that users see. IP addresses are for health checks and nodes on the internal network.
-_site_host = next((each for each in ALLOWED_HOSTS if not is_ip(each)), ALLOWED_HOSTS[0])
+_public_host = next((each for each in ALLOWED_HOSTS if not is_ip(each)), ALLOWED_HOSTS[0])
 # Passkeys are permanently bound to this host name, so choose a name that will not change.
-WEBAUTHN_RP_ID = host("WEBAUTHN_RP_ID", text("WEBAUTHN_RP_ID", _site_host))
-if is_ip(WEBAUTHN_RP_ID) and text("WEBAUTHN_RP_ID"):
-    raise BadSetting("WEBAUTHN_RP_ID must be a host name: passkeys do not belong to an IP address")
-WEBAUTHN_ORIGINS = [origin("WEBAUTHN_ORIGINS", word) for word in words("WEBAUTHN_ORIGINS")] or [
+WEBAUTHN_RP_ID = parse_host("WEBAUTHN_RP_ID", read_text("WEBAUTHN_RP_ID", _public_host))
+if is_ip(WEBAUTHN_RP_ID) and read_text("WEBAUTHN_RP_ID"):
+    raise InvalidSetting("WEBAUTHN_RP_ID must be a host name: passkeys do not belong to an IP address")
+WEBAUTHN_ORIGINS = [parse_origin("WEBAUTHN_ORIGINS", word) for word in read_list("WEBAUTHN_ORIGINS")] or [
     f"https://{each}" for each in ALLOWED_HOSTS if f".{each}".endswith(f".{WEBAUTHN_RP_ID}")
 ]
-_pages = [urlsplit(each) for each in WEBAUTHN_ORIGINS]
-if not 1 <= len(_pages) <= 4 or not all(
-    f".{each.hostname}".endswith(f".{WEBAUTHN_RP_ID}") for each in _pages
+_webauthn_urls = [urlsplit(each) for each in WEBAUTHN_ORIGINS]
+if not 1 <= len(_webauthn_urls) <= 4 or not all(
+    f".{each.hostname}".endswith(f".{WEBAUTHN_RP_ID}") for each in _webauthn_urls
 ):
-    raise BadSetting("WEBAUTHN_ORIGINS must be one to four origins at or under WEBAUTHN_RP_ID")
-if any(each.scheme == "http" and not f".{each.hostname}".endswith(".localhost") for each in _pages):
-    raise BadSetting("WEBAUTHN_ORIGINS must be https:// but for localhost: browsers ask for it")
+    raise InvalidSetting("WEBAUTHN_ORIGINS must be one to four origins at or under WEBAUTHN_RP_ID")
+if any(each.scheme == "http" and not f".{each.hostname}".endswith(".localhost") for each in _webauthn_urls):
+    raise InvalidSetting("WEBAUTHN_ORIGINS must be https:// but for localhost: browsers ask for it")
 OIDC = {
-    "ISSUER": text("OIDC_ISSUER").rstrip("/"),
-    "CLIENT_ID": text("OIDC_CLIENT_ID"),
-    "CLIENT_SECRET": secret("OIDC_CLIENT_SECRET"),
-    "NAME": text("OIDC_NAME", "your organisation"),
+    "ISSUER": read_text("OIDC_ISSUER").rstrip("/"),
+    "CLIENT_ID": read_text("OIDC_CLIENT_ID"),
+    "CLIENT_SECRET": read_secret("OIDC_CLIENT_SECRET"),
+    "NAME": read_text("OIDC_NAME", "your organisation"),
 }
 if OIDC["ISSUER"] and not (OIDC["ISSUER"].startswith("https://") and OIDC["CLIENT_ID"]):
-    raise BadSetting("OIDC_ISSUER must begin with https://, and needs OIDC_CLIENT_ID")
-DATABASES = {"default": postgres(required("DATABASE_URL"))}
+    raise InvalidSetting("OIDC_ISSUER must begin with https://, and needs OIDC_CLIENT_ID")
+DATABASES = {"default": postgres_settings(require_text("DATABASE_URL"))}
 
-REDIS_URL = redis_url(required("REDIS_URL"))
+REDIS_URL = normalize_redis_url(require_text("REDIS_URL"))
 CELERY_BROKER_URL = REDIS_URL
 CELERY_BROKER_TRANSPORT_OPTIONS = REDIS_TRANSPORT_OPTIONS
 
@@ -101,38 +101,38 @@ SESSION_COOKIE_SECURE = True
 CSRF_COOKIE_SECURE = True
 
 _response_keys = {
-    "RESPONSE_SIGNING_KEY": required("RESPONSE_SIGNING_KEY"),
-    "NEXT_RESPONSE_SIGNING_KEY": text("NEXT_RESPONSE_SIGNING_KEY"),
+    "RESPONSE_SIGNING_KEY": require_text("RESPONSE_SIGNING_KEY"),
+    "NEXT_RESPONSE_SIGNING_KEY": read_text("NEXT_RESPONSE_SIGNING_KEY"),
 }
 for _name, _text in _response_keys.items():
     if _text and not re.fullmatch(r"[0-9a-fA-F]{64}", _text):
-        raise BadSetting(f"{_name} must be 64 hex digits")
+        raise InvalidSetting(f"{_name} must be 64 hex digits")
 
 LOGGING["handlers"]["stderr"]["formatter"] = log_format("json")
 
 EMAIL_BACKEND = "django.core.mail.backends.smtp.EmailBackend"
-EMAIL_HOST = text("EMAIL_HOST")
+EMAIL_HOST = read_text("EMAIL_HOST")
 if re.search(r"[:/@\s]", EMAIL_HOST) and not is_ip(EMAIL_HOST):
-    raise BadSetting("EMAIL_HOST must be a host name; the port stands in EMAIL_PORT")
-EMAIL_PORT = port("EMAIL_PORT", 587)
-EMAIL_HOST_USER = text("EMAIL_HOST_USER")
-EMAIL_HOST_PASSWORD = secret("EMAIL_HOST_PASSWORD")
+    raise InvalidSetting("EMAIL_HOST must be a host name; the port stands in EMAIL_PORT")
+EMAIL_PORT = read_port("EMAIL_PORT", 587)
+EMAIL_HOST_USER = read_text("EMAIL_HOST_USER")
+EMAIL_HOST_PASSWORD = read_secret("EMAIL_HOST_PASSWORD")
 # Port 465 uses implicit TLS (RFC 8314).
-_email_security = choice(
+_email_security = read_choice(
     "EMAIL_SECURITY", ("starttls", "tls", "none"), "tls" if EMAIL_PORT == _SMTPS_PORT else "starttls"
 )
 EMAIL_USE_TLS, EMAIL_USE_SSL = _email_security == "starttls", _email_security == "tls"
 if EMAIL_HOST:
-    DEFAULT_FROM_EMAIL = required("EMAIL_FROM")
+    DEFAULT_FROM_EMAIL = require_text("EMAIL_FROM")
     if not re.fullmatch(r"[^@\n]+@[^@\s]+", DEFAULT_FROM_EMAIL):
-        raise BadSetting("EMAIL_FROM must be an e-mail address")
+        raise InvalidSetting("EMAIL_FROM must be an e-mail address")
 
-_min_software = text("MIN_SOFTWARE", QUORATE["MIN_SOFTWARE"])
-if not version_of(_min_software):
-    raise BadSetting("MIN_SOFTWARE must be a version like 1.2.3")
+_min_software = read_text("MIN_SOFTWARE", QUORATE["MIN_SOFTWARE"])
+if not parse_version(_min_software):
+    raise InvalidSetting("MIN_SOFTWARE must be a version like 1.2.3")
 
-_limits = {name: whole_number(name, value) for name, value in QUORATE.items() if type(value) is int}
-_tokens = {name: token(name) for name in ("METRICS_TOKEN", "RELAY_TOKEN")}
+_limits = {name: read_positive_int(name, value) for name, value in QUORATE.items() if type(value) is int}
+_tokens = {name: read_token(name) for name in ("METRICS_TOKEN", "RELAY_TOKEN")}
 
 QUORATE = (QUORATE | _limits | _tokens) | {
     **{name: bytes.fromhex(each) or None for name, each in _response_keys.items()},
@@ -140,10 +140,10 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     # Holders run their nodes on their own machines, with the quorate-signer package.
     "SIGNER_COMMAND": "quorate-signer",
     "REDIS_URL": REDIS_URL,
-    "WEBHOOK_NETWORKS": networks("WEBHOOK_NETWORKS"),
-    "WEBHOOK_PORTS": ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
-    "ETHEREUM_NODES": chains("ETHEREUM_NODES"),
-    "SITE_URL": origin("SITE_URL", text("SITE_URL", f"https://{_site_host}")),
+    "WEBHOOK_NETWORKS": read_networks("WEBHOOK_NETWORKS"),
+    "WEBHOOK_PORTS": read_ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
+    "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
+    "SITE_URL": parse_origin("SITE_URL", read_text("SITE_URL", f"https://{_public_host}")),
     "MIN_SOFTWARE": _min_software,
     "LETTERS": bool(EMAIL_HOST),
 }

@@ -15,11 +15,11 @@ import os
 from pathlib import Path
 
 import product
-from config.database import postgres, sqlite
-from config.environment import text, token, words
-from config.secret_files import secret_file
+from config.database import postgres_settings, sqlite_settings
+from config.environment import read_list, read_text, read_token
+from config.secret_files import load_or_create_secret
 from config.settings.base import LOGGING, MAX_BODY_BYTES, QUORATE
-from config.url_parsing import host, redis_url
+from config.url_parsing import normalize_redis_url, parse_host
 
 __all__ = ["LOGGING", "MAX_BODY_BYTES"]
 
@@ -27,11 +27,11 @@ STATE_DIR = Path(os.environ.get("RELAY_STATE", product.state_folder() / "relay")
 STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
 
 DEBUG = False
-SECRET_KEY = secret_file(STATE_DIR / "secret_key").hex()
+SECRET_KEY = load_or_create_secret(STATE_DIR / "secret_key").hex()
 # Wildcards are allowed here, because a relay serves no web pages.
 ALLOWED_HOSTS = [
-    word if word == "*" or word.startswith(".") else host("ALLOWED_HOSTS", word)
-    for word in words("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")
+    word if word == "*" or word.startswith(".") else parse_host("ALLOWED_HOSTS", word)
+    for word in read_list("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")
 ]
 INSTALLED_APPS = ["quorate.relay"]
 MIDDLEWARE = ["django.middleware.security.SecurityMiddleware"]
@@ -40,12 +40,12 @@ USE_TZ = True
 TIME_ZONE = "UTC"
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES
 
-_url = text("DATABASE_URL")
-DATABASES = {"default": postgres(_url) if _url else sqlite(STATE_DIR / "relay.sqlite3")}
+_url = read_text("DATABASE_URL")
+DATABASES = {"default": postgres_settings(_url) if _url else sqlite_settings(STATE_DIR / "relay.sqlite3")}
 
-_redis_url = text("REDIS_URL")
+_redis_url = read_text("REDIS_URL")
 QUORATE = QUORATE | {
-    "RELAY_TOKEN": token("RELAY_TOKEN") or secret_file(STATE_DIR / "relay_token").hex(),
+    "RELAY_TOKEN": read_token("RELAY_TOKEN") or load_or_create_secret(STATE_DIR / "relay_token").hex(),
     "WAKEUPS": "redis" if _redis_url else "memory",
-    "REDIS_URL": redis_url(_redis_url) if _redis_url else "",
+    "REDIS_URL": normalize_redis_url(_redis_url) if _redis_url else "",
 }

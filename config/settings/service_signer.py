@@ -11,14 +11,14 @@ Set the node up once, and then run its `enrol` and `pin` commands:
     python -m signers --state ... --key-file ... --database ... init --kind service
 """
 
-from config.database import one_session, postgres
-from config.environment import required, text
+from config.database import direct_connection_url, postgres_settings
+from config.environment import read_text, require_text
 
 _NAME = "SERVICE_SIGNER_DATABASE_URL"
-SERVICE_SIGNER_DATABASE_URL = one_session(postgres(required(_NAME), _NAME))
-SERVICE_SIGNER_STATE = required("SERVICE_SIGNER_STATE")
-SERVICE_SIGNER_KEY_COMMAND = text("SERVICE_SIGNER_KEY_COMMAND")
-SERVICE_SIGNER_KEY_FILE = "" if SERVICE_SIGNER_KEY_COMMAND else required("SERVICE_SIGNER_KEY_FILE")
+SERVICE_SIGNER_DATABASE_URL = direct_connection_url(postgres_settings(require_text(_NAME), _NAME))
+SERVICE_SIGNER_STATE = require_text("SERVICE_SIGNER_STATE")
+SERVICE_SIGNER_KEY_COMMAND = read_text("SERVICE_SIGNER_KEY_COMMAND")
+SERVICE_SIGNER_KEY_FILE = "" if SERVICE_SIGNER_KEY_COMMAND else require_text("SERVICE_SIGNER_KEY_FILE")
 
 # A Celery worker with these settings turns into the node before it connects to a broker. A beat process with
 # these settings schedules nothing.

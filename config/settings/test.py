@@ -2,14 +2,14 @@
 
 import os
 
-from config.database import postgres
+from config.database import postgres_settings
 from config.settings.base import *  # noqa: F403
 from config.settings.base import QUORATE, REDIS_TRANSPORT_OPTIONS
 
 DEBUG = False
 SECRET_KEY = "tests only " * 5
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "testserver"]
-DATABASES = {"default": postgres(os.environ["DATABASE_URL"])}
+DATABASES = {"default": postgres_settings(os.environ["DATABASE_URL"])}
 REDIS_URL = os.environ["REDIS_URL"]
 CELERY_BROKER_URL = REDIS_URL
 CELERY_BROKER_TRANSPORT_OPTIONS = REDIS_TRANSPORT_OPTIONS

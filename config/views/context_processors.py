@@ -6,7 +6,7 @@ from django.http import HttpRequest
 import product
 
 
-def commands(_request: HttpRequest) -> dict[str, str]:
+def deployment_context(_request: HttpRequest) -> dict[str, str]:
     """Return the command names and the identity provider's name that any page may show.
 
     Holders run `signer_command` on their own machines. The coordinator's operator runs `manage_command`.

@@ -10,10 +10,10 @@ from quorate.waas.api.errors import error_response
 from quorate.waas.errors import WalletError, not_found
 from vaults.api import errors
 
-Page = Callable[..., HttpResponseBase]
+ErrorView = Callable[..., HttpResponseBase]
 
 
-def _page(wallet_error: WalletError, fallback: Page) -> Page:
+def _error_view(wallet_error: WalletError, fallback: ErrorView) -> ErrorView:
     """Return a view that responds with `wallet_error` under the wallet API and calls `fallback` elsewhere."""
 
     def page(request: HttpRequest, exception: Exception | None = None) -> HttpResponseBase:
@@ -24,7 +24,7 @@ def _page(wallet_error: WalletError, fallback: Page) -> Page:
     return page
 
 
-bad_request = _page(WalletError(400, "malformed", "the request is malformed"), errors.bad_request)
-permission_denied = _page(WalletError(403, "denied", "not allowed"), errors.permission_denied)
-page_not_found = _page(not_found("path"), errors.page_not_found)
-server_error = _page(WalletError(500, "internal", "internal error"), errors.server_error)
+bad_request = _error_view(WalletError(400, "malformed", "the request is malformed"), errors.bad_request)
+permission_denied = _error_view(WalletError(403, "denied", "not allowed"), errors.permission_denied)
+page_not_found = _error_view(not_found("path"), errors.page_not_found)
+server_error = _error_view(WalletError(500, "internal", "internal error"), errors.server_error)

@@ -16,24 +16,24 @@ from django.core.handlers.asgi import ASGIRequest
 from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from config.middleware.response_signing import key_known_to
+from config.middleware.response_signing import signing_key_for_client
 from quorate.runtime import pubsub, shutdown
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from quorate.webhooks import event_feed
 from quorate.webhooks.models import OutboxEvent
 from quorate.webhooks.representation import event_fields
 from vaults.api import authentication, denial_audit, rate_limit
-from vaults.api.async_view import AsyncView
-from vaults.api.operations import Operation, Parameter
-from vaults.api.signatures import sign_answer
+from vaults.api.async_view import AsyncApiView
+from vaults.api.operations import ApiOperation, QueryParameter
+from vaults.api.signatures import sign_response
 from vaults.api.stream_limit import RETRY_S, StreamSlot
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey
-from vaults.scopes import allowed
+from vaults.scopes import has_scope
 
 LAST_EVENT_HEADER = "Last-Event-ID"
 _SCOPE = "webhook.read"
-_BATCH = 100
+_BATCH_SIZE = 100
 _MAX_TYPES = 20
 _MAX_SEQUENCE = 2**63 - 1
 _TYPE = re.compile(r"[a-z0-9_]+(\.[a-z0-9_]+)*(\.\*)?")
@@ -43,20 +43,20 @@ _RECHECK_S = 2.0
 _RECHECK_SOON_S = 0.1
 
 
-class EventStream(AsyncView):
+class EventStreamView(AsyncApiView):
     """The view that streams the events of the client's organisation, from now on or after Last-Event-ID."""
 
-    @Operation(
+    @ApiOperation(
         _SCOPE,
         "Events as they happen, server-sent",
         tag="Events",
         query=(
-            Parameter(
+            QueryParameter(
                 "types",
                 {"type": "string", "pattern": f"^{_TYPE.pattern}(,{_TYPE.pattern})*$", "maxLength": 1000},
                 f"At most {_MAX_TYPES} types of events, separated by commas; a name may end in `.*`",
             ),
-            Parameter(
+            QueryParameter(
                 "last_event_id",
                 {"type": "integer", "minimum": 0, "maximum": _MAX_SEQUENCE},
                 f"As the header `{LAST_EVENT_HEADER}`, but signed; it goes before the header",
@@ -65,9 +65,9 @@ class EventStream(AsyncView):
         stream=True,
     )
     async def get(self, request: ASGIRequest, **ids: str) -> HttpResponseBase:
-        reader = await in_thread(lambda: Reader(request))
+        reader = await run_in_thread(lambda: EventStreamReader(request))
         slot = StreamSlot(str(reader.api_key.id))
-        response = StreamingHttpResponse(_stream(reader, slot), content_type="text/event-stream")
+        response = StreamingHttpResponse(_stream_events(reader, slot), content_type="text/event-stream")
         # This frees the slot even if the client has already disconnected and the stream is never iterated.
         weakref.finalize(response, slot.release)
         response["Cache-Control"] = "no-store"
@@ -76,7 +76,7 @@ class EventStream(AsyncView):
         return response
 
 
-class Reader:
+class EventStreamReader:
     """One client's position in the event outbox. Its constructor and `read` must run in a worker thread."""
 
     def __init__(self, request: ASGIRequest) -> None:
@@ -87,73 +87,73 @@ class Reader:
         """
         self._request = request
         self.api_key = authentication.authenticate(request).api_key
-        rate_limit.take(self.api_key)
+        rate_limit.check_rate_limit(self.api_key)
         try:
             self._check_scope(self.api_key)
         except ServiceError as error:
             denial_audit.record(self.api_key, request, error)
             raise
         self.organisation_id = str(self.api_key.organisation_id)
-        self._types = _types(",".join(request.GET.getlist("types")))
-        self._horizon = event_feed.Horizon()
+        self._types = _parse_types(",".join(request.GET.getlist("types")))
+        self._horizon = event_feed.CommitHorizon()
         final = self._horizon.advance()
-        last = _last_event_id(request)
+        last = _parse_last_event_id(request)
         # This is true while events for this client wait for earlier transactions that are still running.
         self.held = False
-        self._position = self._sent = final if last is None else last
+        self._position = self._last_sent = final if last is None else last
 
     def read(self, *, check: bool) -> list[str] | None:
         """Return the next events in SSE format, or None if the API key may no longer read them.
 
         The key is checked whenever there are events. With `check`, it is also checked when there are none.
         """
-        batch = event_feed.read(
+        batch = event_feed.read_events(
             organisation_id=self.organisation_id,
             after=self._position,
             until=self._horizon.advance(),
             types=self._types,
-            limit=_BATCH,
+            limit=_BATCH_SIZE,
         )
         # The key is checked last, so that no event from after its revocation is sent.
-        if (batch.events or check) and not self._still_allowed():
+        if (batch.events or check) and not self._is_still_allowed():
             return None
         self._position, self.held = batch.reached, batch.held
-        return [self._shown(event) for event in batch.events]
+        return [self._format_event(event) for event in batch.events]
 
     @property
-    def keys(self) -> list[str]:
+    def wakeup_keys(self) -> list[str]:
         """Return the wake-up keys of the event types that this client reads."""
         return [
             pubsub.events_key(self.organisation_id, event_type)
-            for event_type in event_feed.named(self._types)
+            for event_type in event_feed.expand_event_types(self._types)
         ]
 
     @property
-    def behind(self) -> bool:
+    def has_backlog(self) -> bool:
         """Return whether more events can be read without waiting."""
         return self._position < self._horizon.final
 
-    def _still_allowed(self) -> bool:
+    def _is_still_allowed(self) -> bool:
         """Return whether the API key may still read events. It may have been revoked or lost its scope."""
         try:
-            self._check_scope(authentication.renewed(self.api_key, self._request))
+            self._check_scope(authentication.reload_api_key(self.api_key, self._request))
         except ServiceError:
             return False
         return True
 
-    def _shown(self, event: OutboxEvent) -> str:
-        message = signed(event, previous=self._sent, client=self.api_key.response_key)
-        self._sent = event.sequence
+    def _format_event(self, event: OutboxEvent) -> str:
+        message = format_signed_event(event, previous=self._last_sent, client=self.api_key.response_key)
+        self._last_sent = event.sequence
         return message
 
     @staticmethod
     def _check_scope(api_key: ApiKey) -> None:
-        if not allowed(api_key, _SCOPE):
+        if not has_scope(api_key, _SCOPE):
             message = f"the API key does not have the scope {_SCOPE}, or its member's role does not allow it"
             raise ServiceError(ErrorCode.FORBIDDEN, message)
 
 
-async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
+async def _stream_events(reader: EventStreamReader, slot: StreamSlot) -> AsyncIterator[str]:
     """Yield events and heartbeats until the time is up, the key loses access or the process stops."""
     clock = asyncio.get_running_loop().time
     heartbeat_s = settings.QUORATE["STREAM_HEARTBEAT_S"]
@@ -161,13 +161,13 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
     try:
         # Subscribe before reading the outbox, so that no wake-up is lost in between.
         async with (
-            pubsub.subscribe(*reader.keys) as matching_events,
+            pubsub.subscribe(*reader.wakeup_keys) as matching_events,
             pubsub.subscribe(pubsub.events_key(reader.organisation_id)) as all_events,
         ):
             yield f"retry: {RETRY_S * 1000}\n\n"
-            while clock() < end and not shutdown.told():
+            while clock() < end and not shutdown.is_requested():
                 heartbeat_due = clock() >= heartbeat
-                events = await in_thread(lambda check=heartbeat_due: reader.read(check=check))  # type: ignore[misc]
+                events = await run_in_thread(lambda check=heartbeat_due: reader.read(check=check))  # type: ignore[misc]
                 if events is None:
                     return
                 for event in events:
@@ -175,7 +175,7 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
                 if heartbeat_due:
                     yield ": heartbeat\n\n"
                     heartbeat = clock() + heartbeat_s
-                if not reader.behind:
+                if not reader.has_backlog:
                     subscription, seconds = (
                         (all_events, _RECHECK_SOON_S) if reader.held else (matching_events, _RECHECK_S)
                     )
@@ -184,20 +184,20 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
         slot.release()
 
 
-def signed(event: OutboxEvent, *, previous: int, client: str) -> str:
+def format_signed_event(event: OutboxEvent, *, previous: int, client: str) -> str:
     """Return the event as a signed SSE message.
 
     `previous` is the sequence number of the preceding event in this stream, or the position at which the
-    stream began. `client` is the public key that the client verifies with (see `key_known_to`).
+    stream began. `client` is the public key that the client verifies with (see `signing_key_for_client`).
     """
     body = json.dumps({**event_fields(event), "previous": previous}, separators=(",", ":"))
     timestamp = str(time.time_ns() // 1_000_000)
-    signature = sign_answer(key_known_to(client), body.encode(), timestamp)
+    signature = sign_response(signing_key_for_client(client), body.encode(), timestamp)
     data = json.dumps({"body": body, "timestamp": timestamp, "signature": signature}, separators=(",", ":"))
     return f"id: {event.sequence}\nevent: {event.type}\ndata: {data}\n\n"
 
 
-def _types(text: str) -> tuple[str, ...]:
+def _parse_types(text: str) -> tuple[str, ...]:
     if not text:
         return ()
     types = tuple(event_type.strip() for event_type in text.split(","))
@@ -206,7 +206,7 @@ def _types(text: str) -> tuple[str, ...]:
     return types
 
 
-def _last_event_id(request: ASGIRequest) -> int | None:
+def _parse_last_event_id(request: ASGIRequest) -> int | None:
     text = request.GET.get("last_event_id") or request.headers.get(LAST_EVENT_HEADER, "")
     if not text:
         return None

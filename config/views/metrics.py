@@ -11,7 +11,7 @@ from prometheus_client.core import Metric
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
-class _Database:
+class _AppMetricsCollector:
     """A Prometheus collector that calls `collect()` in the `metrics` module of every app that has one."""
 
     def collect(self) -> Iterator[Metric]:
@@ -22,8 +22,8 @@ class _Database:
                 yield from collect()
 
 
-def exposition() -> bytes:
+def render_metrics() -> bytes:
     """Return the current values of all metrics in Prometheus' text format."""
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Database())
+    registry.register(_AppMetricsCollector())
     return generate_latest(registry)

@@ -20,13 +20,13 @@ import tss.api.schemas
 import vaults.api.schemas
 from quorate.runtime import prefer_wait
 from vaults.api import etags
-from vaults.api.async_view import AsyncView
+from vaults.api.async_view import AsyncApiView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
-from vaults.api.base import STATUS
-from vaults.api.errors import Answer
+from vaults.api.base import SUCCESS_STATUS
+from vaults.api.errors import SerializedResponse
 from vaults.api.idempotency import IDEMPOTENCY_HEADER
-from vaults.api.operations import TEXT, Operation, Parameter, Schema, ref
-from vaults.errors import STATUS as ERROR_STATUS
+from vaults.api.operations import TEXT, ApiOperation, QueryParameter, Schema, ref
+from vaults.errors import HTTP_STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
 from vaults.responses import Error
 
@@ -46,14 +46,14 @@ Every response under /v2 is signed with the coordinator's key, including errors 
 Every authenticated GET endpoint except the event stream also supports HEAD. See docs/api.md for more."""
 
 
-class OpenApiView(AsyncView):
+class OpenApiView(AsyncApiView):
     """The OpenAPI document, which needs no API key."""
 
     public = True
 
-    @Operation(None, "Get this document", "About", response=dict[str, Any])
+    @ApiOperation(None, "Get this document", "About", response=dict[str, Any])
     async def get(self, request: ASGIRequest, **ids: str) -> HttpResponse:
-        return etags.conditional(request, Answer(200, encoded_document()))
+        return etags.conditional_response(request, SerializedResponse(200, encoded_document()))
 
 
 @cache
@@ -132,9 +132,9 @@ def _url_patterns(resolver: URLResolver, prefix: str) -> Iterator[tuple[str, URL
 
 
 def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Schema]) -> dict[str, Any]:
-    operation: Operation = view.operations[method]
+    operation: ApiOperation = view.operations[method]
     scope, public = operation.scope, getattr(view, "public", False)
-    status = STATUS[method]
+    status = SUCCESS_STATUS[method]
     parameters = [_query_parameter(parameter) for parameter in operation.query]
     result: dict[str, Any] = {
         "operationId": _operation_id(path, method),
@@ -186,7 +186,7 @@ def _authentication_note(scope: str | None, public: bool) -> str:
 
 
 def _error_statuses(
-    path: str, method: str, operation: Operation, *, scope: str | None, public: bool
+    path: str, method: str, operation: ApiOperation, *, scope: str | None, public: bool
 ) -> Iterator[int]:
     # Any path responds with 400 to an invalid Host header.
     yield 400
@@ -202,7 +202,7 @@ def _error_statuses(
     yield 500
 
 
-def _success_response(method: str, operation: Operation, schemas: dict[Any, Schema]) -> dict[str, Any]:
+def _success_response(method: str, operation: ApiOperation, schemas: dict[Any, Schema]) -> dict[str, Any]:
     if operation.stream:
         return {
             "description": "A stream of individually signed events (docs/api.md)",
@@ -257,7 +257,7 @@ def _path_parameter(name: str) -> dict[str, Any]:
     return {"name": name, "in": "path", "required": True, "schema": schema}
 
 
-def _query_parameter(parameter: Parameter) -> dict[str, Any]:
+def _query_parameter(parameter: QueryParameter) -> dict[str, Any]:
     return {
         "name": parameter.name,
         "in": "query",

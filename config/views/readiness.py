@@ -17,7 +17,7 @@ from tss import jobs
 
 logger = logging.getLogger(__name__)
 
-_LIMITS = "SET LOCAL lock_timeout = 2000; SET LOCAL statement_timeout = 2000"
+_TIMEOUTS_SQL = "SET LOCAL lock_timeout = 2000; SET LOCAL statement_timeout = 2000"
 
 
 @dataclass(frozen=True)
@@ -39,66 +39,70 @@ class Readiness:
         return "failed" not in self.checks.values()
 
     @property
-    def does_jobs(self) -> bool:
+    def can_run_jobs(self) -> bool:
         """Return whether every check passed, so that TSS requests can be completed."""
         return set(self.checks.values()) == {"ok"}
 
 
 _lock = threading.Lock()
-_last: tuple[float, Readiness] | None = None
+_cached: tuple[float, Readiness] | None = None
 
 
-def readiness() -> Readiness:
+def check_readiness() -> Readiness:
     """Return the result of the checks, cached for READINESS_S seconds to limit the load on the database."""
-    global _last
+    global _cached
     with _lock:
         now = time.monotonic()
-        if _last is None or now - _last[0] > settings.QUORATE["READINESS_S"]:
-            _last = (now, _look())
-        return _last[1]
+        if _cached is None or now - _cached[0] > settings.QUORATE["READINESS_S"]:
+            _cached = (now, _run_checks())
+        return _cached[1]
 
 
-def forget() -> None:
+def clear_cache() -> None:
     """Clear the cached result. Tests need this because they share a process."""
-    global _last
+    global _cached
     with _lock:
-        _last = None
+        _cached = None
 
 
-def _look() -> Readiness:
-    checks = {"database": _outcome("database", _database)}
+def _run_checks() -> Readiness:
+    checks = {"database": _run_probe("database", _probe_database)}
     age: float | None = None
     clock_offset_s = 0.0
 
     def read_jobs() -> bool:
         nonlocal age, clock_offset_s
-        age, (_, clock_offset_s) = jobs.oldest_due_s(), db_clock.look()
+        age, (_, clock_offset_s) = jobs.oldest_due_s(), db_clock.now_and_offset()
         return True
 
-    for name, probe in {"migrations": _migrations, "audit": _audit, "jobs": read_jobs}.items():
+    for name, probe in {
+        "migrations": _probe_migrations,
+        "audit": _probe_audit_log,
+        "jobs": read_jobs,
+    }.items():
         # If the database is down, each of these probes would wait in vain for a connection.
-        checks[name] = _outcome(name, _soon(probe)) if checks["database"] == "ok" else "failed"
+        checks[name] = _run_probe(name, _with_timeout(probe)) if checks["database"] == "ok" else "failed"
     if age is not None and age > settings.QUORATE["LATE_JOB_S"]:
         checks["jobs"] = "late"
-    checks["clock"] = "off" if abs(clock_offset_s) > db_clock.TOLERATED_S else "ok"
+    checks["clock"] = "off" if abs(clock_offset_s) > db_clock.MAX_SKEW_S else "ok"
     ages: dict[str, float | None] = {}
 
     def read_heartbeats() -> bool:
-        ages.update(heartbeats.ages())
+        ages.update(heartbeats.read_ages())
         return True
 
-    redis_status = _outcome("redis", read_heartbeats)
+    redis_status = _run_probe("redis", read_heartbeats)
     if settings.QUORATE["WAKEUPS"] == "redis":
         checks["redis"] = redis_status
     if ages:
         checks |= {
             component: "ok" if is_alive else "missing"
-            for component, is_alive in heartbeats.alive(ages).items()
+            for component, is_alive in heartbeats.check_alive(ages).items()
         }
     return Readiness(checks, age, ages.get(heartbeats.SWEEP))
 
 
-def _outcome(name: str, probe: Callable[[], bool]) -> str:
+def _run_probe(name: str, probe: Callable[[], bool]) -> str:
     """Run `probe` and return "ok" or "failed". A database, Redis or network error counts as a failure."""
     try:
         return "ok" if probe() else "failed"
@@ -108,7 +112,7 @@ def _outcome(name: str, probe: Callable[[], bool]) -> str:
         return "failed"
 
 
-def _soon(probe: Callable[[], bool]) -> Callable[[], bool]:
+def _with_timeout(probe: Callable[[], bool]) -> Callable[[], bool]:
     """Wrap `probe` with short database timeouts, so that a locked table fails the check instead of blocking
     it.
     """
@@ -117,25 +121,25 @@ def _soon(probe: Callable[[], bool]) -> Callable[[], bool]:
         with transaction.atomic():
             if connection.vendor == "postgresql":
                 with connection.cursor() as cursor:
-                    cursor.execute(_LIMITS)
+                    cursor.execute(_TIMEOUTS_SQL)
             return probe()
 
     return limited
 
 
-def _database() -> bool:
+def _probe_database() -> bool:
     with connection.cursor() as cursor:
         cursor.execute("SELECT 1")
     return True
 
 
-def _migrations() -> bool:
+def _probe_migrations() -> bool:
     """Return whether all migrations have been applied."""
     executor = MigrationExecutor(connection)
     return not executor.migration_plan(executor.loader.graph.leaf_nodes())
 
 
-def _audit() -> bool:
+def _probe_audit_log() -> bool:
     """Check that the audit log accepts a row, which also shows that the database is writable (T10)."""
     audit.probe()
     return True

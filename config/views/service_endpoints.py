@@ -11,7 +11,7 @@ from django.views.decorators.http import require_safe
 
 from config.middleware.response_signing import next_public_key, public_key
 from config.views import metrics as site_metrics
-from config.views.readiness import readiness
+from config.views.readiness import check_readiness
 
 
 @require_safe
@@ -27,21 +27,21 @@ def response_key(request: HttpRequest) -> JsonResponse:
 
 @require_safe
 @never_cache
-def alive(request: HttpRequest) -> HttpResponse:
+def livez(request: HttpRequest) -> HttpResponse:
     """Respond with 200 while the process is running. The database and the workers are not checked."""
     return HttpResponse("ok\n", content_type="text/plain")
 
 
 @require_safe
 @never_cache
-def ready(request: HttpRequest) -> JsonResponse:
+def readyz(request: HttpRequest) -> JsonResponse:
     """Respond with 200 if the coordinator is ready and 503 if not. The body says which check failed, but not
     why.
 
     With ?jobs=1, the workers and beat must be running too. Without them no TSS request is completed.
     """
-    result = readiness()
-    is_ready = result.does_jobs if request.GET.get("jobs") == "1" else result.ready
+    result = check_readiness()
+    is_ready = result.can_run_jobs if request.GET.get("jobs") == "1" else result.ready
     body = {
         "ready": is_ready,
         "checks": result.checks,
@@ -57,7 +57,7 @@ def metrics(request: HttpRequest) -> HttpResponse:
     """Serve the Prometheus metrics to clients with METRICS_TOKEN, or on loopback if no token is set."""
     if not _may_read_metrics(request):
         return HttpResponse("metrics are for this machine, or for the bearer of METRICS_TOKEN\n", status=403)
-    return HttpResponse(site_metrics.exposition(), content_type=site_metrics.CONTENT_TYPE)
+    return HttpResponse(site_metrics.render_metrics(), content_type=site_metrics.CONTENT_TYPE)
 
 
 def _may_read_metrics(request: HttpRequest) -> bool:
@@ -75,7 +75,7 @@ def _may_read_metrics(request: HttpRequest) -> bool:
 
 
 @require_safe
-def api_page(request: HttpRequest) -> HttpResponse:
+def api_docs_page(request: HttpRequest) -> HttpResponse:
     """Serve the page that displays the OpenAPI document. It loads no third-party scripts or styles."""
     response = render(request, "api_docs/page.html")
     response["Content-Security-Policy"] = (

@@ -15,6 +15,6 @@ class AccountError(Exception):
         self.field = field
 
 
-def invalid(field: str, message: str) -> AccountError:
+def field_error(field: str, message: str) -> AccountError:
     """Return an HTTP 400 error for one invalid input field."""
     return AccountError(400, message, field)

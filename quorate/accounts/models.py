@@ -14,8 +14,8 @@ from django.utils import timezone
 class Passkey(models.Model):
     """A registered passkey.
 
-    `credential` holds the JSON form of `wire.passkey_credential.Credential`, which is also the form that is
-    added to a holder's card.
+    `credential` holds the JSON form of `wire.passkey_credential.PasskeyCredential`, which is also the form
+    that is added to a holder's card.
     """
 
     user = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="passkeys")

@@ -14,13 +14,13 @@ from django.http import HttpRequest, HttpResponseBase
 from quorate.accounts.models import OneTimeCodes
 from vaults.models import Member
 
-_AUTHENTICATED_AT, _PASSKEY, _CODES, _MEMBERSHIPS = "authenticated_at", "passkey", "codes", "memberships"
+_AUTHENTICATED_AT, _PASSKEY, _TOTP, _MEMBERSHIPS = "authenticated_at", "passkey", "codes", "memberships"
 _PROVIDER = "provider"
 # Sensitive actions, such as changing credentials, require a login within this many seconds.
-RECENT_S = 10 * 60
+RECENT_LOGIN_S = 10 * 60
 
 
-def begin(
+def start_session(
     request: HttpRequest,
     user: User,
     passkey_id: str = "",
@@ -35,33 +35,33 @@ def begin(
     auth.login(request, user, backend="django.contrib.auth.backends.ModelBackend")
     request.session[_AUTHENTICATED_AT] = int(time.time())
     request.session[_PASSKEY] = passkey_id
-    request.session[_CODES] = codes_id
+    request.session[_TOTP] = codes_id
     request.session[_PROVIDER] = provider_id
-    request.session[_MEMBERSHIPS] = _memberships(user)
+    request.session[_MEMBERSHIPS] = _permissions_hash(user)
 
 
-def is_open(request: HttpRequest) -> bool:
+def is_logged_in(request: HttpRequest) -> bool:
     """Return whether the user logged in through this app, for example with a passkey or two factors."""
     return request.user.is_authenticated and _AUTHENTICATED_AT in request.session
 
 
-def is_recent(request: HttpRequest) -> bool:
-    """Return whether the user logged in within the last `RECENT_S` seconds."""
-    return bool(time.time() - request.session.get(_AUTHENTICATED_AT, 0) < RECENT_S)
+def is_recent_login(request: HttpRequest) -> bool:
+    """Return whether the user logged in within the last `RECENT_LOGIN_S` seconds."""
+    return bool(time.time() - request.session.get(_AUTHENTICATED_AT, 0) < RECENT_LOGIN_S)
 
 
-def passkey_of(request: HttpRequest) -> str:
+def session_passkey_id(request: HttpRequest) -> str:
     """Return the credential id (hex) of the passkey that opened the session, or "" for other logins."""
     return str(request.session.get(_PASSKEY, ""))
 
 
-def codes_replaced(request: HttpRequest, codes_id: int) -> None:
+def rebind_totp(request: HttpRequest, codes_id: int) -> None:
     """Bind the session to the user's new TOTP row, so that replacing the old row does not end it."""
-    if request.session.get(_CODES) is not None:
-        request.session[_CODES] = codes_id
+    if request.session.get(_TOTP) is not None:
+        request.session[_TOTP] = codes_id
 
 
-class EndWithRole:
+class SessionRevocationMiddleware:
     """Middleware that logs a user out if their memberships or roles have changed since the login.
 
     It also logs the user out if the passkey, authenticator app or SSO session behind the login is gone. It is
@@ -86,26 +86,28 @@ def _end_if_changed(request: HttpRequest) -> None:
     user: Any = request.user
     if not user.is_authenticated:
         return
-    current_hash = _memberships(user)
+    current_hash = _permissions_hash(user)
     # A session that did not start on our login page is bound to the roles that it is first seen with.
-    if request.session.setdefault(_MEMBERSHIPS, current_hash) != current_hash or _lost_its_key(request, user):
+    if request.session.setdefault(_MEMBERSHIPS, current_hash) != current_hash or _credential_was_revoked(
+        request, user
+    ):
         auth.logout(request)
 
 
-def _lost_its_key(request: HttpRequest, user: User) -> bool:
+def _credential_was_revoked(request: HttpRequest, user: User) -> bool:
     """Return whether the credential that opened the session was removed, which must also end the session."""
-    if credential_id := passkey_of(request):
+    if credential_id := session_passkey_id(request):
         return not user.passkeys.filter(credential_id=credential_id).exists()
     if (provider_id := request.session.get(_PROVIDER)) is not None:
         # Imported late, because it takes as long to load as everything else together.
         from quorate.accounts.services import oidc
 
-        return not oidc.holds(provider_id, user)
-    codes_id = request.session.get(_CODES)
+        return not oidc.is_session_valid(provider_id, user)
+    codes_id = request.session.get(_TOTP)
     return codes_id is not None and not OneTimeCodes.objects.filter(pk=codes_id, user=user).exists()
 
 
-def _memberships(user: User) -> str:
+def _permissions_hash(user: User) -> str:
     """Return a hash of the user's memberships, roles, staff flag and superuser flag."""
     rows = Member.objects.filter(user=user).order_by("pk").values_list("pk", "role")
     text = f"{user.is_staff} {user.is_superuser} {[(str(pk), role) for pk, role in rows]}"

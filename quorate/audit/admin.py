@@ -27,7 +27,9 @@ class AuditRowAdmin(ReadOnlyAdmin):
         response = super().changelist_view(request, extra_context)
         if isinstance(response, TemplateResponse) and response.context_data and "cl" in response.context_data:
             rows = response.context_data["cl"].result_list
-            names_by_label = display_names.of(label for row in rows for label in (row.actor, row.subject))
+            names_by_label = display_names.resolve_labels(
+                label for row in rows for label in (row.actor, row.subject)
+            )
             for row in rows:
                 row.names = names_by_label
         return response
@@ -38,19 +40,19 @@ class AuditRowAdmin(ReadOnlyAdmin):
 
     @admin.display(description="who")
     def who(self, row: AuditRow) -> str:
-        return _named(row, row.actor)
+        return _label_with_name(row, row.actor)
 
     @admin.display(description="what")
     def what(self, row: AuditRow) -> str:
-        return _named(row, row.subject)
+        return _label_with_name(row, row.subject)
 
     def organisation_keys(self, ids: list[Any]) -> list[Any]:
         return [str(key) for key in ids]
 
 
-def _named(row: Any, label: str) -> str:
+def _label_with_name(row: Any, label: str) -> str:
     """Return "name (label)" for an actor or subject, or only the label if it has no display name."""
-    names_by_label = row.names if hasattr(row, "names") else display_names.of([label])
+    names_by_label = row.names if hasattr(row, "names") else display_names.resolve_labels([label])
     return f"{names_by_label[label]} ({label})" if label in names_by_label else label
 
 

@@ -10,7 +10,7 @@ from django.db.models import Model
 MODELS: dict[str, type[Model]] = {}
 
 
-def of(labels: Iterable[str]) -> dict[str, str]:
+def resolve_labels(labels: Iterable[str]) -> dict[str, str]:
     """Return the display name of each label whose row still exists, with one query per model."""
     ids: dict[str, set[str]] = defaultdict(set)
     for label in labels:

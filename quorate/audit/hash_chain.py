@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from mpc.encoding import tagged_hash
 from wire.audit_checkpoint import Checkpoint, link_hash
 from wire.canonical_json import Json, canonical_bytes
-from wire.fields import Fields
+from wire.fields import FieldReader
 
 GENESIS = "00" * 32
 _CONTENT_TAG = "quorate/audit-row/v1"
 
 
 @dataclass(frozen=True)
-class Entry:
+class AuditEntry:
     """An audit log row from the database or from an export. Hashes are hex and `time` is in Unix
     milliseconds.
     """
@@ -29,10 +29,10 @@ class Entry:
     hash: str
 
     @classmethod
-    def from_json(cls, value: Json, path: str) -> "Entry":
+    def from_json(cls, value: Json, path: str) -> "AuditEntry":
         """Parse one line of an export. Raises WireError."""
-        fields = Fields(value, path)
-        texts = {name: fields.text(name, max_length=1 << 20, empty=True) for name in _TEXTS}
+        fields = FieldReader(value, path)
+        texts = {name: fields.text(name, max_length=1 << 20, empty=True) for name in _TEXT_FIELDS}
         entry = cls(
             sequence=fields.integer("sequence"),
             time=fields.integer("time"),
@@ -44,10 +44,10 @@ class Entry:
         return entry
 
 
-_TEXTS = ("organisation_id", "actor", "act", "subject", "detail")
+_TEXT_FIELDS = ("organisation_id", "actor", "act", "subject", "detail")
 
 
-class BrokenChain(Exception):
+class BrokenChainError(Exception):
     """The error raised when the audit log has been altered. `sequence` is the first bad row."""
 
     def __init__(self, sequence: int, message: str) -> None:
@@ -55,60 +55,67 @@ class BrokenChain(Exception):
         self.sequence = sequence
 
 
-def content_digest(entry: Entry) -> bytes:
+def content_digest(entry: AuditEntry) -> bytes:
     """Return the 32-byte digest of a row's content, which is all that nodes see of the row.
 
     Raises CanonicalError.
     """
-    content = {name: getattr(entry, name) for name in ("sequence", "time", *_TEXTS)}
+    content = {name: getattr(entry, name) for name in ("sequence", "time", *_TEXT_FIELDS)}
     return tagged_hash(_CONTENT_TAG, canonical_bytes(content))
 
 
-def entry_hash(entry: Entry) -> str:
+def entry_hash(entry: AuditEntry) -> str:
     """Compute a row's hash (hex) from its content and the previous row's hash. Raises CanonicalError."""
     return link_hash(bytes.fromhex(entry.previous_hash), content_digest(entry)).hex()
 
 
-def walk(
-    entries: Iterable[Entry], checkpoints: Iterable[Checkpoint] = (), *, start: tuple[int, str] = (0, GENESIS)
+def verify_chain(
+    entries: Iterable[AuditEntry],
+    checkpoints: Iterable[Checkpoint] = (),
+    *,
+    start: tuple[int, str] = (0, GENESIS),
 ) -> tuple[int, str]:
     """Verify all rows after `start` and all checkpoints. Return the sequence and hash of the last row.
 
     `entries` are in stored order and `checkpoints` are sorted by sequence. `start` is the sequence and hash
     (hex) of a row that is known to be good. Only one entry and one checkpoint are in memory at a time. Raises
-    BrokenChain.
+    BrokenChainError.
     """
     expected_sequence, previous_hash = start[0] + 1, start[1]
     remaining: Iterator[Checkpoint] = iter(checkpoints)
     checkpoint = next(remaining, None)
     for entry in entries:
-        _check(entry, expected_sequence, previous_hash)
+        _verify_entry(entry, expected_sequence, previous_hash)
         while checkpoint is not None and checkpoint.sequence == entry.sequence:
             if checkpoint.row_hash.hex() != entry.hash:
-                raise BrokenChain(
+                raise BrokenChainError(
                     entry.sequence, "a signed checkpoint has another hash: the log was rewritten up to here"
                 )
             checkpoint = next(remaining, None)
         expected_sequence, previous_hash = expected_sequence + 1, entry.hash
     if checkpoint is not None:
-        raise BrokenChain(
+        raise BrokenChainError(
             expected_sequence,
             f"missing: the log was cut off here, a signed checkpoint covers row {checkpoint.sequence}",
         )
     return expected_sequence - 1, previous_hash
 
 
-def _check(entry: Entry, expected_sequence: int, previous_hash: str) -> None:
-    """Raise BrokenChain unless the entry has the expected sequence, previous hash and own hash."""
+def _verify_entry(entry: AuditEntry, expected_sequence: int, previous_hash: str) -> None:
+    """Raise BrokenChainError unless the entry has the expected sequence, previous hash and own hash."""
     if entry.sequence > expected_sequence:
-        raise BrokenChain(expected_sequence, "missing: it was removed")
+        raise BrokenChainError(expected_sequence, "missing: it was removed")
     if entry.sequence < expected_sequence:
-        raise BrokenChain(entry.sequence, "stands twice, or behind a later one: it was inserted or moved")
+        raise BrokenChainError(
+            entry.sequence, "stands twice, or behind a later one: it was inserted or moved"
+        )
     if entry.previous_hash != previous_hash:
-        raise BrokenChain(entry.sequence, "does not follow the row before it: one of the two was replaced")
+        raise BrokenChainError(
+            entry.sequence, "does not follow the row before it: one of the two was replaced"
+        )
     try:
         computed_hash = entry_hash(entry)
     except ValueError as error:
-        raise BrokenChain(entry.sequence, f"has no hash: {error}") from None
+        raise BrokenChainError(entry.sequence, f"has no hash: {error}") from None
     if entry.hash != computed_hash:
-        raise BrokenChain(entry.sequence, "its content was changed")
+        raise BrokenChainError(entry.sequence, "its content was changed")

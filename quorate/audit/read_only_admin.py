@@ -16,17 +16,17 @@ else:
     _ModelAdmin = admin.ModelAdmin
 
 
-def _readable(response: HttpResponseBase) -> HttpResponseBase:
+def _reveal_invisible_characters(response: HttpResponseBase) -> HttpResponseBase:
     """Make invisible Unicode characters in an admin page visible once the page is rendered.
 
     The tables show users' text as it is stored, and an invisible character could reverse the rest of a line.
     """
     if isinstance(response, SimpleTemplateResponse):
-        response.add_post_render_callback(_name_the_invisible)
+        response.add_post_render_callback(_replace_format_characters)
     return response
 
 
-def _name_the_invisible(response: SimpleTemplateResponse) -> None:
+def _replace_format_characters(response: SimpleTemplateResponse) -> None:
     """Replace each Unicode format character in the response with its code point, such as [U+202E]."""
     text = response.content.decode()
     hidden = {character for character in set(text) if unicodedata.category(character) == "Cf"}
@@ -35,10 +35,10 @@ def _name_the_invisible(response: SimpleTemplateResponse) -> None:
         response.content = text.translate(names).encode()
 
 
-_NEWEST = 5000
+_RECENT_ROWS = 5000
 
 
-class NewestValues(admin.AllValuesFieldListFilter):
+class RecentValuesFilter(admin.AllValuesFieldListFilter):
     """A list filter that offers only the values of the newest rows, to avoid a full table scan."""
 
     def __init__(
@@ -46,26 +46,26 @@ class NewestValues(admin.AllValuesFieldListFilter):
     ) -> None:
         super().__init__(field, request, params, model, model_admin, field_path)
         newest = model_admin.get_queryset(request).order_by("-pk").values_list(field_path, flat=True)
-        values: Any = sorted(set(newest[:_NEWEST]))
+        values: Any = sorted(set(newest[:_RECENT_ROWS]))
         self.lookup_choices = values
 
 
 admin.FieldListFilter.register(
-    lambda field: isinstance(field, CharField) and not field.choices, NewestValues, take_priority=True
+    lambda field: isinstance(field, CharField) and not field.choices, RecentValuesFilter, take_priority=True
 )
 
 # The value of `vaults.models.Role.ADMIN`. It cannot be imported, because that app depends on this one.
 _ADMIN = "admin"
-_KEPT = "quorate_administers"
+_CACHE_ATTRIBUTE = "quorate_administers"
 
 
-def administered(request: HttpRequest) -> list[Any]:
+def administered_organisation_ids(request: HttpRequest) -> list[Any]:
     """Return the ids of the organisations that the user administers. The result is cached on the request."""
-    if not hasattr(request, _KEPT):
+    if not hasattr(request, _CACHE_ATTRIBUTE):
         memberships: Any = getattr(request.user, "memberships", None) if request.user.is_active else None
         admin_memberships = [] if memberships is None else memberships.filter(role=_ADMIN)
-        setattr(request, _KEPT, [membership.organisation_id for membership in admin_memberships])
-    organisation_ids: list[Any] = getattr(request, _KEPT)
+        setattr(request, _CACHE_ATTRIBUTE, [membership.organisation_id for membership in admin_memberships])
+    organisation_ids: list[Any] = getattr(request, _CACHE_ATTRIBUTE)
     return organisation_ids
 
 
@@ -93,7 +93,7 @@ class ReadOnlyAdmin(_ModelAdmin):
     def has_view_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
         if request.user.is_active and request.user.is_superuser:
             return True
-        return bool(self.organisation_path and administered(request))
+        return bool(self.organisation_path and administered_organisation_ids(request))
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest | None = None) -> bool:
         """Allow only the lookups that the table's own list filters use.
@@ -104,7 +104,7 @@ class ReadOnlyAdmin(_ModelAdmin):
         return any(lookup in (str(each), f"{each}__exact", f"{each}__isnull") for each in self.list_filter)
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        return _readable(super().changelist_view(request, extra_context))
+        return _reveal_invisible_characters(super().changelist_view(request, extra_context))
 
     def changeform_view(
         self,
@@ -113,7 +113,9 @@ class ReadOnlyAdmin(_ModelAdmin):
         form_url: str = "",
         extra_context: dict[str, Any] | None = None,
     ) -> Any:
-        return _readable(super().changeform_view(request, object_id, form_url, extra_context))
+        return _reveal_invisible_characters(
+            super().changeform_view(request, object_id, form_url, extra_context)
+        )
 
     def get_list_select_related(self, request: HttpRequest) -> list[str]:
         """Return the foreign keys that the table displays, so that they are loaded in the same query."""
@@ -127,7 +129,7 @@ class ReadOnlyAdmin(_ModelAdmin):
             return rows
         if not self.organisation_path:
             return rows.none()
-        ids = self.organisation_keys(administered(request))
+        ids = self.organisation_keys(administered_organisation_ids(request))
         return rows.filter(**{f"{self.organisation_path}__in": ids})
 
     def organisation_keys(self, ids: list[Any]) -> list[Any]:

@@ -7,28 +7,28 @@ from typing import Any
 
 from django.db.models import Max, QuerySet
 
-from quorate.audit.hash_chain import GENESIS, BrokenChain, Entry, content_digest, walk
+from quorate.audit.hash_chain import GENESIS, AuditEntry, BrokenChainError, content_digest, verify_chain
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint
 from wire.fields import WireError
 
 _PAGE = 2000
-_FIELDS = tuple(Entry.__dataclass_fields__)
+_FIELDS = tuple(AuditEntry.__dataclass_fields__)
 
 
-def entry_of(row: AuditRow) -> Entry:
+def row_to_entry(row: AuditRow) -> AuditEntry:
     """Convert a database row to a hash chain entry."""
-    return Entry(*(getattr(row, name) for name in _FIELDS))
+    return AuditEntry(*(getattr(row, name) for name in _FIELDS))
 
 
-def entries(after: int = -1) -> Iterator[Entry]:
+def iter_entries(after: int = -1) -> Iterator[AuditEntry]:
     """Yield every row whose sequence is greater than `after`, in order."""
     # Read in pages instead of with a cursor, because one statement over millions of rows would time out.
     while page := list(
         AuditRow.objects.filter(sequence__gt=after).order_by("sequence").values_list(*_FIELDS)[:_PAGE]
     ):
         for fields in page:
-            yield Entry(*fields)
+            yield AuditEntry(*fields)
         after = page[-1][0]
 
 
@@ -38,19 +38,19 @@ def head() -> tuple[int, str]:
     return (row.sequence, row.hash) if row else (0, GENESIS)
 
 
-def checked(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -> tuple[int, str]:
+def verify_log(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -> tuple[int, str]:
     """Verify the whole log against all stored and countersigned checkpoints, and against `extra`.
 
     Return the sequence and hash of the last row. `keys` are the 32-byte public keys that may have signed
-    stored checkpoints; if it is empty, any key is accepted. Raises BrokenChain.
+    stored checkpoints; if it is empty, any key is accepted. Raises BrokenChainError.
     """
     # Use only the checkpoints that exist now. A later checkpoint could cover rows that are written while the
     # verification is reading.
     tables = (AuditCheckpoint.objects.all(), CheckpointWitness.objects.filter(verdict=SEEN))
     newest = max(rows.aggregate(n=Max("sequence"))["n"] or 0 for rows in tables)
-    stored = (_checkpoints(rows.filter(sequence__lte=newest), keys) for rows in tables)
+    stored = (_iter_checkpoints(rows.filter(sequence__lte=newest), keys) for rows in tables)
     by_sequence = attrgetter("sequence")
-    return walk(entries(), merge(*stored, sorted(extra, key=by_sequence), key=by_sequence))
+    return verify_chain(iter_entries(), merge(*stored, sorted(extra, key=by_sequence), key=by_sequence))
 
 
 def verify() -> int | None:
@@ -58,8 +58,8 @@ def verify() -> int | None:
     intact.
     """
     try:
-        checked()
-    except BrokenChain as error:
+        verify_log()
+    except BrokenChainError as error:
         return error.sequence
     return None
 
@@ -70,7 +70,7 @@ def newest_checkpoint() -> Checkpoint | None:
     return Checkpoint.from_json(row.signed) if row else None
 
 
-def extension(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
+def next_checkpoint_with_proof(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
     """Return the next checkpoint to send to a node, and the row digests that link it to the node's last one.
 
     `seen` is the sequence of the node's last checkpoint, or 0 if it has none. The result advances by at most
@@ -87,21 +87,23 @@ def extension(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
     # If no checkpoint is that close, `seen` is not one of our checkpoints, or a checkpoint was deleted.
     target = Checkpoint.from_json(row.signed) if row else newest
     rows = AuditRow.objects.filter(sequence__gt=seen, sequence__lte=target.sequence).order_by("sequence")
-    digests = [content_digest(Entry(*fields)) for fields in rows.values_list(*_FIELDS)[:MAX_LINKS]]
+    digests = [content_digest(AuditEntry(*fields)) for fields in rows.values_list(*_FIELDS)[:MAX_LINKS]]
     return target, digests
 
 
-def _checkpoints(rows: QuerySet[Any], keys: Collection[bytes]) -> Iterator[Checkpoint]:
-    """Yield the validated checkpoints that are stored in `rows`, ordered by sequence. Raises BrokenChain."""
+def _iter_checkpoints(rows: QuerySet[Any], keys: Collection[bytes]) -> Iterator[Checkpoint]:
+    """Yield the validated checkpoints that are stored in `rows`, ordered by sequence. Raises
+    BrokenChainError.
+    """
     remaining = rows
     while page := list(remaining.order_by("sequence", "pk").values_list("sequence", "pk", "signed")[:_PAGE]):
         for sequence, _, signed in page:
             try:
                 checkpoint = Checkpoint.from_json(signed.get("checkpoint", signed))
             except WireError as error:
-                raise BrokenChain(sequence, f"its stored checkpoint is not valid: {error}") from None
+                raise BrokenChainError(sequence, f"its stored checkpoint is not valid: {error}") from None
             if checkpoint.sequence != sequence or (keys and checkpoint.key not in keys):
-                raise BrokenChain(
+                raise BrokenChainError(
                     sequence, "its stored checkpoint is of another row or signed by another key"
                 )
             yield checkpoint

@@ -12,29 +12,29 @@ from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 from nacl.signing import SigningKey
 
-from quorate.audit.hash_chain import GENESIS, Entry, entry_hash, walk
+from quorate.audit.hash_chain import GENESIS, AuditEntry, entry_hash, verify_chain
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
-from quorate.audit.selectors import entries, entry_of, head, newest_checkpoint, verify
+from quorate.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
 from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
-from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
+from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, WitnessStatement
 from wire.canonical_json import canonical_bytes
 
 __all__ = [
     "checkpoint",
-    "forget_old_words",
     "head",
     "probe",
+    "prune_countersignatures",
     "record",
     "row_hash",
     "signing_key",
+    "store_witness",
     "verify",
-    "witnessed",
 ]
 
 _MAX_NAME = 120
 # The id of the advisory lock: "audit" in ASCII. Any number that nothing else locks would do.
 _CHAIN_LOCK = int.from_bytes(b"audit")
-_WORDS_KEPT = timedelta(days=1)
+_COUNTERSIGNATURE_RETENTION = timedelta(days=1)
 MAX_ALARMS = 100
 _HEAD = CompiledQuery(lambda: AuditRow.objects.order_by("-sequence").values_list("sequence", "hash")[:1])
 
@@ -81,7 +81,7 @@ def probe() -> None:
 
     The row has sequence 0, which is outside the chain, so the probe blocks no other writer.
     """
-    probe_entry = Entry(0, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
+    probe_entry = AuditEntry(0, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
     with transaction.atomic():
         AuditRow(**(vars(probe_entry) | {"hash": entry_hash(probe_entry)})).save(force_insert=True)
         transaction.set_rollback(True)
@@ -91,19 +91,19 @@ def checkpoint() -> Checkpoint | None:
     """Sign checkpoints for all new rows, and return the latest checkpoint, or None if the log is empty.
 
     The last row and at least one row in every MAX_LINKS are signed with the response signing key. Raises
-    BrokenChain instead of signing rows that do not follow from the previous checkpoint.
+    BrokenChainError instead of signing rows that do not follow from the previous checkpoint.
     """
     newest = newest_checkpoint()
     position = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
     more_rows = True
-    while more_rows and (rows := list(islice(entries(after=position[0]), MAX_LINKS))):
-        position = walk(rows, start=position)
-        newest = _sign(*position)
+    while more_rows and (rows := list(islice(iter_entries(after=position[0]), MAX_LINKS))):
+        position = verify_chain(rows, start=position)
+        newest = _sign_checkpoint(*position)
         more_rows = len(rows) == MAX_LINKS
     return newest
 
 
-def witnessed(witness: Witness) -> bool:
+def store_witness(witness: WitnessStatement) -> bool:
     """Store a node's countersignature or alarm. The caller must have verified its signature.
 
     An alarm also gets its own audit row. A node may be lying, so at most MAX_ALARMS alarms are stored per
@@ -130,11 +130,11 @@ def witnessed(witness: Witness) -> bool:
     return created
 
 
-def forget_old_words() -> None:
+def prune_countersignatures() -> None:
     """Delete countersignatures older than a day, except each node's latest, which covers the earlier ones."""
     countersignatures = CheckpointWitness.objects.filter(verdict=SEEN)
     newest = countersignatures.filter(node_id=OuterRef("node_id")).order_by("-sequence").values("pk")[:1]
-    old = countersignatures.filter(received_at__lt=timezone.now() - _WORDS_KEPT)
+    old = countersignatures.filter(received_at__lt=timezone.now() - _COUNTERSIGNATURE_RETENTION)
     old.exclude(pk=Subquery(newest)).delete()
 
 
@@ -143,7 +143,7 @@ def signing_key() -> SigningKey:
     return SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
 
 
-def _sign(sequence: int, row_hash: str) -> Checkpoint:
+def _sign_checkpoint(sequence: int, row_hash: str) -> Checkpoint:
     """Sign and store the checkpoint for one row, and return the stored checkpoint."""
     key = signing_key()
     signed = Checkpoint(
@@ -159,4 +159,4 @@ def _sign(sequence: int, row_hash: str) -> Checkpoint:
 
 def row_hash(row: AuditRow) -> str:
     """Compute the hash (hex) of a row, which includes the previous row's hash."""
-    return entry_hash(entry_of(row))
+    return entry_hash(row_to_entry(row))

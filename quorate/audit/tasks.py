@@ -14,4 +14,4 @@ def checkpoint() -> None:
 @shared_task(name="audit.tasks.prune")
 def prune() -> None:
     """Delete old countersignatures that newer ones have superseded."""
-    services.forget_old_words()
+    services.prune_countersignatures()

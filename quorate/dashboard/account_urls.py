@@ -10,7 +10,7 @@ from vaults.models import Vault
 HOME, LOGIN, LOGOUT = "/account/", "/account/login", "/account/logout"
 PASSWORD = "/account/password"  # noqa: S105 - a URL, not a password
 # The reasons that a rejection can give. The list is fixed because the reason is signed.
-REASONS = (
+REJECTION_REASONS = (
     "I did not expect this request",
     "The digest differs on another device",
     "Wrong members or threshold",
@@ -20,19 +20,19 @@ REASONS = (
 
 
 @dataclass(frozen=True)
-class PasskeyVote:
+class PasskeyVoteUrls:
     """The endpoints that vote.js calls for one request, and the reasons that it offers for a rejection."""
 
     options_url: str
     vote_url: str
     code_url: str
-    reasons: tuple[str, ...] = REASONS
+    reasons: tuple[str, ...] = REJECTION_REASONS
 
 
-def vote_on(request: TssRequest) -> PasskeyVote:
+def vote_urls(request: TssRequest) -> PasskeyVoteUrls:
     """Return the endpoints for voting on the request with a passkey."""
     path = f"{HOME}requests/{request.id}"
-    return PasskeyVote(f"{path}/vote/options", f"{path}/vote", f"{path}/code")
+    return PasskeyVoteUrls(f"{path}/vote/options", f"{path}/vote", f"{path}/code")
 
 
 def freeze_url(vault: Vault) -> str:
@@ -40,11 +40,11 @@ def freeze_url(vault: Vault) -> str:
     return f"{HOME}vaults/{vault.id}/freeze"
 
 
-def script() -> str:
+def vote_script_url() -> str:
     """Return the URL of the script that handles the vote and freeze buttons."""
     return static("accounts/vote.js")
 
 
-def receipt_of(request: TssRequest) -> str:
+def receipt_url(request: TssRequest) -> str:
     """Return the URL of the signed receipt for the user's passkey vote on the request."""
     return f"{HOME}requests/{request.id}/receipt"

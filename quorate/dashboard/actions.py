@@ -9,15 +9,15 @@ from django.urls import reverse
 
 from quorate.dashboard.permissions import Viewer
 from tss.models import RequestType, State, TssRequest
-from tss.requests.lifecycle import STOPPABLE
-from tss.requests.preconditions import must_go_on
-from tss.services import can_ask_again
-from tss.services.fee_bump import why_not
+from tss.requests.lifecycle import CANCELLABLE_STATES
+from tss.requests.preconditions import is_past_commit_point
+from tss.services import can_resubmit
+from tss.services.fee_bump import explain_not_replaceable
 from vaults.models import Organisation, Vault
 
 
 @dataclass(frozen=True)
-class Act:
+class ActionLink:
     """A button that links to a form. If `quiet` is true, it is shown as a plain link."""
 
     label: str
@@ -25,7 +25,7 @@ class Act:
     quiet: bool = False
 
 
-def of_request(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tuple[Act, ...]:
+def request_actions(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tuple[ActionLink, ...]:
     """Return the action that the viewer can take on a request: retry, resubmit, speed up or cancel it.
 
     `unfinished` is true if the signed PSBT needs further signatures, which take another request.
@@ -33,80 +33,82 @@ def of_request(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tupl
     if request.organisation_id not in viewer.works_in:
         return ()
     if request.state == State.FAILED and request.retryable:
-        return (Act("Try again", reverse("desk:retry", args=[request.id])),)
+        return (ActionLink("Try again", reverse("desk:retry", args=[request.id])),)
     if unfinished:
         url = f"{reverse('desk:bitcoins', args=[request.vault_id])}?{urlencode({'of': request.id})}"
-        return (Act("Ask for the other signatures", url),)
-    if request.type == RequestType.SIGN and not why_not(request):
+        return (ActionLink("Ask for the other signatures", url),)
+    if request.type == RequestType.SIGN and not explain_not_replaceable(request):
         return (
-            Act(
+            ActionLink(
                 "Not mined yet? Speed it up, or call it off",
                 reverse("desk:stuck", args=[request.id]),
                 quiet=True,
             ),
         )
-    if can_ask_again(request):
-        return (Act("Ask for it again", reverse("desk:again", args=[request.id])),)
-    if request.state in STOPPABLE and not must_go_on(request):
-        return (Act("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True),)
+    if can_resubmit(request):
+        return (ActionLink("Ask for it again", reverse("desk:again", args=[request.id])),)
+    if request.state in CANCELLABLE_STATES and not is_past_commit_point(request):
+        return (ActionLink("Cancel this request", reverse("desk:cancel", args=[request.id]), quiet=True),)
     return ()
 
 
-def of_vaults(viewer: Viewer) -> tuple[Act, ...]:
+def new_vault_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     """Return a "New vault" button for each organisation in which the viewer may create one."""
-    return _in_each(viewer, viewer.works_in, "New vault", "desk:new_vault")
+    return _action_per_organisation(viewer, viewer.works_in, "New vault", "desk:new_vault")
 
 
-def of_people(viewer: Viewer) -> tuple[Act, ...]:
+def invite_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     """Return an "Invite a person" button for each organisation that the viewer administers."""
-    return _in_each(viewer, viewer.administers, "Invite a person", "desk:invite")
+    return _action_per_organisation(viewer, viewer.administers, "Invite a person", "desk:invite")
 
 
-def of_nodes(viewer: Viewer) -> tuple[Act, ...]:
+def new_node_actions(viewer: Viewer) -> tuple[ActionLink, ...]:
     """Return an "Add a node" button for each organisation that the viewer administers."""
-    return _in_each(viewer, viewer.administers, "Add a node", "desk:new_node")
+    return _action_per_organisation(viewer, viewer.administers, "Add a node", "desk:new_node")
 
 
-def of_vault(viewer: Viewer, vault: Vault) -> tuple[Act, ...]:
+def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
     """Return the buttons for a vault's everyday actions, such as paying. Prefetch `root_keys`."""
     if vault.organisation_id not in viewer.works_in:
         return ()
     if not vault.root_keys.all():
-        return (_of_vault("Make the key", "first_key", vault),)
+        return (_vault_action("Make the key", "first_key", vault),)
     return tuple(
-        _of_vault(*action, vault)
+        _vault_action(*action, vault)
         for action in (("Pay", "pay"), ("Pay bitcoins", "bitcoins"), ("Sign a text", "message"))
     )
 
 
-def more_of_vault(viewer: Viewer, vault: Vault) -> tuple[Act, ...]:
+def secondary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:
     """Return the buttons for a vault's occasional actions, such as renaming. Prefetch `root_keys`."""
     if vault.organisation_id not in viewer.works_in:
         return ()
     pages = (("Address book", "book"), ("Rules", "rules"), ("Rename", "rename"))
-    rules = tuple(_of_vault(label, url_name, vault) for label, url_name in pages)
+    rules = tuple(_vault_action(label, url_name, vault) for label, url_name in pages)
     if not vault.root_keys.all():
-        return (*rules, _of_vault("Bring a private key in", "import", vault))
-    tools = (_of_vault("Let other tools pay", "tools", vault),)
+        return (*rules, _vault_action("Bring a private key in", "import", vault))
+    tools = (_vault_action("Let other tools pay", "tools", vault),)
     return (
         *rules,
         *(tools if vault.organisation_id in viewer.administers else ()),
-        _of_vault("New group", "new_group", vault),
-        _of_vault("Renew shares", "refresh", vault),
-        _of_vault("Renew them by itself", "schedule", vault),
-        _of_vault("Another Main group", "promote", vault),
-        _of_vault("Give the private key out", "export", vault),
+        _vault_action("New group", "new_group", vault),
+        _vault_action("Renew shares", "refresh", vault),
+        _vault_action("Renew them by itself", "schedule", vault),
+        _vault_action("Another Main group", "promote", vault),
+        _vault_action("Give the private key out", "export", vault),
     )
 
 
-def _of_vault(label: str, name: str, vault: Vault) -> Act:
-    return Act(label, reverse(f"desk:{name}", args=[vault.id]))
+def _vault_action(label: str, name: str, vault: Vault) -> ActionLink:
+    return ActionLink(label, reverse(f"desk:{name}", args=[vault.id]))
 
 
-def _in_each(viewer: Viewer, ids: Collection[uuid.UUID], label: str, name: str) -> tuple[Act, ...]:
+def _action_per_organisation(
+    viewer: Viewer, ids: Collection[uuid.UUID], label: str, name: str
+) -> tuple[ActionLink, ...]:
     """Return one button per organisation in `ids`, naming the organisation if the viewer has several."""
     organisations = Organisation.objects.in_bulk(ids) if len(viewer.organisations) > 1 else dict.fromkeys(ids)
     return tuple(
-        Act(f"{label} of {organisation.name}" if organisation else label, reverse(name, args=[key]))
+        ActionLink(f"{label} of {organisation.name}" if organisation else label, reverse(name, args=[key]))
         for key, organisation in organisations.items()
     )

@@ -14,10 +14,10 @@ from django.utils.functional import SimpleLazyObject
 
 import vaults.api.converters  # noqa: F401 - registers <id:...>
 from quorate.dashboard import account_urls
-from quorate.dashboard.permissions import viewer_of
+from quorate.dashboard.permissions import get_viewer
 
 # Django admin views that no page needs. `view_on_site` would also bypass the tables' access rules.
-_UNUSED = ("autocomplete", "view_on_site")
+_DISABLED_VIEWS = ("autocomplete", "view_on_site")
 
 
 class QuorateAdminSite(AdminSite):
@@ -34,14 +34,14 @@ class QuorateAdminSite(AdminSite):
     enable_nav_sidebar = False
 
     def has_permission(self, request: HttpRequest) -> bool:
-        return viewer_of(request) is not None
+        return get_viewer(request) is not None
 
     def get_urls(self) -> list[Any]:
         # Imported late, because models cannot be imported until all apps are loaded.
         from quorate.dashboard import downloads, views
 
         def page(view: Callable[..., Any]) -> Callable[..., HttpResponse]:
-            return self.admin_view(views.page(self, view))
+            return self.admin_view(views.dashboard_view(self, view))
 
         dashboard_urls: list[URLPattern | URLResolver] = [
             path("inbox/", page(views.inbox), name="inbox"),
@@ -54,18 +54,18 @@ class QuorateAdminSite(AdminSite):
             path("request/<id:request_id>/audit.json", page(downloads.audit), name="request_audit"),
             path(
                 "request/<id:request_id>/signed-<int:number>.<str:form>",
-                page(downloads.signed),
+                page(downloads.signed_payment),
                 name="request_signed",
             ),
             path("vault/", page(views.vaults), name="vaults"),
             path("vault/<id:vault_id>/", page(views.vault), name="vault"),
             path("vault/<id:vault_id>/group/<id:group_id>/", page(views.group), name="group"),
-            path("vault/<id:vault_id>/addresses.json", page(downloads.addresses), name="vault_addresses"),
+            path("vault/<id:vault_id>/addresses.json", page(downloads.address_list), name="vault_addresses"),
             path("nodes/", page(views.nodes), name="nodes"),
             path("states/", page(views.states), name="states"),
         ]
         django_urls = [
-            pattern for pattern in super().get_urls() if getattr(pattern, "name", "") not in _UNUSED
+            pattern for pattern in super().get_urls() if getattr(pattern, "name", "") not in _DISABLED_VIEWS
         ]
         return [*dashboard_urls, *django_urls]
 

@@ -14,11 +14,11 @@ from django.core.mail import EmailMessage
 from django.db.models import Exists, F, OuterRef, QuerySet
 from django.utils import timezone
 
-from quorate.dashboard.labels import title
+from quorate.dashboard.labels import request_title
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.dashboard.selectors import open_votes
-from quorate.dashboard.summaries import sentence_of
-from quorate.runtime.leases import Lease, free
+from quorate.dashboard.summaries import summary_sentence
+from quorate.runtime.leases import Lease, unleased
 from quorate.webhooks import smtp_errors
 from tss.models import State, Voter
 from tss.representation import request_url
@@ -29,17 +29,17 @@ logger = logging.getLogger(__name__)
 
 _BATCH = 200
 _LEASE_S = 120
-_FIRST_PAUSE_S, _LONGEST_PAUSE_S = 30, 3600
+_FIRST_RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 30, 3600
 
 
-def write_due() -> int:
+def queue_due_emails() -> int:
     """Queue the notifications and reminders that are due, and return their number.
 
     Concurrent sweeps create no duplicates.
     """
     now = timezone.now()
     reminder_window = timedelta(seconds=settings.QUORATE["REMIND_BEFORE_S"])
-    unnotified = _unwritten(LetterKind.WAITING)
+    unnotified = _voters_without_email(LetterKind.WAITING)
     notified = Letter.objects.filter(
         request=OuterRef("request"),
         member=OuterRef("node__owner"),
@@ -48,14 +48,14 @@ def write_due() -> int:
         sent_at__lt=now - reminder_window / 4,
     )
     expiring = (
-        _unwritten(LetterKind.REMINDER)
+        _voters_without_email(LetterKind.REMINDER)
         .filter(request__expires_at__lt=now + reminder_window)
         .filter(Exists(notified))
     )
-    return _write(LetterKind.WAITING, unnotified) + _write(LetterKind.REMINDER, expiring)
+    return _queue_emails(LetterKind.WAITING, unnotified) + _queue_emails(LetterKind.REMINDER, expiring)
 
 
-def _unwritten(kind: LetterKind) -> "QuerySet[Voter]":
+def _voters_without_email(kind: LetterKind) -> "QuerySet[Voter]":
     """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
     existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
     rows = open_votes().filter(request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now())
@@ -64,7 +64,7 @@ def _unwritten(kind: LetterKind) -> "QuerySet[Voter]":
     )
 
 
-def _write(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
+def _queue_emails(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
     # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
     owners = set(voters.values_list("request", "node__owner")[:_BATCH])
     emails = [
@@ -74,13 +74,13 @@ def _write(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
     return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
 
 
-def due() -> list[int]:
+def due_email_ids() -> list[int]:
     """Return the ids of the e-mails that should be sent now, oldest first."""
-    rows = Letter.objects.filter(free(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
+    rows = Letter.objects.filter(unleased(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
     return list(rows.values_list("pk", flat=True)[:_BATCH])
 
 
-def send(email_id: int) -> bool:
+def send_email(email_id: int) -> bool:
     """Send one queued e-mail, and return whether it was sent.
 
     Nothing is sent if another worker holds the lease or the recipient's vote is no longer needed. If a worker
@@ -89,18 +89,18 @@ def send(email_id: int) -> bool:
     lease = _claim(email_id)
     if lease is None:
         return False
-    email, mine = lease.row, lease.mine()
-    if not _still_open(email):
+    email, mine = lease.row, lease.fenced_row()
+    if not _vote_is_open(email):
         # If the vote opens again, the sweep queues a new e-mail.
         mine.delete()
         return False
     try:
-        _message(email).send()
+        _build_message(email).send()
     except OSError as error:  # The errors of smtplib are also OSErrors.
-        delay = min(_LONGEST_PAUSE_S, _FIRST_PAUSE_S * 2 ** (email.attempts - 1))
+        delay = min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (email.attempts - 1))
         mine.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
         logger.warning(
-            "letter %s was not sent, next try in %s s: %s", email.pk, delay, smtp_errors.trouble(error)
+            "letter %s was not sent, next try in %s s: %s", email.pk, delay, smtp_errors.describe_error(error)
         )
         return False
     mine.update(sent_at=timezone.now(), leased_until=None)
@@ -112,18 +112,18 @@ def _claim(email_id: int) -> Lease[Letter] | None:
     return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
 
 
-def _still_open(email: Letter) -> bool:
+def _vote_is_open(email: Letter) -> bool:
     """Return whether the request is still waiting for the vote of the e-mail's recipient."""
     if email.request.state != State.AWAITING_APPROVAL or email.request.expires_at <= timezone.now():
         return False
     return open_votes().filter(request=email.request, node__owner=email.member).exists()
 
 
-def _message(email: Letter) -> EmailMessage:
+def _build_message(email: Letter) -> EmailMessage:
     """Build the subject and body of an e-mail."""
     request = email.request
     try:
-        sentence = sentence_of(request)
+        sentence = summary_sentence(request)
     except (CanonicalError, WireError):
         sentence = "Its stored documents are damaged: do not approve it."
     expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
@@ -139,7 +139,7 @@ def _message(email: Letter) -> EmailMessage:
         "approve: this letter and that page could lie, your node checks for itself.\n"
     )
     return EmailMessage(
-        subject=f"{title(request)}: {subject_suffix}",
+        subject=f"{request_title(request)}: {subject_suffix}",
         body=body,
         to=[email.member.user.email],
         headers={"Message-ID": f"<{email.message_id}>", "Auto-Submitted": "auto-generated"},

@@ -1,6 +1,6 @@
 """The progress of a ceremony per node and round, derived from the arrival times of its messages.
 
-`progress` is the only data source of the live pages, however the data reaches the browser.
+`load_progress` is the only data source of the live pages, however the data reaches the browser.
 """
 
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_DEAL, ROUND_HELLO, ROUND_PREPARED
 from tss.models import Ceremony, CeremonyState, Message
-from vaults.representation import online
+from vaults.representation import is_online
 from wire.envelope import ROUND_MESSAGE
 
 _ROUND_NAMES = {
@@ -19,15 +19,15 @@ _ROUND_NAMES = {
     ROUND_PREPARED: "prepared",
     ROUND_ACTIVATED: "activated",
 }
-HEARD, AWAITED, MISSING, LATER = "heard", "awaited", "missing", "later"
+RECEIVED, AWAITED, MISSING, LATER = "heard", "awaited", "missing", "later"
 _ENDED = (CeremonyState.SUCCEEDED, CeremonyState.FAILED, CeremonyState.STALLED)
 
 
 @dataclass(frozen=True)
-class Cell:
+class RoundStatus:
     """The status of one node in one round.
 
-    `state` is `HEARD` if the node's message has arrived, `AWAITED` if it is expected now, `MISSING` if the
+    `state` is `RECEIVED` if the node's message has arrived, `AWAITED` if it is expected now, `MISSING` if the
     node is offline or the ceremony ended without the message, and `LATER` for a future round. `after` is the
     time from the ceremony's start to the message, in milliseconds.
     """
@@ -38,7 +38,7 @@ class Cell:
 
 
 @dataclass(frozen=True)
-class Lane:
+class NodeProgress:
     """The progress of one node through all rounds.
 
     `blamed` is true if the node is named as the cause of a failure. `dealer` is true if the node deals new
@@ -51,11 +51,11 @@ class Lane:
     online: bool
     blamed: bool
     dealer: bool
-    cells: tuple[Cell, ...]
+    cells: tuple[RoundStatus, ...]
 
 
 @dataclass(frozen=True)
-class Progress:
+class CeremonyProgress:
     """The progress of one ceremony. All times are in milliseconds since its start.
 
     `ends` holds the arrival time of the last message of each complete round. `span` is the time until the
@@ -64,7 +64,7 @@ class Progress:
     """
 
     ceremony: Ceremony
-    lanes: tuple[Lane, ...]
+    lanes: tuple[NodeProgress, ...]
     ends: tuple[int | None, ...]
     span: int
     messages_deleted: bool
@@ -96,13 +96,13 @@ class Progress:
             return f"Attempt {ceremony.attempt} waits for its last messages{details}"
         if ceremony.round >= ceremony.rounds:
             return f"Attempt {ceremony.attempt}: all rounds are complete, the certificate is being checked."
-        silent = ", ".join(lane.name for lane in self.lanes if lane.cells[ceremony.round].state != HEARD)
+        silent = ", ".join(lane.name for lane in self.lanes if lane.cells[ceremony.round].state != RECEIVED)
         name = self.rounds[ceremony.round]
         waits = f", waits for {silent}" if silent else ""
         return f"Attempt {ceremony.attempt}: round {ceremony.round + 1} of {ceremony.rounds} ({name}){waits}."
 
 
-def progress(ceremony: Ceremony) -> Progress:
+def load_progress(ceremony: Ceremony) -> CeremonyProgress:
     """Load the current progress of a ceremony from the database."""
     arrival_times: dict[tuple[int, int], int] = {}
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE)
@@ -110,43 +110,46 @@ def progress(ceremony: Ceremony) -> Progress:
         arrival_times[sender, round] = _milliseconds(ceremony.started_at, time)
     members = list(ceremony.members.select_related("node").order_by("index"))
     lanes = tuple(
-        Lane(
+        NodeProgress(
             member.index,
             member.name,
             member.node_id,
-            online(member.node),
+            is_online(member.node),
             member.node_id in ceremony.blamed_node_ids,
             member.node_id in ceremony.dealers,
             tuple(
-                _cell(
-                    ceremony, number, arrival_times.get((member.index, number)), away=not online(member.node)
+                _round_status(
+                    ceremony,
+                    number,
+                    arrival_times.get((member.index, number)),
+                    offline=not is_online(member.node),
                 )
                 for number in range(ceremony.rounds)
             ),
         )
         for member in members
     )
-    return Progress(
+    return CeremonyProgress(
         ceremony,
         lanes,
-        tuple(_end(lanes, number) for number in range(ceremony.rounds)),
+        tuple(_round_end_time(lanes, number) for number in range(ceremony.rounds)),
         _milliseconds(ceremony.started_at, ceremony.finished_at or timezone.now()),
         messages_deleted=ceremony.state in _ENDED and not arrival_times and ceremony.round > 0,
     )
 
 
-def _cell(ceremony: Ceremony, number: int, after: int | None, *, away: bool) -> Cell:
+def _round_status(ceremony: Ceremony, number: int, after: int | None, *, offline: bool) -> RoundStatus:
     if after is not None:
-        return Cell(number, HEARD, after)
+        return RoundStatus(number, RECEIVED, after)
     if number < ceremony.round:
         # The round is complete, but the message was deleted after its retention period.
-        return Cell(number, HEARD, None)
+        return RoundStatus(number, RECEIVED, None)
     if number > ceremony.round:
-        return Cell(number, LATER, None)
-    return Cell(number, MISSING if away or ceremony.state in _ENDED else AWAITED, None)
+        return RoundStatus(number, LATER, None)
+    return RoundStatus(number, MISSING if offline or ceremony.state in _ENDED else AWAITED, None)
 
 
-def _end(lanes: tuple[Lane, ...], number: int) -> int | None:
+def _round_end_time(lanes: tuple[NodeProgress, ...], number: int) -> int | None:
     """Return when the last message of round `number` arrived, or None if any arrival time is unknown."""
     times = [lane.cells[number].after for lane in lanes]
     known = [time for time in times if time is not None]

@@ -5,16 +5,16 @@ from typing import Any
 
 from django.http import Http404, QueryDict
 
-from chains.address_types import KINDS
-from chains.bitcoin.descriptors import for_electrum
+from chains.address_types import ADDRESS_TYPES
+from chains.bitcoin.descriptors import electrum_xpub
 from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
-from quorate.dashboard.fingerprints import qr
+from quorate.dashboard.fingerprints import qr_code_svg
 from vaults.models import Vault
 from vaults.representation import addresses
-from wire.address_list import Wanted
+from wire.address_list import AddressQuery
 
-COUNT = 5
+PAGE_SIZE = 5
 # The chains and address types that the page offers. The API supports more.
 CHOICES = {
     ("btc", "p2wpkh"): "Bitcoin",
@@ -30,7 +30,7 @@ CHOICES = {
 
 
 # The names that Bitcoin wallets use for the script types.
-SCRIPTS = {
+SCRIPT_TYPE_LABELS = {
     "p2wpkh": "Native SegWit",
     "p2tr": "Taproot",
     "p2sh-p2wpkh": "Nested SegWit",
@@ -38,31 +38,31 @@ SCRIPTS = {
 }
 
 
-def choices_of(vault: Vault) -> dict[str, str]:
+def address_choices(vault: Vault) -> dict[str, str]:
     """Map "chain/type" to a label for each address type that the vault supports. Prefetch `root_keys`."""
     curves = {key.curve.lower() for key in vault.root_keys.all()}
     return {
         f"{chain}/{type}": name
         for (chain, type), name in CHOICES.items()
-        if KINDS[chain][type].curve in curves
+        if ADDRESS_TYPES[chain][type].curve in curves
     }
 
 
-def chosen_in(query: QueryDict, choices: Mapping[str, str]) -> Wanted:
+def parse_address_query(query: QueryDict, choices: Mapping[str, str]) -> AddressQuery:
     """Parse the address type and first index from the query string. Raises Http404 if either is invalid."""
     chosen, first = query.get("addresses") or next(iter(choices), ""), query.get("from") or "0"
     # Check the length first, because `int` refuses numbers with thousands of digits.
-    if chosen not in choices or not first.isdecimal() or len(first) > 10 or int(first) > HARDENED - COUNT:
+    if chosen not in choices or not first.isdecimal() or len(first) > 10 or int(first) > HARDENED - PAGE_SIZE:
         raise Http404("address")
     chain, type = chosen.split("/")
-    return Wanted(chain=chain, type=type, first=int(first), count=COUNT)
+    return AddressQuery(chain=chain, type=type, first=int(first), count=PAGE_SIZE)
 
 
-def _watching(vault: Vault, chain: str) -> Iterator[tuple[str, list[str], str]]:
+def _watch_only_exports(vault: Vault, chain: str) -> Iterator[tuple[str, list[str], str]]:
     """Yield, for each script type, its name, its output descriptors and the key to import into Electrum."""
-    for type, name in SCRIPTS.items():
-        descriptors = addresses(vault, Wanted(chain=chain, type=type, count=1))["descriptors"]
-        yield name, descriptors, for_electrum(descriptors[0], type)
+    for type, name in SCRIPT_TYPE_LABELS.items():
+        descriptors = addresses(vault, AddressQuery(chain=chain, type=type, count=1))["descriptors"]
+        yield name, descriptors, electrum_xpub(descriptors[0], type)
 
 
 def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
@@ -70,20 +70,20 @@ def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
 
     Prefetch `root_keys`. Raises Http404 for an invalid query string.
     """
-    choices = choices_of(vault)
+    choices = address_choices(vault)
     if not choices:
         return {}
-    address_query = chosen_in(query, choices)
+    address_query = parse_address_query(query, choices)
     listing = addresses(vault, address_query)
     return {
         "choices": choices,
         "chosen": f"{address_query.chain}/{address_query.type}",
         "wanted": address_query,
-        "watching": [*_watching(vault, address_query.chain)] if listing["descriptors"] else (),
+        "watching": [*_watch_only_exports(vault, address_query.chain)] if listing["descriptors"] else (),
         "rows": [
-            (row["path"], row["address"], qr(row["address"], f"QR code of {row['address']}"))
+            (row["path"], row["address"], qr_code_svg(row["address"], f"QR code of {row['address']}"))
             for row in listing["addresses"]
         ],
-        "previous": max(address_query.first - COUNT, 0) if address_query.first else None,
-        "next": address_query.first + COUNT if address_query.first + 2 * COUNT <= HARDENED else None,
+        "previous": max(address_query.first - PAGE_SIZE, 0) if address_query.first else None,
+        "next": address_query.first + PAGE_SIZE if address_query.first + 2 * PAGE_SIZE <= HARDENED else None,
     }

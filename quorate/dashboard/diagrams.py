@@ -5,13 +5,13 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from math import cos, pi, sin
 
-from quorate.dashboard.ceremony_progress import AWAITED, MISSING, Lane, Progress
-from quorate.dashboard.labels import name_of
-from quorate.dashboard.loss_tolerance import Outlook
+from quorate.dashboard.ceremony_progress import AWAITED, MISSING, CeremonyProgress, NodeProgress
+from quorate.dashboard.labels import label_for
+from quorate.dashboard.loss_tolerance import LossOutlook
 from tss.models import State
 from tss.requests.lifecycle import TRANSITIONS
 from vaults.models import GroupType, Holder, HolderStatus
-from vaults.representation import online
+from vaults.representation import is_online
 
 # The swim-lane diagram of a ceremony.
 
@@ -19,7 +19,7 @@ _LANE, _NAMES, _PLOT, _TOP = 34, 150, 640, 30
 
 
 @dataclass(frozen=True)
-class Bar:
+class TimelineBar:
     """A bar in a node's lane. `kind` is "work" until the node's message arrived, then "wait" until the round
     ended.
     """
@@ -37,7 +37,7 @@ class DrawnLane:
     name: str
     y: int
     blamed: bool
-    bars: tuple[Bar, ...]
+    bars: tuple[TimelineBar, ...]
     gap: int | None  # The x position of the marker for a missing message.
     mark: str
 
@@ -54,7 +54,7 @@ class SwimLanes:
     rounds: tuple[tuple[int, str], ...]
 
 
-def swim_lanes(progress: Progress) -> SwimLanes:
+def swim_lanes(progress: CeremonyProgress) -> SwimLanes:
     """Lay out a ceremony's timeline with one lane per node.
 
     In each round, one bar runs from the end of the previous round to the node's message, and another from
@@ -68,23 +68,25 @@ def swim_lanes(progress: Progress) -> SwimLanes:
     lanes = []
     for position, lane in enumerate(progress.lanes):
         mark = next((cell.state for cell in lane.cells if cell.state in (MISSING, AWAITED)), "")
-        bars = tuple(_bars(lane, progress, x))
+        bars = tuple(_lane_bars(lane, progress, x))
         y = _TOP + position * _LANE
         lanes.append(DrawnLane(lane.name, y, lane.blamed, bars, x(span) if mark else None, mark))
     ends = tuple((x(end), progress.rounds[n]) for n, end in enumerate(progress.ends) if end is not None)
     return SwimLanes(_NAMES + _PLOT + 30, _TOP + len(lanes) * _LANE + 26, _NAMES, tuple(lanes), ends)
 
 
-def _bars(lane: Lane, progress: Progress, x: Callable[[int], int]) -> Iterator[Bar]:
+def _lane_bars(
+    lane: NodeProgress, progress: CeremonyProgress, x: Callable[[int], int]
+) -> Iterator[TimelineBar]:
     starts = [0, *(end for end in progress.ends[:-1] if end is not None)]
     for cell, start in zip(lane.cells, starts, strict=False):
         if cell.after is None:
             continue
         sent, end, name = cell.after, progress.ends[cell.round], progress.rounds[cell.round]
         begin = x(min(start, sent))
-        yield Bar("work", begin, max(3, x(sent) - begin), f"{name}: sent after {sent} ms")
+        yield TimelineBar("work", begin, max(3, x(sent) - begin), f"{name}: sent after {sent} ms")
         if end is not None and end > sent:
-            yield Bar("wait", x(sent), x(end) - x(sent), f"{name}: waited {end - sent} ms")
+            yield TimelineBar("wait", x(sent), x(end) - x(sent), f"{name}: waited {end - sent} ms")
 
 
 # The diagram of a vault's groups.
@@ -93,7 +95,7 @@ _BOX, _GAP, _ROW, _HEAD = 250, 40, 26, 58
 
 
 @dataclass(frozen=True)
-class Badge:
+class HolderBadge:
     """A holder in a group's box.
 
     `kind` is "online", "away" (offline), "lost" (being replaced) or "gone" (removed in the what-if
@@ -107,7 +109,7 @@ class Badge:
 
 
 @dataclass(frozen=True)
-class Box:
+class GroupBox:
     """The box of one group. `line` is its subtitle, and `able` is true if it still reaches its threshold."""
 
     title: str
@@ -117,21 +119,21 @@ class Box:
     height: int
     able: bool
     arc: str  # The SVG path of an arc that covers t/n of a circle.
-    badges: tuple[Badge, ...]
+    badges: tuple[HolderBadge, ...]
 
 
 @dataclass(frozen=True)
-class Topology:
+class VaultTopology:
     """The layout of a vault's groups and the connections between them."""
 
     width: int
     height: int
     box: int
-    boxes: tuple[Box, ...]
+    boxes: tuple[GroupBox, ...]
     edges: tuple[tuple[int, int, int, int, str], ...]  # Each edge is (x1, y1, x2, y2, label).
 
 
-def topology(outlook: Outlook, gone: Collection[str]) -> Topology:
+def topology(outlook: LossOutlook, gone: Collection[str]) -> VaultTopology:
     """Lay out a vault's groups, with the Main group on the left and the groups derived from it on the right.
 
     `gone` holds the ids of the nodes that the what-if simulation removes.
@@ -141,45 +143,47 @@ def topology(outlook: Outlook, gone: Collection[str]) -> Topology:
     boxes, bottoms = [], []
     for column, column_groups in enumerate((mains, others)):
         y = 10
-        for remaining in column_groups:
-            group = remaining.group
+        for entry in column_groups:
+            group = entry.group
             badges = tuple(
-                Badge(holder.name, _HEAD + row * _ROW, *_badge(holder, gone))
+                HolderBadge(holder.name, _HEAD + row * _ROW, *_holder_status(holder, gone))
                 for row, holder in enumerate(group.holders.all())
             )
             height = _HEAD + len(badges) * _ROW + 6
-            line = f"{group.threshold} of {group.participants}, epoch {group.epoch}, {name_of(group.status)}"
+            line = (
+                f"{group.threshold} of {group.participants}, epoch {group.epoch}, {label_for(group.status)}"
+            )
             x = 10 + column * (_BOX + 2 * _GAP)
-            arc = _arc(group.threshold, group.participants)
+            arc = _threshold_arc(group.threshold, group.participants)
             boxes.append(
-                Box(group.type.removesuffix("Group"), line, x, y, height, remaining.able, arc, badges)
+                GroupBox(group.type.removesuffix("Group"), line, x, y, height, entry.able, arc, badges)
             )
             y += height + _GAP // 2
         bottoms.append(y)
     edges = []
     if mains:
         first = boxes[0]
-        for box, remaining in zip(boxes[len(mains) :], others, strict=True):
-            recovers = remaining.group.type == GroupType.RECOVERY
+        for box, other in zip(boxes[len(mains) :], others, strict=True):
+            recovers = other.group.type == GroupType.RECOVERY
             label = "can restore" if recovers else "holds shares of the same key"
             edges.append((first.x + _BOX, first.y + 30, box.x, box.y + 30, label))
     columns_used = 2 if others else 1
     width = 20 + columns_used * _BOX + (columns_used - 1) * 2 * _GAP
-    return Topology(width, max(bottoms) + 4, _BOX, tuple(boxes), tuple(edges))
+    return VaultTopology(width, max(bottoms) + 4, _BOX, tuple(boxes), tuple(edges))
 
 
-def _badge(holder: Holder, gone: Collection[str]) -> tuple[str, str]:
+def _holder_status(holder: Holder, gone: Collection[str]) -> tuple[str, str]:
     """Return the kind and the label of a holder's badge."""
     if holder.node_id in gone:
         return "gone", "taken away here"
-    is_online = online(holder.node)
+    online = is_online(holder.node)
     if holder.status == HolderStatus.CHANGED:
         # A node that is being replaced may still be online, and the other pages show it as such.
-        return "lost", f"{'online' if is_online else 'away'}, to be replaced"
-    return ("online", "online") if is_online else ("away", "away")
+        return "lost", f"{'online' if online else 'away'}, to be replaced"
+    return ("online", "online") if online else ("away", "away")
 
 
-def _arc(threshold: int, participants: int) -> str:
+def _threshold_arc(threshold: int, participants: int) -> str:
     """Return the SVG path of an arc that starts at the top and covers threshold/participants of a circle.
 
     The circle has radius 15 and is centred on the origin.
@@ -207,7 +211,7 @@ class DrawnState:
 
 
 @dataclass(frozen=True)
-class StateMachine:
+class StateDiagram:
     """The layout of the request state diagram."""
 
     width: int
@@ -216,12 +220,12 @@ class StateMachine:
     arrows: tuple[tuple[str, str, str], ...]  # Each arrow is (from state, to state, SVG path).
 
 
-def state_machine(current: str = "") -> StateMachine:
+def state_machine(current: str = "") -> StateDiagram:
     """Lay out `TRANSITIONS`, with non-final states in the upper row and final states in the lower row.
 
     The state `current` is highlighted.
     """
-    ranks = _ranks(TRANSITIONS)
+    ranks = _state_depths(TRANSITIONS)
     non_final = sorted((state for state in ranks if state in TRANSITIONS), key=lambda state: ranks[state])
     final = sorted(
         (state for state in ranks if state not in TRANSITIONS), key=lambda state: (ranks[state], state)
@@ -233,15 +237,15 @@ def state_machine(current: str = "") -> StateMachine:
         for state in positions
     )
     arrows = tuple(
-        (str(state), str(to), _path(positions[state], positions[to]))
+        (str(state), str(to), _arrow_path(positions[state], positions[to]))
         for state in non_final
         for to in sorted(TRANSITIONS[state])
     )
     width = 20 + max(len(non_final), len(final)) * _STATE_X - (_STATE_X - _STATE_W)
-    return StateMachine(width, 60 + _STATE_Y + _STATE_H + 12, states, arrows)
+    return StateDiagram(width, 60 + _STATE_Y + _STATE_H + 12, states, arrows)
 
 
-def _ranks(table: Mapping[State, frozenset[State]]) -> dict[State, int]:
+def _state_depths(table: Mapping[State, frozenset[State]]) -> dict[State, int]:
     """Return the number of transitions from the initial state to each state."""
     first = State.AWAITING_APPROVAL
     ranks, queue = {first: 0}, deque([first])
@@ -254,7 +258,7 @@ def _ranks(table: Mapping[State, frozenset[State]]) -> dict[State, int]:
     return ranks
 
 
-def _path(start: tuple[int, int], end: tuple[int, int]) -> str:
+def _arrow_path(start: tuple[int, int], end: tuple[int, int]) -> str:
     """Return the SVG path of an arrow between the states at two positions."""
     (x1, y1), (x2, y2) = start, end
     half, middle = _STATE_W // 2, _STATE_H // 2

@@ -8,10 +8,10 @@ from typing import Any
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 
 from quorate.dashboard import selectors
-from quorate.dashboard.deposit_addresses import choices_of, chosen_in
+from quorate.dashboard.deposit_addresses import address_choices, parse_address_query
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.sign_details import FILES
-from quorate.dashboard.views import found_request, found_vault
+from quorate.dashboard.sign_details import FILE_EXTENSIONS
+from quorate.dashboard.views import get_request_or_404, get_vault_or_404
 from tss.ceremonies import signatures
 from tss.reports import verification_documents
 from vaults import representation
@@ -22,15 +22,15 @@ def intent(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpRespons
 
     This is the request's receipt if the request has produced signatures, and its intent otherwise.
     """
-    row = found_request(viewer, request_id)
-    if verification_documents.has_signed(row):
-        return _file(verification_documents.receipt(row), f"{row.id}.receipt.json")
-    return _file(verification_documents.intent(row), f"{row.id}.request.json")
+    row = get_request_or_404(viewer, request_id)
+    if verification_documents.has_signatures(row):
+        return _json_download(verification_documents.build_receipt(row), f"{row.id}.receipt.json")
+    return _json_download(verification_documents.build_intent_documents(row), f"{row.id}.request.json")
 
 
 def audit(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse:
     """Return the request's audit log rows as a JSON file, each with its position in the hash chain."""
-    row = found_request(viewer, request_id)
+    row = get_request_or_404(viewer, request_id)
     rows = [
         {
             "sequence": entry.sequence,
@@ -45,40 +45,46 @@ def audit(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse
         }
         for entry in selectors.audit_rows(row)
     ]
-    return _file({"tss_request_id": row.id, "rows": rows}, f"{row.id}.audit.json")
+    return _json_download({"tss_request_id": row.id, "rows": rows}, f"{row.id}.audit.json")
 
 
-def signed(request: HttpRequest, viewer: Viewer, request_id: str, number: int, form: str) -> HttpResponse:
+def signed_payment(
+    request: HttpRequest, viewer: Viewer, request_id: str, number: int, form: str
+) -> HttpResponse:
     """Return a signed Bitcoin payment as a file for the wallet that built it.
 
     `number` is the payment's position in the request, starting at 1. `form` is the file extension, which
     selects the PSBT or the transaction as text.
     """
-    row = found_request(viewer, request_id)
-    payment = dict(enumerate(signatures.signed(row, signatures.represent(row)), 1)).get(number, {})
-    names = {file: name for name, file in FILES.items()}
+    row = get_request_or_404(viewer, request_id)
+    payment = dict(
+        enumerate(signatures.assemble_signed_payloads(row, signatures.serialize_signatures(row)), 1)
+    ).get(number, {})
+    names = {file: name for name, file in FILE_EXTENSIONS.items()}
     if "psbt" not in payment or names.get(form) not in payment:
         raise Http404("file")
     value = payment[names[form]]
-    content = b64decode(value) if form == FILES["psbt"] else value
-    return _named(HttpResponse(content, content_type="application/octet-stream"), f"{row.id}-{number}.{form}")
+    content = b64decode(value) if form == FILE_EXTENSIONS["psbt"] else value
+    return _as_attachment(
+        HttpResponse(content, content_type="application/octet-stream"), f"{row.id}-{number}.{form}"
+    )
 
 
-def addresses(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpResponse:
+def address_list(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpResponse:
     """Return the addresses on the vault's page as a file, with the signatures that let payers verify them."""
-    row = found_vault(viewer, vault_id)
-    address_query = chosen_in(request.GET, choices_of(row))
+    row = get_vault_or_404(viewer, vault_id)
+    address_query = parse_address_query(request.GET, address_choices(row))
     listing = representation.addresses(row, address_query)
-    return _file(
-        {**listing, "attested": verification_documents.attestation(row)},
+    return _json_download(
+        {**listing, "attested": verification_documents.build_attestation(row)},
         f"{address_query.chain}.addresses.json",
     )
 
 
-def _file(content: Mapping[str, Any], name: str) -> HttpResponse:
-    return _named(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)
+def _json_download(content: Mapping[str, Any], name: str) -> HttpResponse:
+    return _as_attachment(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)
 
 
-def _named(response: HttpResponse, name: str) -> HttpResponse:
+def _as_attachment(response: HttpResponse, name: str) -> HttpResponse:
     response.headers["Content-Disposition"] = f'attachment; filename="{name}"'
     return response

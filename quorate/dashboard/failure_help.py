@@ -4,13 +4,13 @@ from dataclasses import dataclass
 
 from tss.models import CeremonyState, State, TssRequest
 from tss.responses import Explanation
-from wire.intent import FIRST_TYPES
+from wire.intent import KEY_CREATION_TYPES
 
-_ENDED_UNUSED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
+_ENDED_WITHOUT_RUNNING = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 
 
 @dataclass(frozen=True)
-class Answer:
+class FailureHelp:
     """The help shown for an unsuccessful request. `safe` is true if the key is unchanged, and `reason` says
     why.
     """
@@ -20,14 +20,16 @@ class Answer:
     next_step: str
 
 
-def answer(request: TssRequest, explanation: Explanation) -> Answer | None:
+def explain_failure(request: TssRequest, explanation: Explanation) -> FailureHelp | None:
     """Return the help for a request that ended without success, or None for any other request.
 
     `explanation` is the result of `explain` for the request.
     """
     next_step = explanation["next"]
-    if request.state in _ENDED_UNUSED:
-        return Answer(True, "No share was made, moved or erased: everything is as it was before.", next_step)
+    if request.state in _ENDED_WITHOUT_RUNNING:
+        return FailureHelp(
+            True, "No share was made, moved or erased: everything is as it was before.", next_step
+        )
     if request.state != State.FAILED:
         return None
     if explanation["evidence"]:
@@ -38,21 +40,21 @@ def answer(request: TssRequest, explanation: Explanation) -> Answer | None:
     if any(ceremony.state == CeremonyState.STALLED for ceremony in ceremonies):
         reason = (
             "All holders have prepared their new shares and none was erased. "
-            + _old_shares(request)
+            + _describe_old_shares(request)
             + " Keep every node and its data as they are until the ceremony is completed."
         )
-        return Answer(True, reason, next_step)
+        return FailureHelp(True, reason, next_step)
     if any(ceremony.proven for ceremony in ceremonies):
         next_step = (
             "A node was proved to have broken the protocol: ask its operator before anything else. "
             f"{next_step}"
         )
-    return Answer(True, _old_shares(request), next_step)
+    return FailureHelp(True, _describe_old_shares(request), next_step)
 
 
-def _old_shares(request: TssRequest) -> str:
+def _describe_old_shares(request: TssRequest) -> str:
     """Return a sentence about what the failure means for the key's existing shares."""
-    if request.type in FIRST_TYPES:
+    if request.type in KEY_CREATION_TYPES:
         return "There is no key yet, so nothing can be lost: do not fund any address of it."
     return (
         "The shares that were in use before still are, and work as before: a share is erased only behind the "

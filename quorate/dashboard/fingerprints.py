@@ -10,32 +10,32 @@ from mpc.base58 import b58decode
 from mpc.errors import EncodingError
 from wire.holder_card import NODE_ID_PREFIX
 
-_GROUP = 4
+_GROUP_SIZE = 4
 
 
-def groups(digest: str) -> tuple[str, ...]:
+def split_hex_groups(digest: str) -> tuple[str, ...]:
     """Split a hex string into groups of four digits."""
-    return tuple(digest[start : start + _GROUP] for start in range(0, len(digest), _GROUP))
+    return tuple(digest[start : start + _GROUP_SIZE] for start in range(0, len(digest), _GROUP_SIZE))
 
 
 @lru_cache(maxsize=2048)
-def words(data: bytes) -> str:
+def fingerprint_words(data: bytes) -> str:
     """Encode the first 128 bits of `data` as BIP 39 English words, in the same way as nodes print
     fingerprints.
     """
     return str(Mnemonic("english").to_mnemonic(data[:16]))
 
 
-def node_words(node_id: str) -> str:
+def node_fingerprint(node_id: str) -> str:
     """Return a node's fingerprint (R4) from its id (the hash of its keys), or "" for an invalid id."""
     try:
-        return words(b58decode(node_id.removeprefix(NODE_ID_PREFIX)).rjust(32, b"\0"))
+        return fingerprint_words(b58decode(node_id.removeprefix(NODE_ID_PREFIX)).rjust(32, b"\0"))
     except EncodingError:
         return ""
 
 
 @lru_cache(maxsize=256)
-def qr(text: str, title: str) -> str:
+def qr_code_svg(text: str, title: str) -> str:
     """Return a QR code of `text` as an SVG element without inline styles."""
     out = io.BytesIO()
     segno.make(text, error="m").save(

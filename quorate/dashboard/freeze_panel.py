@@ -4,14 +4,14 @@ from dataclasses import dataclass
 
 from quorate.dashboard import account_urls
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.vote_options import passkeys_of
+from quorate.dashboard.vote_options import card_passkey_ids
 from tss import freezes
 from tss.models import Freeze
 from vaults.models import Vault
 
 
 @dataclass(frozen=True)
-class Freezing:
+class FreezePanel:
     """The data for the freeze panel.
 
     `active_freeze` is the earliest freeze that is still in force. `url` is the endpoint that the script
@@ -24,9 +24,9 @@ class Freezing:
     script: str
 
 
-def freezing(viewer: Viewer, vault: Vault) -> Freezing:
+def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
     """Return the vault's freeze status and, if the viewer may freeze it, the URL for doing so."""
-    holders = freezes.holders(Vault.objects.filter(pk=vault.pk)).select_related("owner")
-    can_freeze = any(viewer.owns(node) and passkeys_of(node) for node in holders)
+    holders = freezes.select_freezing_nodes(Vault.objects.filter(pk=vault.pk)).select_related("owner")
+    can_freeze = any(viewer.owns(node) and card_passkey_ids(node) for node in holders)
     url = account_urls.freeze_url(vault) if can_freeze else ""
-    return Freezing(freezes.standing(vault.pk), url, account_urls.script())
+    return FreezePanel(freezes.find_active_freeze(vault.pk), url, account_urls.vote_script_url())

@@ -7,16 +7,16 @@ from django.db.models import F
 
 from quorate.dashboard.labels import group_name
 from quorate.dashboard.permissions import Viewer
-from tss.documents import policy_of
+from tss.documents import parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
-from tss.reports.erasure_progress import progress
+from tss.reports.erasure_progress import get_erasure_progress
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import groups_in_use, parse_id
 from wire.intent import ERASE
 
 
 @dataclass(frozen=True)
-class Shares:
+class ErasureStatus:
     """The erasure status of a group's last share set, according to its holders' signed statements."""
 
     group: Group
@@ -27,17 +27,17 @@ class Shares:
     not_erased: list[str]
 
 
-def find(vault: Vault, group_id: str) -> Group | None:
+def find_group(vault: Vault, group_id: str) -> Group | None:
     """Return a group of the vault, including a deleted one."""
     key = parse_id(group_id)
     return None if key is None else Group.objects.filter(vault=vault, pk=key).first()
 
 
-def former_groups(vault: Vault) -> list[Shares]:
+def former_groups(vault: Vault) -> list[ErasureStatus]:
     """Return the deleted and retired groups that had shares, the latest first."""
     sets = ShareSet.objects.filter(group__vault=vault, group__retired_at__isnull=False)
     rows = sets.filter(epoch=F("group__epoch")).select_related("group").order_by("-group__retired_at")
-    return [_shares(share_set) for share_set in rows]
+    return [_erasure_status(share_set) for share_set in rows]
 
 
 def last_recovery_warning(group: Group) -> str:
@@ -57,7 +57,7 @@ def context(viewer: Viewer, vault: Vault, group: Group) -> dict[str, Any]:
     erases = TssRequest.objects.filter(organisation=vault.organisation_id, type=RequestType.ERASE)
     erases = erases.filter(target_group=group).order_by("-created_at")
     is_main = group.type == GroupType.MAIN and group.status == GroupStatus.VALID
-    shares = _shares(last_set) if last_set else None
+    shares = _erasure_status(last_set) if last_set else None
     name = group_name(group)
     return {
         "title": f"{name[0].upper()}{name[1:]} of {vault.name}",
@@ -68,13 +68,13 @@ def context(viewer: Viewer, vault: Vault, group: Group) -> dict[str, Any]:
         "erase": erases.filter(state=State.SUCCEEDED).first(),
         "pending": erases.filter(state__in=OPEN_STATES).first(),
         "erasable": shares is not None and bool(shares.not_erased) and not is_main,
-        "erase_allowed": ERASE in policy_of(vault.policy).creators,
+        "erase_allowed": ERASE in parse_policy(vault.policy).creators,
         "may_act": vault.organisation_id in viewer.works_in,
         "warning": last_recovery_warning(group),
     }
 
 
-def _shares(share_set: ShareSet) -> Shares:
-    report = progress(share_set)
+def _erasure_status(share_set: ShareSet) -> ErasureStatus:
+    report = get_erasure_progress(share_set)
     values = (report["erased"], report["worthless_after"], report["worthless"], report["not_erased"])
-    return Shares(share_set.group, group_name(share_set.group), *values)
+    return ErasureStatus(share_set.group, group_name(share_set.group), *values)

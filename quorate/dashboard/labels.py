@@ -4,14 +4,14 @@ import re
 from functools import lru_cache
 from itertools import chain
 
-from chains.decoders.effects import NETWORK, Pay, Text
-from tss.documents import intent_of
+from chains.decoders.effects import NETWORK, PaymentEffect, TextEffect
+from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
 from vaults.models import Group, GroupStatus, GroupType
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.summaries.documents import short
-from wire.summaries.effects import is_clear
+from wire.summaries.documents import short_id
+from wire.summaries.effects import is_fully_decoded
 
 _TYPES = {
     RequestType.KEY_GEN: "Make the key",
@@ -70,12 +70,14 @@ _EVENTS = {
     "set_abandoned": "new share given up",
     "set_erased": "old share erased",
 }
-TYPES, STATES = ({str(name): words for name, words in table.items()} for table in (_TYPES, _STATES))
-_GROUP_WORDS = {str(name): words for table in (_GROUPS, _GROUP_STATES) for name, words in table.items()}
-_NAMES: dict[str, str] = {**TYPES, **STATES, **_GROUP_WORDS, **_EVENTS}
+TYPE_LABELS, STATE_LABELS = (
+    {str(name): words for name, words in table.items()} for table in (_TYPES, _STATES)
+)
+_GROUP_LABELS = {str(name): words for table in (_GROUPS, _GROUP_STATES) for name, words in table.items()}
+_LABELS: dict[str, str] = {**TYPE_LABELS, **STATE_LABELS, **_GROUP_LABELS, **_EVENTS}
 
 _GROUP = re.compile(r"\b(?:the (former ))?(Main|Signing|Recovery) group [0-9a-f]{8}\b")
-_RULES = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
+_RULE_NUMBERS = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
 _TERMS = {
     # Terms that are replaced inside sentences.
     "KeyGenFromKeyGroup": "request for shares of another group",
@@ -97,51 +99,53 @@ _TERMS = {
 _TERM = re.compile("|".join(map(re.escape, _TERMS)))
 
 
-def name_of(term: str) -> str:
+def label_for(term: str) -> str:
     """Return the display label of a type, state or other single term of the API."""
-    return _NAMES.get(term, term.replace("_", " "))
+    return _LABELS.get(term, term.replace("_", " "))
 
 
-def plain(sentence: str) -> str:
+def humanize_sentence(sentence: str) -> str:
     """Replace the API's terms in a sentence with display labels, and remove rule numbers.
 
     Use this only for the coordinator's own sentences, never for user-supplied text.
     """
-    return _TERM.sub(lambda match: _TERMS[match[0]], _RULES.sub("", sentence))
+    return _TERM.sub(lambda match: _TERMS[match[0]], _RULE_NUMBERS.sub("", sentence))
 
 
-def named(sentence: str, request: TssRequest) -> str:
+def replace_ids_with_names(sentence: str, request: TssRequest) -> str:
     """Replace the vault and group ids in a request's summary with names. Load `vault` with the request."""
-    vault = f"vault {short(str(request.vault_id))}"
+    vault = f"vault {short_id(str(request.vault_id))}"
     return _GROUP.sub(r"the \1\2 group", sentence.replace(vault, f"vault “{request.vault.name}”"))
 
 
-def title(request: TssRequest) -> str:
+def request_title(request: TssRequest) -> str:
     """Return the display title of a request. Load `target_group` with the request."""
     if request.type == RequestType.SIGN:
-        return _signs(request.intent)
+        return _sign_request_title(request.intent)
     if request.type == RequestType.KEY_GEN_FROM_KEY_GROUP:
-        return f"Give shares to a {name_of(request.target_group.type)}"
+        return f"Give shares to a {label_for(request.target_group.type)}"
     if request.type == RequestType.REFRESH:
-        return f"Renew the shares of the {name_of(request.target_group.type)}"
+        return f"Renew the shares of the {label_for(request.target_group.type)}"
     if request.type == RequestType.ERASE:
         return f"Erase the shares of a {group_name(request.target_group)}"
-    return name_of(request.type)
+    return label_for(request.type)
 
 
 def group_name(group: Group) -> str:
     """Return the group's type as pages show it."""
     former = group.type == GroupType.MAIN and group.status == GroupStatus.UNAVAILABLE
-    return f"{'former ' * former}{name_of(group.type)}"
+    return f"{'former ' * former}{label_for(group.type)}"
 
 
 @lru_cache(maxsize=2048)
-def _signs(intent: str) -> str:
+def _sign_request_title(intent: str) -> str:
     """Return the title of a Sign request from its intent: "Pay", "Sign a text" or "Sign"."""
     try:
-        effects = list(chain.from_iterable(each.effects for each in intent_of(intent).readings))
+        effects = list(chain.from_iterable(each.effects for each in parse_intent(intent).decoded_payloads))
     except (CanonicalError, WireError):
         effects = []  # The page reports separately that the documents are corrupt.
-    if all(map(is_clear, effects)) and any(isinstance(each, Pay) and each.to != NETWORK for each in effects):
+    if all(map(is_fully_decoded, effects)) and any(
+        isinstance(each, PaymentEffect) and each.to != NETWORK for each in effects
+    ):
         return "Pay"
-    return "Sign a text" if effects and all(isinstance(each, Text) for each in effects) else "Sign"
+    return "Sign a text" if effects and all(isinstance(each, TextEffect) for each in effects) else "Sign"

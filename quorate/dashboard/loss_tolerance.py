@@ -12,7 +12,7 @@ _MAX_STATES = 50_000
 
 
 @dataclass(frozen=True)
-class Left:
+class RemainingGroup:
     """A group after some nodes are lost. `left` holds the ids of its remaining nodes."""
 
     group: Group
@@ -30,7 +30,7 @@ class Left:
 
 
 @dataclass(frozen=True)
-class Outlook:
+class LossOutlook:
     """What a vault can still do after some nodes are lost.
 
     `can_sign` is true if the Main group or a Signing group reaches its threshold. `can_recover` is true if
@@ -38,7 +38,7 @@ class Outlook:
     key is lost unless holders return.
     """
 
-    groups: tuple[Left, ...]
+    groups: tuple[RemainingGroup, ...]
     can_sign: bool
     can_recover: bool
 
@@ -54,17 +54,17 @@ def verdict(can_sign: bool, can_recover: bool) -> str:
     return "recoverable" if can_recover else "lost"
 
 
-def outlook(groups: Sequence[Group], gone: Collection[str]) -> Outlook:
+def simulate_loss(groups: Sequence[Group], gone: Collection[str]) -> LossOutlook:
     """Return what the vault's groups can still do if the nodes in `gone` are lost. Prefetch `holders`."""
     left = tuple(
-        Left(group, tuple(each.node_id for each in group.holders.all() if each.node_id not in gone))
+        RemainingGroup(group, tuple(each.node_id for each in group.holders.all() if each.node_id not in gone))
         for group in groups
     )
     able = {each.group.type for each in left if each.able}
-    return Outlook(left, *_able(able))
+    return LossOutlook(left, *_capabilities(able))
 
 
-def limits(groups: Sequence[Group]) -> list[tuple[Group, str, int]]:
+def spending_limit_factors(groups: Sequence[Group]) -> list[tuple[Group, str, int]]:
     """Return, for each signing group, how many times a per-node spending limit the group can spend in total.
 
     The first factor applies while all nodes are honest, and the second if t - 1 nodes are compromised. Only
@@ -95,7 +95,7 @@ def overlap_warnings(groups: Sequence[Group]) -> list[tuple[Group, str]]:
 
 
 @dataclass(frozen=True)
-class Survival:
+class LossTableRow:
     """The outcomes when `lost` holders are lost.
 
     `ways` is the number of ways to choose these holders. The other fields count the choices that lead to each
@@ -123,7 +123,7 @@ class Survival:
         return tuple((name, percent, -(-percent // 10)) for name, percent in percents.items())
 
 
-def table(groups: Sequence[Group]) -> list[Survival] | None:
+def loss_table(groups: Sequence[Group]) -> list[LossTableRow] | None:
     """Return a row of outcomes for each number of lost holders, up to the number that always loses the key.
 
     The result is exact. Every choice of nodes is counted once, and choices that cause the same losses in
@@ -145,28 +145,28 @@ def table(groups: Sequence[Group]) -> list[Survival] | None:
         states = next_states
         if len(states) > _MAX_STATES:
             return None
-    rows = [_row(lost, len(nodes), states, groups, fatal) for lost in range(len(nodes) + 1)]
+    rows = [_table_row(lost, len(nodes), states, groups, fatal) for lost in range(len(nodes) + 1)]
     last = next((row.lost for row in rows if row.gone == row.ways), len(nodes))
     return rows[: last + 1]
 
 
-def _row(
+def _table_row(
     lost: int,
     nodes: int,
     states: dict[tuple[int, tuple[int, ...]], int],
     groups: Sequence[Group],
     fatal: Sequence[int],
-) -> Survival:
+) -> LossTableRow:
     """Add up the states with `lost` lost nodes into one row of the table."""
     counts = dict.fromkeys(("safe", "recoverable", "stuck", "lost"), 0)
     for (number, losses), ways in states.items():
         if number == lost:
             able = {g.type for g, n, cap in zip(groups, losses, fatal, strict=True) if n < cap}
-            counts[verdict(*_able(able))] += ways
-    return Survival(lost, comb(nodes, lost), *counts.values())
+            counts[verdict(*_capabilities(able))] += ways
+    return LossTableRow(lost, comb(nodes, lost), *counts.values())
 
 
-def _able(types: Collection[str]) -> tuple[bool, bool]:
+def _capabilities(types: Collection[str]) -> tuple[bool, bool]:
     """Return (can sign, can recover), given the types of the groups that still reach their threshold."""
     main = GroupType.MAIN in types
     return main or GroupType.SIGNING in types, main or GroupType.RECOVERY in types

@@ -1,4 +1,7 @@
-"""The queue and history of e-mails to approvers. Only `quorate.dashboard.approver_emails` changes these rows."""
+"""The queue and history of e-mails to approvers.
+
+Only `quorate.dashboard.approver_emails` changes these rows.
+"""
 
 from typing import ClassVar
 

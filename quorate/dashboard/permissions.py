@@ -12,14 +12,14 @@ from vaults.models import Member, Node, Role
 from vaults.scopes import role_allows
 
 M = TypeVar("M", bound=Model)
-_KEPT = "quorate_viewer"
+_CACHE_ATTRIBUTE = "quorate_viewer"
 
 
 @dataclass(frozen=True)
 class Viewer:
     """The logged-in user with their permissions.
 
-    * `everything` is true for the coordinator's administrator, who sees all organisations.
+    * `is_superuser` is true for the coordinator's administrator, who sees all organisations.
     * `organisations` are the organisations of which the user is a member.
     * `administers` are those that the user administers. The user's inbox also shows their requests that wait
       for other members.
@@ -27,7 +27,7 @@ class Viewer:
     """
 
     user: User
-    everything: bool
+    is_superuser: bool
     organisations: frozenset[uuid.UUID]
     administers: frozenset[uuid.UUID]
     works_in: frozenset[uuid.UUID]
@@ -36,25 +36,25 @@ class Viewer:
         """Return whether the viewer owns the node. Load `owner` with the node."""
         return node.owner is not None and node.owner.user_id == self.user.pk
 
-    def rows(self, rows: "QuerySet[M]", organisation_path: str) -> "QuerySet[M]":
+    def filter_visible(self, rows: "QuerySet[M]", organisation_path: str) -> "QuerySet[M]":
         """Filter a queryset to the rows that the viewer may see.
 
         `organisation_path` is the ORM lookup from the model to its organisation.
         """
-        if self.everything:
+        if self.is_superuser:
             return rows
         return rows.filter(**{f"{organisation_path}__in": self.organisations})
 
 
-def viewer_of(request: HttpRequest) -> Viewer | None:
+def get_viewer(request: HttpRequest) -> Viewer | None:
     """Return the viewer of an HTTP request (cached on the request), or None if the user has no access."""
-    if not hasattr(request, _KEPT):
-        setattr(request, _KEPT, _find(request))
-    viewer: Viewer | None = getattr(request, _KEPT)
+    if not hasattr(request, _CACHE_ATTRIBUTE):
+        setattr(request, _CACHE_ATTRIBUTE, _load_viewer(request))
+    viewer: Viewer | None = getattr(request, _CACHE_ATTRIBUTE)
     return viewer
 
 
-def _find(request: HttpRequest) -> Viewer | None:
+def _load_viewer(request: HttpRequest) -> Viewer | None:
     user = request.user
     if not isinstance(user, User) or not user.is_active:
         return None

@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 
 from quorate.dashboard import labels, summaries
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import TssRequest
 from wire.conflict_keys import is_replaced
 
 
 @dataclass(frozen=True)
-class Replacing:
+class ReplacementLinks:
     """The requests that a payment replaces (`earlier`) and is replaced by (`later`), if any."""
 
     earlier: TssRequest | None
@@ -17,13 +17,15 @@ class Replacing:
     later: TssRequest | None
 
 
-def replacing(request: TssRequest) -> Replacing:
+def load_replacement_links(request: TssRequest) -> ReplacementLinks:
     """Return the request's replacement links. An earlier request is linked only if the intents confirm it.
 
     Raises CanonicalError or WireError if the stored documents are corrupt.
     """
     earlier = request.replaces
-    if earlier is not None and not is_replaced(intent_of(earlier.intent), intent_of(request.intent)):
+    if earlier is not None and not is_replaced(parse_intent(earlier.intent), parse_intent(request.intent)):
         earlier = None
-    earlier_summary = labels.named(summaries.sentence_of(earlier), earlier) if earlier else ""
-    return Replacing(earlier, earlier_summary, request.replaced_by.order_by("-created_at").first())
+    earlier_summary = (
+        labels.replace_ids_with_names(summaries.summary_sentence(earlier), earlier) if earlier else ""
+    )
+    return ReplacementLinks(earlier, earlier_summary, request.replaced_by.order_by("-created_at").first())

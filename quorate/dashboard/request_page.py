@@ -18,31 +18,31 @@ from quorate.dashboard import (
     summaries,
 )
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.replacement_links import replacing
-from quorate.dashboard.untrusted_text import neutral
-from quorate.dashboard.vote_options import deciding
-from tss.approval_cache import approvals_of
+from quorate.dashboard.replacement_links import load_replacement_links
+from quorate.dashboard.untrusted_text import sanitize_text
+from quorate.dashboard.vote_options import load_vote_options
+from tss.approval_cache import get_approvals
 from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest, Voter
-from tss.reports.explanation import explain
-from tss.reports.timeline import timeline
-from tss.reports.verification_documents import evidence, names_by_node
+from tss.reports.explanation import explain_request
+from tss.reports.timeline import build_timeline
+from tss.reports.verification_documents import get_voter_names, serialize_evidence
 from tss.representation import tallies_or_empty
 from tss.responses import TimelineEntry
-from tss.vote_tally import Tally, decisions_of
+from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import ApiKey
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.required_approvals import SOURCE
 from wire.summaries.changes import MemberChange
-from wire.summaries.intent_summary import Meaning
+from wire.summaries.intent_summary import IntentSummary
 
-_EXPIRY = {
+_EXPIRY_HINTS = {
     State.AWAITING_APPROVAL: "Then it expires: nothing happens, and a new request is needed.",
     State.APPROVED: "If it has not started by then it expires and nothing happens.",
     State.RUNNING: "It has started, so it no longer expires; the ceremony has its own deadline.",
 }
 
-_OWN_WORDS = {
+_OWN_DECISION_TEXTS = {
     Decision.APPROVE: "You have approved.",
     Decision.REJECT: "You have rejected this.",
     Decision.WITHDRAW: "You have taken your approval back.",
@@ -50,7 +50,7 @@ _OWN_WORDS = {
 
 
 @dataclass(frozen=True)
-class Signature:
+class VoteSignature:
     """A holder's signed decision. `key` is "node" or "passkey", depending on which key signed."""
 
     decision: str
@@ -60,7 +60,7 @@ class Signature:
 
 
 @dataclass(frozen=True)
-class Ballot:
+class HolderBallot:
     """One holder's part in one vote.
 
     `decision` is "" until the holder has decided with all required signatures. `counts` is true if the
@@ -70,13 +70,13 @@ class Ballot:
     name: str
     node_id: str
     decision: str
-    signatures: tuple[Signature, ...]
+    signatures: tuple[VoteSignature, ...]
     counts: bool
     mine: bool
 
 
 @dataclass(frozen=True)
-class Meter:
+class VoteMeter:
     """The progress of one vote: `have` of `need` approvals.
 
     `side` is "source" or "target", and `type` is the type of the request.
@@ -85,7 +85,7 @@ class Meter:
     side: str
     have: int
     need: int
-    ballots: tuple[Ballot, ...]
+    ballots: tuple[HolderBallot, ...]
     type: str
 
     @property
@@ -99,41 +99,41 @@ class Meter:
 
 def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     """Return the context of the parts of the request's page that are refreshed while it is open."""
-    explanation = explain(request)
-    names = names_by_node(request)
-    entries = timeline(request)["entries"]
-    actor_names = audit_names.of(entry.get("actor", "") for entry in entries)
+    explanation = explain_request(request)
+    names = get_voter_names(request)
+    entries = build_timeline(request)["entries"]
+    actor_names = audit_names.resolve_labels(entry.get("actor", "") for entry in entries)
     ceremonies = list(request.ceremonies.order_by("-attempt"))
     try:
-        summary, damage = summaries.meaning(request), ""
+        summary, damage = summaries.summarize_request(request), ""
     except (CanonicalError, WireError) as error:
         summary, damage = None, str(error)
-    votes, signed = meters(viewer, request), _messages(request)
+    votes, signed = vote_meters(viewer, request), _message_details(request)
     return {
         "tss_request": request,
         "meaning": summary,
         "damage": damage,
         "explanation": explanation,
-        "answer": failure_help.answer(request, explanation),
-        "deciding": deciding(viewer, request) if summary else None,
-        "digest_groups": fingerprints.groups(summary.digest) if summary else (),
+        "answer": failure_help.explain_failure(request, explanation),
+        "deciding": load_vote_options(viewer, request) if summary else None,
+        "digest_groups": fingerprints.split_hex_groups(summary.digest) if summary else (),
         "less_protection": summary is not None and any(change.alarm for change in summary.changes),
         "vault_name": request.vault.name,
-        "acts": actions.of_request(viewer, request, unfinished=any(each.unfinished for each in signed)),
+        "acts": actions.request_actions(viewer, request, unfinished=any(each.unfinished for each in signed)),
         "meters": votes,
-        "own_word": _own_word(votes),
+        "own_word": _own_decision_text(votes),
         "signed_messages": signed,
-        "expiry": _EXPIRY.get(State(request.state), ""),
+        "expiry": _EXPIRY_HINTS.get(State(request.state), ""),
         "is_open": request.state in OPEN_STATES,
-        "progress": ceremony_progress.progress(ceremonies[0]) if ceremonies else None,
-        "timeline": [_entry(entry, names | actor_names) for entry in entries],
-        "evidence": evidence(request)["evidence"],
+        "progress": ceremony_progress.load_progress(ceremonies[0]) if ceremonies else None,
+        "timeline": [_timeline_entry(entry, names | actor_names) for entry in entries],
+        "evidence": serialize_evidence(request)["evidence"],
     }
 
 
-def _messages(request: TssRequest) -> tuple[sign_details.SignedMessage, ...]:
+def _message_details(request: TssRequest) -> tuple[sign_details.MessageDetails, ...]:
     try:
-        return sign_details.messages(request)
+        return sign_details.load_message_details(request)
     except (CanonicalError, WireError):
         return ()  # The page reports separately that the documents are corrupt.
 
@@ -144,27 +144,31 @@ def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     If the stored documents are corrupt, `damage` gives the reason and the page offers no way to approve.
     """
     live = live_context(viewer, request)
-    summary: Meaning | None = live["meaning"]
+    summary: IntentSummary | None = live["meaning"]
     return {
         **live,
-        **(_fingerprint(summary.digest) if summary else {}),
-        "members": members(request, summary) if summary else (),
+        **(_digest_context(summary.digest) if summary else {}),
+        "members": named_members(request, summary) if summary else (),
         "note": request.description,
-        "note_warnings": neutral(request.description).warnings,
-        "asked": _asked(request, summary),
-        "risks": risk_warnings.risks(request, _uncounted(live["meters"])) if summary else (),
-        "vote_script": account_urls.script(),
-        "receipt": account_urls.receipt_of(request) if _voted_by_passkey(viewer, request) else "",
+        "note_warnings": sanitize_text(request.description).warnings,
+        "asked": _requester_context(request, summary),
+        "risks": risk_warnings.collect_warnings(request, _uncounted_holder_names(live["meters"]))
+        if summary
+        else (),
+        "vote_script": account_urls.vote_script_url(),
+        "receipt": account_urls.receipt_url(request) if _voted_by_passkey(viewer, request) else "",
         "machine": diagrams.state_machine(request.state),
-        "replacing": replacing(request) if summary and request.type == RequestType.SIGN else None,
+        "replacing": load_replacement_links(request)
+        if summary and request.type == RequestType.SIGN
+        else None,
     }
 
 
-def _uncounted(meters: tuple[Meter, ...]) -> list[str]:
+def _uncounted_holder_names(meters: tuple[VoteMeter, ...]) -> list[str]:
     return sorted({ballot.name for meter in meters for ballot in meter.ballots if not ballot.counts})
 
 
-def _own_word(meters: tuple[Meter, ...]) -> str:
+def _own_decision_text(meters: tuple[VoteMeter, ...]) -> str:
     """Return a sentence about the viewer's decision, or "" if they made none or their holders disagree."""
     decisions = {
         Decision(ballot.decision)
@@ -172,44 +176,44 @@ def _own_word(meters: tuple[Meter, ...]) -> str:
         for ballot in meter.ballots
         if ballot.mine and ballot.decision
     }
-    return _OWN_WORDS[decisions.pop()] if len(decisions) == 1 else ""
+    return _OWN_DECISION_TEXTS[decisions.pop()] if len(decisions) == 1 else ""
 
 
 def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
     mine = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
-    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in approvals_of(request))
+    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in get_approvals(request))
 
 
 def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
     """Return the context of the ceremony page: the request's attempts, newest first, each with a diagram."""
     rows = Ceremony.objects.filter(request=request).order_by("-attempt")
-    attempts = [ceremony_progress.progress(row) for row in rows]
-    explanation = explain(request)
+    attempts = [ceremony_progress.load_progress(row) for row in rows]
+    explanation = explain_request(request)
     return {
         "tss_request": request,
         "explanation": explanation,
-        "answer": failure_help.answer(request, explanation),
+        "answer": failure_help.explain_failure(request, explanation),
         "is_open": request.state in OPEN_STATES,
         "attempts": [(attempt, diagrams.swim_lanes(attempt)) for attempt in attempts],
         "say": attempts[0].summary if attempts and attempts[0].running else explanation["summary"],
     }
 
 
-def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
+def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
     """Return the progress of each of the request's votes. Prefetch `voters` with their owners, and
     `approvals`.
     """
-    decisions = decisions_of(request)
-    signatures: dict[str, list[Signature]] = {}
-    for row in sorted(approvals_of(request), key=lambda row: row.received_at):
-        signature = Signature(row.decision, row.kind, row.reason, row.received_at)
+    decisions = get_holder_decisions(request)
+    signatures: dict[str, list[VoteSignature]] = {}
+    for row in sorted(get_approvals(request), key=lambda row: row.received_at):
+        signature = VoteSignature(row.decision, row.kind, row.reason, row.received_at)
         signatures.setdefault(row.node_id, []).append(signature)
     voters = {voter.node_id: voter for voter in request.voters.all()}
     mine = {node_id for node_id, voter in voters.items() if viewer.owns(voter.node)}
 
-    def ballot(node_id: str, tally: Tally) -> Ballot:
+    def ballot(node_id: str, tally: Tally) -> HolderBallot:
         decision = decisions.get(node_id, "")
-        return Ballot(
+        return HolderBallot(
             voters[node_id].name if node_id in voters else node_id,
             node_id,
             decision,
@@ -219,7 +223,7 @@ def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
         )
 
     return tuple(
-        Meter(
+        VoteMeter(
             tally.vote.side,
             len(tally.received),
             tally.vote.needed,
@@ -238,36 +242,36 @@ class NamedMember(MemberChange):
     name: str
 
 
-def members(request: TssRequest, summary: Meaning) -> tuple[NamedMember, ...]:
+def named_members(request: TssRequest, summary: IntentSummary) -> tuple[NamedMember, ...]:
     """Return the members that the request affects, with their names and fingerprints."""
-    names = {voter.node_id: _name(voter) for voter in request.voters.all()}
+    names = {voter.node_id: _voter_name(voter) for voter in request.voters.all()}
     return tuple(
         NamedMember(
             member.node_id,
             member.service,
             member.fate,
-            fingerprints.node_words(member.node_id),
+            fingerprints.node_fingerprint(member.node_id),
             names.get(member.node_id, ""),
         )
         for member in summary.members
     )
 
 
-def _name(voter: Voter) -> str:
+def _voter_name(voter: Voter) -> str:
     """Return the holder's name, plus the node's name if that differs, as it may after a replacement."""
     return voter.name if voter.name == voter.node.name else f"{voter.name} (node {voter.node.name})"
 
 
-def _fingerprint(digest: str) -> dict[str, Any]:
+def _digest_context(digest: str) -> dict[str, Any]:
     """Return the context that shows a digest as hex, as words and as a QR code."""
     return {
         "digest": digest,
-        "digest_words": fingerprints.words(bytes.fromhex(digest)).split(),
-        "digest_qr": fingerprints.qr(digest, "QR code of the digest"),
+        "digest_words": fingerprints.fingerprint_words(bytes.fromhex(digest)).split(),
+        "digest_qr": fingerprints.qr_code_svg(digest, "QR code of the digest"),
     }
 
 
-def _asked(request: TssRequest, summary: Meaning | None) -> dict[str, Any]:
+def _requester_context(request: TssRequest, summary: IntentSummary | None) -> dict[str, Any]:
     """Return the context for the intent's requester: a member or service account, and its API key."""
     if summary is None:
         return {}
@@ -284,7 +288,7 @@ def _asked(request: TssRequest, summary: Meaning | None) -> dict[str, Any]:
     }
 
 
-def _entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
+def _timeline_entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
     """Return the context of one timeline entry. `names` maps node ids and audit log labels to names."""
     detail = entry.get("detail", {})
     details = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]
@@ -299,12 +303,12 @@ def _entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
     actor = entry.get("actor", "")
     return {
         "time": datetime.fromtimestamp(entry["time"] / 1000, tz=UTC),
-        "what": labels.name_of(entry["kind"]),
+        "what": labels.label_for(entry["kind"]),
         "state": entry.get("state", ""),
-        "who": entry.get("name") or names.get(actor) or _SITE.get(actor.partition(":")[0], actor),
+        "who": entry.get("name") or names.get(actor) or _ACTOR_NAMES.get(actor.partition(":")[0], actor),
         "words": ", ".join(details),
     }
 
 
 # Display names for actors that have no row of their own.
-_SITE = {"system": "the site"}
+_ACTOR_NAMES = {"system": "the site"}

@@ -8,15 +8,15 @@ from django import forms
 from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
-from quorate.dashboard.labels import TYPES
+from quorate.dashboard.labels import TYPE_LABELS
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.selectors import newest_first
 from tss import selectors
 from tss.models import OPEN_STATES, State, TssRequest
 from vaults.models import Vault
 
-PAGE = 50
-_STANDS = {
+PAGE_SIZE = 50
+_STATUS_FILTERS = {
     "open": ("open", tuple(OPEN_STATES)),
     "done": ("done", (State.SUCCEEDED,)),
     "failed": ("failed", (State.FAILED,)),
@@ -26,25 +26,25 @@ _STANDS = {
     ),
 }
 # Matches the start of a request id or digest. A description search needs three characters for a trigram.
-_NUMBER = re.compile(r"[0-9a-f]{6,64}")
-_SHORTEST = 3
+_ID_PREFIX = re.compile(r"[0-9a-f]{6,64}")
+_MIN_SEARCH_LENGTH = 3
 
 
-class Filters(forms.Form):
+class RequestFilterForm(forms.Form):
     """The filters of the request list. An empty field matches everything. `stands` is the status filter."""
 
     text = forms.CharField(
         label="Words of the note, or the beginning of a digest",
         required=False,
-        min_length=_SHORTEST,
+        min_length=_MIN_SEARCH_LENGTH,
         max_length=100,
     )
     stands = forms.ChoiceField(
         label="State",
         required=False,
-        choices=[("", "any"), *((key, words) for key, (words, _) in _STANDS.items())],
+        choices=[("", "any"), *((key, words) for key, (words, _) in _STATUS_FILTERS.items())],
     )
-    type = forms.ChoiceField(label="What", required=False, choices=[("", "anything"), *TYPES.items()])
+    type = forms.ChoiceField(label="What", required=False, choices=[("", "anything"), *TYPE_LABELS.items()])
     vault = forms.ModelChoiceField(
         label="Vault", required=False, queryset=Vault.objects.none(), empty_label="any"
     )
@@ -53,48 +53,50 @@ class Filters(forms.Form):
 
     def __init__(self, query: QueryDict, viewer: Viewer) -> None:
         super().__init__(query)
-        vaults = viewer.rows(Vault.objects.order_by("name"), "organisation")
+        vaults = viewer.filter_visible(Vault.objects.order_by("name"), "organisation")
         self.fields["vault"].queryset = vaults  # type: ignore[attr-defined]
 
 
 @dataclass(frozen=True)
-class Found:
+class RequestSearchPage:
     """One page of results. `next` is the id after which the next page starts, or "" on the last page."""
 
-    filters: Filters
+    filters: RequestFilterForm
     rows: list[TssRequest]
     next: str
 
 
-def find(viewer: Viewer, query: QueryDict) -> Found:
+def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
     """Return the page of requests that matches the query string, newest first."""
-    filters = Filters(query, viewer)
-    rows = viewer.rows(TssRequest.objects.select_related("vault", "target_group"), "organisation")
+    filters = RequestFilterForm(query, viewer)
+    rows = viewer.filter_visible(TssRequest.objects.select_related("vault", "target_group"), "organisation")
     if not filters.is_valid():
-        return Found(filters, [], "")
-    rows = _filtered(rows, filters)
+        return RequestSearchPage(filters, [], "")
+    rows = _apply_filters(rows, filters)
     # The cursor may name a request of any organisation, because only its position in the order is used.
     if last := TssRequest.objects.filter(pk=query.get("after", "").replace("\0", "")).first():
         older = Q(pk__lt=last.pk)
         rows = rows.filter(
             older
-            if viewer.everything
+            if viewer.is_superuser
             else Q(created_at__lt=last.created_at) | older & Q(created_at=last.created_at)
         )
-    page_rows = list(newest_first(viewer, rows)[: PAGE + 1])
-    return Found(filters, page_rows[:PAGE], page_rows[PAGE - 1].id if len(page_rows) > PAGE else "")
+    page_rows = list(newest_first(viewer, rows)[: PAGE_SIZE + 1])
+    return RequestSearchPage(
+        filters, page_rows[:PAGE_SIZE], page_rows[PAGE_SIZE - 1].id if len(page_rows) > PAGE_SIZE else ""
+    )
 
 
-def _filtered(rows: "QuerySet[TssRequest]", filters: Filters) -> "QuerySet[TssRequest]":
+def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> "QuerySet[TssRequest]":
     values = filters.cleaned_data
     if values["stands"]:
-        rows = rows.filter(state__in=_STANDS[values["stands"]][1])
+        rows = rows.filter(state__in=_STATUS_FILTERS[values["stands"]][1])
     if values["since"]:
         rows = rows.filter(created_at__date__gte=values["since"])
     if values["until"]:
         rows = rows.filter(created_at__date__lte=values["until"])
     rows = rows.filter(**{name: values[name] for name in ("type", "vault") if values[name]})
     text = unicodedata.normalize("NFC", values["text"])
-    if _NUMBER.fullmatch(text.lower()):
+    if _ID_PREFIX.fullmatch(text.lower()):
         return rows.filter(Q(digest__startswith=text.lower()) | Q(pk__startswith=text))
-    return selectors.described(rows, text) if text else rows
+    return selectors.filter_by_description(rows, text) if text else rows

@@ -9,53 +9,55 @@ from django.utils import timezone
 from tss.models import TssRequest, Voter
 from tss.nodes import backup_status
 from vaults.models import NodeKind
-from vaults.representation import online
+from vaults.representation import is_online
 
-NEW_NODE = timedelta(hours=24)
+NEW_NODE_AGE = timedelta(hours=24)
 
 
-def risks(request: TssRequest, uncounted: Iterable[str]) -> tuple[str, ...]:
+def collect_warnings(request: TssRequest, uncounted: Iterable[str]) -> tuple[str, ...]:
     """Return the warnings for a request. Prefetch `voters` with their nodes.
 
     `uncounted` names the holders whose votes do not count because they belong to the requester (R14).
     """
     voters = [voter for voter in request.voters.all() if voter.source or voter.target]
     return (
-        *_of_nodes(voters),
-        *_of_backups(request, voters),
+        *_node_warnings(voters),
+        *_backup_warnings(request, voters),
         *(f"{name} belongs to who asked: this vote does not count (R14)." for name in uncounted),
     )
 
 
-def _of_nodes(voters: list[Voter]) -> Iterator[str]:
+def _node_warnings(voters: list[Voter]) -> Iterator[str]:
     """Yield warnings about nodes that are new, offline, on different versions or run by the service."""
-    since = timezone.now() - NEW_NODE
+    since = timezone.now() - NEW_NODE_AGE
     if new := [voter.name for voter in voters if voter.node.enrolled_at > since]:
-        yield f"Enrolled less than 24 hours ago: {_list(new)}. Were their words compared?"
-    if offline := [voter.name for voter in voters if not online(voter.node)]:
+        yield f"Enrolled less than 24 hours ago: {_join_names(new)}. Were their words compared?"
+    if offline := [voter.name for voter in voters if not is_online(voter.node)]:
         seconds = settings.QUORATE["NODE_ONLINE_S"]
-        yield f"Not heard of for {seconds} seconds: {_list(offline)}."
+        yield f"Not heard of for {seconds} seconds: {_join_names(offline)}."
     versions = {voter.node.software or "unknown" for voter in voters}
     if len(versions) > 1:
-        yield f"The nodes run different software: {_list(sorted(versions))}."
+        yield f"The nodes run different software: {_join_names(sorted(versions))}."
     if services := [voter.name for voter in voters if voter.node.kind == NodeKind.SERVICE]:
-        yield f"Run by the service itself, and so one party with this site: {_list(services)} (R1)."
+        yield f"Run by the service itself, and so one party with this site: {_join_names(services)} (R1)."
 
 
-def _of_backups(request: TssRequest, voters: list[Voter]) -> Iterator[str]:
+def _backup_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[str]:
     """Yield warnings about the voters' shares of this key that lack a backup or a restore test (D06)."""
     names = {voter.node_id: voter.name for voter in voters}
-    held = backup_status.holders().filter(group__vault=request.vault_id, node__in=list(names))
+    held = backup_status.select_holders_with_backups().filter(
+        group__vault=request.vault_id, node__in=list(names)
+    )
     shares = list(held.values_list("node", "backed_up_at", "drilled_at"))
     if without_backup := {names[node_id] for node_id, backed_up_at, _ in shares if backed_up_at is None}:
-        yield f"A share of this key is in no backup: {_list(sorted(without_backup))}."
+        yield f"A share of this key is in no backup: {_join_names(sorted(without_backup))}."
     if untested := {
         names[node_id]
         for node_id, backed_up_at, tested_at in shares
-        if backed_up_at and backup_status.overdue(tested_at)
+        if backed_up_at and backup_status.is_restore_test_overdue(tested_at)
     }:
-        yield f"Nobody has tried the backup for long: {_list(sorted(untested))}."
+        yield f"Nobody has tried the backup for long: {_join_names(sorted(untested))}."
 
 
-def _list(names: list[str]) -> str:
+def _join_names(names: list[str]) -> str:
     return ", ".join(names)

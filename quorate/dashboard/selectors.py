@@ -12,9 +12,9 @@ from django.utils import timezone
 
 from quorate.audit import services as audit
 from quorate.audit.models import AuditCheckpoint, AuditRow
-from quorate.dashboard.fingerprints import node_words
+from quorate.dashboard.fingerprints import node_fingerprint
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.summaries import sentence_of
+from quorate.dashboard.summaries import summary_sentence
 from quorate.webhooks.models import WebhookEndpoint
 from tss.models import (
     Approval,
@@ -30,19 +30,19 @@ from tss.models import (
 )
 from tss.nodes import backup_status
 from tss.representation import tallies_or_empty
-from tss.vote_tally import Tally, decisions_of
+from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
-from vaults.representation import online
+from vaults.representation import is_online
 from vaults.selectors import groups_in_use, parse_id
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
-INBOX_PAGE = 25
-_MANY = 100
+INBOX_PAGE_SIZE = 25
+_LIST_LIMIT = 100
 
 
 @dataclass(frozen=True)
-class Waiting:
+class InboxItem:
     """A request in the inbox.
 
     `sentence` is its summary, or "" if its documents are corrupt. `mine` are the viewer's nodes that have not
@@ -69,23 +69,23 @@ def open_votes() -> "QuerySet[Voter]":
     return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(refused | decided)
 
 
-def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE) -> tuple[list[Waiting], bool]:
+def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE_SIZE) -> tuple[list[InboxItem], bool]:
     """Return one page of the viewer's inbox, soonest expiry first, and whether there are more pages."""
     start = (page - 1) * size
-    rows = list(_waiting(viewer).order_by("expires_at", "id")[start : start + size + 1])
-    return [_of_viewer(viewer, row) for row in rows[:size]], len(rows) > size
+    rows = list(_waiting_requests(viewer).order_by("expires_at", "id")[start : start + size + 1])
+    return [_inbox_item(viewer, row) for row in rows[:size]], len(rows) > size
 
 
-def number_waiting(viewer: Viewer) -> int:
+def count_waiting(viewer: Viewer) -> int:
     """Return the number of requests in the viewer's inbox, counting up to 100."""
-    return _waiting(viewer).prefetch_related(None).values("pk")[:_MANY].count()
+    return _waiting_requests(viewer).prefetch_related(None).values("pk")[:_LIST_LIMIT].count()
 
 
-def _waiting(viewer: Viewer) -> "QuerySet[TssRequest]":
+def _waiting_requests(viewer: Viewer) -> "QuerySet[TssRequest]":
     """Return the requests that await the viewer's vote, or any vote in an organisation they administer."""
     mine = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
-    if not viewer.everything:
+    if not viewer.is_superuser:
         rows = rows.filter(organisation__in=viewer.organisations).filter(
             Q(organisation__in=viewer.administers) | Exists(mine)
         )
@@ -95,17 +95,17 @@ def _waiting(viewer: Viewer) -> "QuerySet[TssRequest]":
     )
 
 
-def _of_viewer(viewer: Viewer, request: TssRequest) -> Waiting:
+def _inbox_item(viewer: Viewer, request: TssRequest) -> InboxItem:
     try:
-        sentence = sentence_of(request)
+        sentence = summary_sentence(request)
     except (CanonicalError, WireError):
         sentence = ""
-    return Waiting(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
+    return InboxItem(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
 
 
 def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
     """Return the viewer's voters that have not decided. Prefetch `voters` with owners, and `approvals`."""
-    decided = decisions_of(request)
+    decided = get_holder_decisions(request)
     return tuple(
         voter
         for voter in request.voters.all()
@@ -120,17 +120,17 @@ def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
     voters = Voter.objects.select_related("node__owner").order_by("pk")
     rows = TssRequest.objects.select_related("vault", "target_group", "organisation", "requester_member")
     rows = rows.prefetch_related(Prefetch("voters", voters), "approvals")
-    return viewer.rows(rows, "organisation").filter(pk=request_id).first()
+    return viewer.filter_visible(rows, "organisation").filter(pk=request_id).first()
 
 
 def find_vault(viewer: Viewer, vault_id: str) -> Vault | None:
     """Return the vault with this id, or None if it does not exist or the viewer may not see it."""
     key = parse_id(vault_id)
     rows = Vault.objects.select_related("organisation").prefetch_related("root_keys")
-    return None if key is None else viewer.rows(rows, "organisation").filter(pk=key).first()
+    return None if key is None else viewer.filter_visible(rows, "organisation").filter(pk=key).first()
 
 
-def groups_of(vault: Vault) -> list[Group]:
+def vault_groups(vault: Vault) -> list[Group]:
     """Return the vault's groups that are not retired, Main group first, with their holders and nodes."""
     order = {GroupType.MAIN: 0, GroupType.SIGNING: 1, GroupType.RECOVERY: 2}
     holders = Holder.objects.select_related("node", "replacement").order_by("index")
@@ -140,7 +140,7 @@ def groups_of(vault: Vault) -> list[Group]:
 
 def newest_requests(viewer: Viewer, *, vault: Vault | None = None, limit: int = 10) -> list[TssRequest]:
     """Return the newest requests that the viewer may see, optionally of one vault only."""
-    rows = viewer.rows(TssRequest.objects.select_related("vault", "target_group"), "organisation")
+    rows = viewer.filter_visible(TssRequest.objects.select_related("vault", "target_group"), "organisation")
     if vault is not None:
         return list(rows.filter(vault=vault).order_by("-created_at", "-id")[:limit])
     return list(newest_first(viewer, rows)[:limit])
@@ -149,27 +149,27 @@ def newest_requests(viewer: Viewer, *, vault: Vault | None = None, limit: int = 
 def newest_first(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
     """Order requests from newest to oldest, in a way that an index supports for this viewer."""
     # Across all organisations the primary key's index is used, because ids start with the creation time.
-    return rows.order_by("-id") if viewer.everything else rows.order_by("-created_at", "-id")
+    return rows.order_by("-id") if viewer.is_superuser else rows.order_by("-created_at", "-id")
 
 
-def under_way(viewer: Viewer, limit: int = 10) -> list[Ceremony]:
+def running_ceremonies(viewer: Viewer, limit: int = 10) -> list[Ceremony]:
     """Return the running ceremonies that the viewer may see, newest first."""
-    rows = viewer.rows(Ceremony.objects.filter(state=CeremonyState.OPEN), "request__organisation")
+    rows = viewer.filter_visible(Ceremony.objects.filter(state=CeremonyState.OPEN), "request__organisation")
     return list(
         rows.select_related("request__vault", "request__target_group").order_by("-started_at")[:limit]
     )
 
 
-def failed_lately(viewer: Viewer, limit: int = 5) -> list[TssRequest]:
+def recently_failed_requests(viewer: Viewer, limit: int = 5) -> list[TssRequest]:
     """Return the failed requests of the last seven days that the viewer may see, newest first."""
-    rows = viewer.rows(TssRequest.objects.filter(state=State.FAILED), "organisation")
+    rows = viewer.filter_visible(TssRequest.objects.filter(state=State.FAILED), "organisation")
     since = timezone.now() - timedelta(days=7)
     rows = rows.filter(created_at__gt=since, id__gte=since.strftime("%Y%m%d%H%M%S"))
     return list(newest_first(viewer, rows.select_related("vault", "target_group"))[:limit])
 
 
 @dataclass(frozen=True)
-class VaultLine:
+class VaultListItem:
     """A row of the vault list.
 
     `can_sign` is true if enough holders of the Main group or of a Signing group are online. `recoverable` is
@@ -182,23 +182,23 @@ class VaultLine:
     recoverable: bool
 
 
-def vault_lines(viewer: Viewer, limit: int = _MANY) -> list[VaultLine]:
+def list_vaults(viewer: Viewer, limit: int = _LIST_LIMIT) -> list[VaultListItem]:
     """Return the newest vaults that the viewer may see, each with its status."""
-    rows = viewer.rows(Vault.objects.all(), "organisation").order_by("-created_at", "-id")[:limit]
+    rows = viewer.filter_visible(Vault.objects.all(), "organisation").order_by("-created_at", "-id")[:limit]
     vaults = list(rows)
     ids = [vault.pk for vault in vaults]
     with_key = set(groups_in_use().filter(vault__in=ids).values_list("vault", flat=True))
-    signing = set(able_to_sign().filter(vault__in=ids).values_list("vault", flat=True))
-    recovery = set(able_to_recover().filter(vault__in=ids).values_list("vault", flat=True))
+    signing = set(groups_able_to_sign().filter(vault__in=ids).values_list("vault", flat=True))
+    recovery = set(groups_able_to_recover().filter(vault__in=ids).values_list("vault", flat=True))
     return [
-        VaultLine(
+        VaultListItem(
             listed_vault, listed_vault.pk in with_key, listed_vault.pk in signing, listed_vault.pk in recovery
         )
         for listed_vault in vaults
     ]
 
 
-def able_to_sign() -> "QuerySet[Group]":
+def groups_able_to_sign() -> "QuerySet[Group]":
     """Return the Main and Signing groups that have enough holders online now to reach their threshold."""
     since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
     present = Count("holders", filter=Q(holders__node__last_seen_at__gte=since, holders__status="Valid"))
@@ -206,7 +206,7 @@ def able_to_sign() -> "QuerySet[Group]":
     return rows.annotate(present=present).filter(present__gte=F("threshold"))
 
 
-def able_to_recover() -> "QuerySet[Group]":
+def groups_able_to_recover() -> "QuerySet[Group]":
     """Return the Recovery groups that have enough valid holders left to reach their threshold."""
     remaining = Count("holders", filter=Q(holders__status="Valid"))
     rows = groups_in_use().filter(type=GroupType.RECOVERY)
@@ -214,7 +214,7 @@ def able_to_recover() -> "QuerySet[Group]":
 
 
 @dataclass(frozen=True)
-class Health:
+class HealthSummary:
     """The summary tiles at the top of the overview page.
 
     * `recoverable` counts the vaults whose key can be restored from the backups of enough holders.
@@ -240,30 +240,30 @@ class Health:
     endpoints_failing: int
 
 
-def health(viewer: Viewer) -> Health:
+def health(viewer: Viewer) -> HealthSummary:
     """Return the health summary of the vaults, nodes and webhook endpoints that the viewer may see."""
 
     def vaults(groups: "QuerySet[Group]") -> int:
-        return viewer.rows(groups, "vault__organisation").values("vault").distinct().count()
+        return viewer.filter_visible(groups, "vault__organisation").values("vault").distinct().count()
 
     since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
-    sets = viewer.rows(ShareSet.objects.filter(active=True), "group__vault__organisation")
-    nodes = viewer.rows(Node.objects.all(), "organisation").aggregate(
+    sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
+    nodes = viewer.filter_visible(Node.objects.all(), "organisation").aggregate(
         all=Count("pk"), online=Count("pk", filter=Q(last_seen_at__gte=since))
     )
-    drills = viewer.rows(backup_status.holders(), "group__vault__organisation").values_list(
-        "node", "drilled_at"
-    )
-    endpoints = viewer.rows(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
+    drills = viewer.filter_visible(
+        backup_status.select_holders_with_backups(), "group__vault__organisation"
+    ).values_list("node", "drilled_at")
+    endpoints = viewer.filter_visible(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
         all=Count("pk"), failing=Count("pk", filter=Q(failing_since__isnull=False) | ~Q(disabled_reason=""))
     )
-    return Health(
+    return HealthSummary(
         vaults=vaults(groups_in_use()),
-        can_sign=vaults(able_to_sign()),
-        recoverable=vaults(backup_status.recoverable()),
-        drills_overdue=sum(map(backup_status.overdue, dict(drills).values())),
+        can_sign=vaults(groups_able_to_sign()),
+        recoverable=vaults(backup_status.select_recoverable_groups()),
+        drills_overdue=sum(map(backup_status.is_restore_test_overdue, dict(drills).values())),
         oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],
-        waiting=number_waiting(viewer),
+        waiting=count_waiting(viewer),
         nodes=nodes["all"],
         nodes_online=nodes["online"],
         audit_head=audit.head(),
@@ -274,7 +274,7 @@ def health(viewer: Viewer) -> Health:
 
 
 @dataclass(frozen=True)
-class NodeLine:
+class NodeListItem:
     """A row of the node list.
 
     `groups` is the number of groups in use in which the node holds a share. `behind` and `ahead` count the
@@ -294,36 +294,38 @@ class NodeLine:
 
     @property
     def drill_overdue(self) -> bool:
-        return backup_status.overdue(self.drilled_at)
+        return backup_status.is_restore_test_overdue(self.drilled_at)
 
     @property
     def online(self) -> bool:
-        return online(self.node)
+        return is_online(self.node)
 
     @property
     def fingerprint(self) -> str:
-        return node_words(self.node.tss_node_id)
+        return node_fingerprint(self.node.tss_node_id)
 
 
-def node_lines(viewer: Viewer, limit: int = 500) -> list[NodeLine]:
+def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
     rows = Node.objects.all()
-    if not viewer.everything:
+    if not viewer.is_superuser:
         rows = rows.filter(Q(organisation__in=viewer.organisations) | Q(kind=NodeKind.SERVICE))
     rows = rows.select_related("owner", "organisation").order_by(
         F("last_seen_at").desc(nulls_last=True), "name"
     )
     nodes = list(rows[:limit])
     ids = [node.pk for node in nodes]
-    held, newest = _in_use_by(viewer, ids), backup_status.newest(ids)
-    return [_node_line(node, held[node.pk], newest.get(node.pk)) for node in nodes]
+    held, newest = _holdings_by_node(viewer, ids), backup_status.load_latest_backup_times(ids)
+    return [_node_list_item(node, held[node.pk], newest.get(node.pk)) for node in nodes]
 
 
-def _in_use_by(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+def _holdings_by_node(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
     """Return, for each node, one row per group in use in which it holds a share, with epochs and backup
     times.
     """
-    rows = viewer.rows(backup_status.holders(), "group__vault__organisation").filter(node__in=node_ids)
+    rows = viewer.filter_visible(
+        backup_status.select_holders_with_backups(), "group__vault__organisation"
+    ).filter(node__in=node_ids)
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
     held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
     for row in rows.annotate(reported=Subquery(reported)).values(
@@ -333,9 +335,9 @@ def _in_use_by(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[s
     return held
 
 
-def _node_line(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | None) -> NodeLine:
+def _node_list_item(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | None) -> NodeListItem:
     reported = [(row["reported"], row["group__epoch"]) for row in rows if row["reported"] is not None]
-    return NodeLine(
+    return NodeListItem(
         node,
         groups=len(rows),
         behind=sum(epoch < current_epoch for epoch, current_epoch in reported),

@@ -5,34 +5,34 @@ documents.
 from dataclasses import replace
 
 from tss import freezes
-from tss.documents import intent_of, manifest_of, policy_of
+from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, TssRequest
 from vaults.models import GroupType
 from wire.fields import WireError
 from wire.summaries import headlines
 from wire.summaries import intent_summary as words
-from wire.summaries.documents import Context, ParsedDocuments, Quorum
-from wire.summaries.intent_summary import Meaning
+from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
+from wire.summaries.intent_summary import IntentSummary
 
 
-def sentence_of(request: TssRequest) -> str:
+def summary_sentence(request: TssRequest) -> str:
     """Return the one-sentence summary of a request.
 
     Raises CanonicalError or WireError if the stored documents are corrupt.
     """
-    return headlines.sentence(documents_of(request))
+    return headlines.describe_intent(load_documents(request))
 
 
-def meaning(request: TssRequest) -> Meaning:
+def summarize_request(request: TssRequest) -> IntentSummary:
     """Return the full summary of a request.
 
     Raises CanonicalError or WireError if the stored documents do not match the intent.
     """
-    documents = documents_of(request)
-    return words.meaning(replace(documents, context=_context(request, documents)))
+    documents = load_documents(request)
+    return words.summarize_intent(replace(documents, context=_summary_context(request, documents)))
 
 
-def _context(request: TssRequest, documents: ParsedDocuments) -> Context:
+def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultContext:
     """Return the facts for a summary that are not in the documents.
 
     These are whether a policy change would lift a freeze, and the quorum of the Main group that a recovery
@@ -40,31 +40,31 @@ def _context(request: TssRequest, documents: ParsedDocuments) -> Context:
     """
     intent = documents.intent
     if intent.type == RequestType.POLICY_CHANGE and request.state in OPEN_STATES:
-        freeze = freezes.standing(request.vault_id)
-        return Context(lifts_freeze=freeze is not None and freeze.time < request.created_at)
+        freeze = freezes.find_active_freeze(request.vault_id)
+        return VaultContext(lifts_freeze=freeze is not None and freeze.time < request.created_at)
     if intent.source is None or intent.source.role != "recovery":
-        return Context()
+        return VaultContext()
     sets = ShareSet.objects.filter(group__vault=request.vault_id, created_at__lte=request.created_at)
     if intent.retires:
         sets = sets.filter(certificate_hash=intent.retires[0].certificate_hash.hex())
     else:
         sets = sets.filter(group__type=GroupType.MAIN).exclude(group=request.target_group_id)
     text = sets.order_by("-pk").values_list("manifest", flat=True).first()
-    roster = manifest_of(text) if text else None
-    return Context(old_main=Quorum(roster.threshold, roster.participants) if roster else None)
+    roster = parse_manifest(text) if text else None
+    return VaultContext(old_main=GroupQuorum(roster.threshold, roster.participants) if roster else None)
 
 
-def documents_of(request: TssRequest) -> ParsedDocuments:
+def load_documents(request: TssRequest) -> ParsedDocuments:
     """Parse the request's intent, manifests and policies, and check that they belong together.
 
     Raises CanonicalError or WireError.
     """
     documents = ParsedDocuments(
-        intent_of(request.intent),
-        manifest_of(request.manifest),
-        manifest_of(request.source_manifest) if request.source_manifest else None,
-        policy_of(request.policy),
-        policy_of(request.new_policy) if request.new_policy else None,
+        parse_intent(request.intent),
+        parse_manifest(request.manifest),
+        parse_manifest(request.source_manifest) if request.source_manifest else None,
+        parse_policy(request.policy),
+        parse_policy(request.new_policy) if request.new_policy else None,
     )
     intent = documents.intent
     checks = {

@@ -6,7 +6,7 @@ from django.conf import settings
 from quorate.dashboard import approver_emails
 from quorate.runtime import task_queue
 
-SEND = "dashboard.tasks.send_letter"
+SEND_EMAIL_TASK = "dashboard.tasks.send_letter"
 
 
 @shared_task(name="dashboard.tasks.write_letters")
@@ -14,12 +14,12 @@ def write_letters() -> None:
     """Queue the e-mails that are due, and enqueue a send task for each unsent e-mail."""
     if not settings.QUORATE["LETTERS"]:
         return
-    approver_emails.write_due()
-    for letter_id in approver_emails.due():
-        task_queue.call(SEND, letter_id)
+    approver_emails.queue_due_emails()
+    for letter_id in approver_emails.due_email_ids():
+        task_queue.enqueue(SEND_EMAIL_TASK, letter_id)
 
 
-@shared_task(name=SEND)
+@shared_task(name=SEND_EMAIL_TASK)
 def send_letter(letter_id: int) -> None:
     """Send one queued e-mail."""
-    approver_emails.send(letter_id)
+    approver_emails.send_email(letter_id)

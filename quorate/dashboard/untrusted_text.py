@@ -8,7 +8,7 @@ import unicodedata
 from dataclasses import dataclass
 from itertools import groupby
 
-from chains.confusables import is_visible, script, scripts
+from chains.confusables import alphabet_of, alphabets_in, is_visible
 
 MAX_SHOWN = 600
 # More combining marks than this on one character can cover the neighbouring text.
@@ -16,7 +16,7 @@ _MAX_MARKS = 2
 
 
 @dataclass(frozen=True)
-class Piece:
+class TextRun:
     """A run of text. `suspicious` is true if it shows the code points of deceptive characters."""
 
     text: str
@@ -24,24 +24,24 @@ class Piece:
 
 
 @dataclass(frozen=True)
-class Neutral:
+class SanitizedText:
     """Sanitised text. `pieces` are the runs to show, and `warnings` describe what was replaced or cut off."""
 
-    pieces: tuple[Piece, ...]
+    pieces: tuple[TextRun, ...]
     warnings: tuple[str, ...]
 
 
-def neutral(text: str, limit: int = MAX_SHOWN) -> Neutral:
+def sanitize_text(text: str, limit: int = MAX_SHOWN) -> SanitizedText:
     """Truncate `text` to `limit` characters, and replace each deceptive character with its code point."""
-    pieces: list[Piece] = []
+    pieces: list[TextRun] = []
     problems: set[str] = set()
     for is_space, run in groupby(text[:limit], str.isspace):
         word = "".join(run)
-        pieces += _spaces(word, problems) if is_space else _word(word, problems)
+        pieces += _sanitize_whitespace(word, problems) if is_space else _sanitize_word(word, problems)
     warnings = [_WARNINGS[kind] for kind in _WARNINGS if kind in problems]
     if len(text) > limit:
         warnings.append(f"Only the first {limit} of {len(text)} characters are shown.")
-    return Neutral(_joined(pieces), tuple(warnings))
+    return SanitizedText(_merge_runs(pieces), tuple(warnings))
 
 
 _WARNINGS = {
@@ -54,54 +54,54 @@ _WARNINGS = {
 }
 
 
-def _spaces(run: str, problems: set[str]) -> list[Piece]:
+def _sanitize_whitespace(run: str, problems: set[str]) -> list[TextRun]:
     """Return the runs for whitespace. Any character other than a space, newline or tab is replaced."""
     return [
-        _as_is(character) if character in " \n\t" else _number(character, "hidden", problems)
+        _plain_run(character) if character in " \n\t" else _code_point_run(character, "hidden", problems)
         for character in run
     ]
 
 
-def _word(word: str, problems: set[str]) -> list[Piece]:
+def _sanitize_word(word: str, problems: set[str]) -> list[TextRun]:
     """Return the runs for one word, and add the kinds of problem that it has to `problems`."""
-    mixed = len(scripts(word)) > 1
+    mixed = len(alphabets_in(word)) > 1
     pieces, marks = [], 0
     for character in word:
         category = unicodedata.category(character)
         marks = marks + 1 if category == "Mn" else 0
-        foreign = script(character) not in ("LATIN", "")
+        foreign = alphabet_of(character) not in ("LATIN", "")
         if category[0] in "CZ" or not is_visible(character):
-            pieces.append(_number(character, "hidden", problems))
+            pieces.append(_code_point_run(character, "hidden", problems))
         elif marks > _MAX_MARKS:
-            pieces.append(_number(character, "marks", problems))
-        elif _dressed_up(character) or (mixed and foreign):
-            pieces.append(_number(character, "mixed", problems))
+            pieces.append(_code_point_run(character, "marks", problems))
+        elif _is_ascii_variant(character) or (mixed and foreign):
+            pieces.append(_code_point_run(character, "mixed", problems))
         else:
             if foreign:
                 problems.add("foreign")
-            pieces.append(_as_is(character))
+            pieces.append(_plain_run(character))
     return pieces
 
 
-def _dressed_up(character: str) -> bool:
+def _is_ascii_variant(character: str) -> bool:
     """Return whether the character is a variant of an ASCII one: full-width, mathematical or circled."""
     normalized = unicodedata.normalize("NFKC", character)
     return not character.isascii() and normalized.isascii() and normalized.isalnum()
 
 
-def _as_is(character: str) -> Piece:
-    return Piece(character, False)
+def _plain_run(character: str) -> TextRun:
+    return TextRun(character, False)
 
 
-def _number(character: str, kind: str, problems: set[str]) -> Piece:
+def _code_point_run(character: str, kind: str, problems: set[str]) -> TextRun:
     """Return a run that shows the character's code point, and add `kind` to `problems`."""
     problems.add(kind)
-    return Piece(f"[U+{ord(character):04X}]", True)
+    return TextRun(f"[U+{ord(character):04X}]", True)
 
 
-def _joined(pieces: list[Piece]) -> tuple[Piece, ...]:
+def _merge_runs(pieces: list[TextRun]) -> tuple[TextRun, ...]:
     """Merge adjacent runs that are all suspicious or all harmless."""
     return tuple(
-        Piece("".join(piece.text for piece in run), suspicious)
+        TextRun("".join(piece.text for piece in run), suspicious)
         for suspicious, run in groupby(pieces, lambda piece: piece.suspicious)
     )

@@ -24,9 +24,9 @@ from quorate.dashboard import (
     selectors,
 )
 from quorate.dashboard import request_page as requests
-from quorate.dashboard.freeze_panel import freezing
-from quorate.dashboard.onboarding import first_steps
-from quorate.dashboard.permissions import Viewer, viewer_of
+from quorate.dashboard.freeze_panel import load_freeze_panel
+from quorate.dashboard.onboarding import onboarding_steps
+from quorate.dashboard.permissions import Viewer, get_viewer
 from tss.models import TssRequest
 from tss.nodes import backup_status
 from vaults.models import Vault
@@ -35,7 +35,7 @@ from vaults.representation import exported_at
 _MAX_PAGE = 1000
 
 
-def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpResponse]:
+def dashboard_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpResponse]:
     """Wrap a dashboard view: pass it the viewer, add the admin site's context, and render Http404 as a page.
 
     The wrapped view returns either (template, context) or a complete response.
@@ -45,7 +45,7 @@ def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpRespons
     @require_safe
     @never_cache
     def show(request: HttpRequest, **arguments: str) -> HttpResponse:
-        viewer = viewer_of(request)
+        viewer = get_viewer(request)
         if viewer is None:  # `admin_view` has already refused such users.
             raise PermissionDenied
         status = 200
@@ -61,12 +61,12 @@ def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpRespons
     return show
 
 
-Page = tuple[str, dict[str, Any]]
+TemplateAndContext = tuple[str, dict[str, Any]]
 
 
 def overview(request: HttpRequest) -> dict[str, Any]:
     """Return the context that the overview page shows in addition to the model tables."""
-    viewer = viewer_of(request)
+    viewer = get_viewer(request)
     if viewer is None:
         return {}
     waiting, more = selectors.inbox(viewer, size=5)
@@ -74,13 +74,13 @@ def overview(request: HttpRequest) -> dict[str, Any]:
         "health": selectors.health(viewer),
         "waiting": waiting,
         "more": more,
-        "under_way": selectors.under_way(viewer),
-        "failed": selectors.failed_lately(viewer),
+        "under_way": selectors.running_ceremonies(viewer),
+        "failed": selectors.recently_failed_requests(viewer),
         "newest": selectors.newest_requests(viewer),
     }
 
 
-def inbox(request: HttpRequest, viewer: Viewer) -> Page:
+def inbox(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show one page of the requests that are waiting for approval."""
     number = request.GET.get("page", "1")
     # Check the length first, because `int` refuses numbers with thousands of digits.
@@ -89,16 +89,16 @@ def inbox(request: HttpRequest, viewer: Viewer) -> Page:
     waiting, more = selectors.inbox(viewer, page=int(number))
     return "dashboard/inbox.html", {
         "title": "Inbox",
-        "first_steps": first_steps(viewer),
+        "first_steps": onboarding_steps(viewer),
         "waiting": waiting,
         "next": int(number) + 1 if more else None,
         "previous": int(number) - 1,
     }
 
 
-def request_list(request: HttpRequest, viewer: Viewer) -> Page:
+def request_list(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show the searchable list of requests."""
-    results, query = request_search.find(viewer, request.GET), request.GET.copy()
+    results, query = request_search.search_requests(viewer, request.GET), request.GET.copy()
     query["after"] = results.next
     return "dashboard/requests.html", {
         "title": "Requests",
@@ -107,11 +107,11 @@ def request_list(request: HttpRequest, viewer: Viewer) -> Page:
     }
 
 
-def request_page(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
-    row = found_request(viewer, request_id)
+def request_page(request: HttpRequest, viewer: Viewer, request_id: str) -> TemplateAndContext:
+    row = get_request_or_404(viewer, request_id)
     live = reverse("admin:request_live", args=[row.id])
     return "dashboard/request.html", {
-        "title": labels.title(row),
+        "title": labels.request_title(row),
         "live_url": live,
         **requests.context(viewer, row),
     }
@@ -119,15 +119,15 @@ def request_page(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
 
 def request_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
     """Return the current HTML of the changing parts of a request's page, for live.js."""
-    row = found_request(viewer, request_id)
+    row = get_request_or_404(viewer, request_id)
     context = requests.live_context(viewer, row)
     parts = ("decide", "status", "messages", "meters", "timeline")
-    return _live(request, context["explanation"]["summary"], context, parts)
+    return _live_update_response(request, context["explanation"]["summary"], context, parts)
 
 
-def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
+def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> TemplateAndContext:
     """Show the progress of each attempt of a request's ceremony."""
-    row = found_request(viewer, request_id)
+    row = get_request_or_404(viewer, request_id)
     return "dashboard/ceremony.html", {
         "title": "Ceremony",
         "live_url": reverse("admin:ceremony_live", args=[row.id]),
@@ -137,12 +137,12 @@ def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
 
 def ceremony_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
     """Return the current HTML of the changing parts of a ceremony page, for live.js."""
-    row = found_request(viewer, request_id)
+    row = get_request_or_404(viewer, request_id)
     context = requests.live_ceremony_context(row)
-    return _live(request, context["say"], context, ("status", "lanes"))
+    return _live_update_response(request, context["say"], context, ("status", "lanes"))
 
 
-def _live(
+def _live_update_response(
     request: HttpRequest, announcement: str, context: Mapping[str, Any], parts: tuple[str, ...]
 ) -> JsonResponse:
     """Render the named template parts into the JSON response that live.js polls.
@@ -157,15 +157,19 @@ def _live(
     return JsonResponse({"state": state, "open": is_open, "say": announcement, "parts": html_parts})
 
 
-def vaults(request: HttpRequest, viewer: Viewer) -> Page:
-    lines = selectors.vault_lines(viewer)
-    return "dashboard/vaults.html", {"title": "Vaults", "lines": lines, "acts": actions.of_vaults(viewer)}
+def vaults(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
+    lines = selectors.list_vaults(viewer)
+    return "dashboard/vaults.html", {
+        "title": "Vaults",
+        "lines": lines,
+        "acts": actions.new_vault_actions(viewer),
+    }
 
 
-def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
+def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndContext:
     """Show a vault's page. The `gone` query parameter lists the nodes that the what-if simulation removes."""
-    row = found_vault(viewer, vault_id)
-    groups = selectors.groups_of(row)
+    row = get_vault_or_404(viewer, vault_id)
+    groups = selectors.vault_groups(row)
     in_use = [group for group in groups if group.status == "Valid"]
     gone = frozenset(request.GET.getlist("gone"))
     holders = {group_holder.node_id: group_holder for group in in_use for group_holder in group.holders.all()}
@@ -173,52 +177,52 @@ def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
     return "dashboard/vault.html", {
         "title": f"Vault {row.name}",
         "vault": row,
-        "acts": actions.of_vault(viewer, row),
-        "more_acts": actions.more_of_vault(viewer, row),
-        "freezing": freezing(viewer, row),
+        "acts": actions.primary_vault_actions(viewer, row),
+        "more_acts": actions.secondary_vault_actions(viewer, row),
+        "freezing": load_freeze_panel(viewer, row),
         "exported_at": exported_at(row),
         "addresses": deposit_addresses.context(row, request.GET),
-        "proved_at": backup_status.proved_at(row),
+        "proved_at": backup_status.find_recovery_tested_at(row),
         "groups": [(group, times.get(group.pk)) for group in groups],
         "former_groups": group_page.former_groups(row),
         "holders": [(holder, holder.node_id in gone) for holder in holders.values()],
         "gone": gone & set(holders),
-        "outlook": loss_tolerance.outlook(in_use, gone),
-        "limits": loss_tolerance.limits(in_use),
+        "outlook": loss_tolerance.simulate_loss(in_use, gone),
+        "limits": loss_tolerance.spending_limit_factors(in_use),
         "overlap_warnings": loss_tolerance.overlap_warnings(in_use),
-        "topology": diagrams.topology(loss_tolerance.outlook(groups, gone), gone),
-        "survival": loss_tolerance.table(in_use),
+        "topology": diagrams.topology(loss_tolerance.simulate_loss(groups, gone), gone),
+        "survival": loss_tolerance.loss_table(in_use),
         "newest": selectors.newest_requests(viewer, vault=row),
     }
 
 
-def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) -> Page:
-    vault = found_vault(viewer, vault_id)
-    row = group_page.find(vault, group_id)
+def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) -> TemplateAndContext:
+    vault = get_vault_or_404(viewer, vault_id)
+    row = group_page.find_group(vault, group_id)
     if row is None:
         raise Http404("group")
     return "dashboard/group.html", group_page.context(viewer, vault, row)
 
 
-def nodes(request: HttpRequest, viewer: Viewer) -> Page:
-    lines = selectors.node_lines(viewer)
+def nodes(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
+    lines = selectors.list_nodes(viewer)
     max_groups = max((line.groups for line in lines), default=0)
     return "dashboard/nodes.html", {
         "title": "Nodes",
         "lines": lines,
         "most": max_groups,
-        "acts": actions.of_nodes(viewer),
+        "acts": actions.new_node_actions(viewer),
         "administers": viewer.administers,
         "works_in": viewer.works_in,
     }
 
 
-def states(request: HttpRequest, viewer: Viewer) -> Page:
+def states(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show the diagram of the request states."""
     return "dashboard/states.html", {"title": "States of a request", "machine": diagrams.state_machine()}
 
 
-def found_request(viewer: Viewer, request_id: str) -> TssRequest:
+def get_request_or_404(viewer: Viewer, request_id: str) -> TssRequest:
     """Return the request with this id. Raises Http404 if it does not exist or the viewer may not see it."""
     row = selectors.find_request(viewer, request_id)
     if row is None:
@@ -226,7 +230,7 @@ def found_request(viewer: Viewer, request_id: str) -> TssRequest:
     return row
 
 
-def found_vault(viewer: Viewer, vault_id: str) -> Vault:
+def get_vault_or_404(viewer: Viewer, vault_id: str) -> Vault:
     """Return the vault with this id. Raises Http404 if it does not exist or the viewer may not see it."""
     row = selectors.find_vault(viewer, vault_id)
     if row is None:

@@ -15,8 +15,8 @@ class RelayConfig(AppConfig):
         # The database timeouts are set here, because a standalone relay has none of the coordinator's other
         # apps. They are set after every `migrate`, because the role of a database that was restored elsewhere
         # has no timeouts.
-        post_migrate.connect(_limit_role, sender=self)
+        post_migrate.connect(_set_role_timeouts, sender=self)
 
 
-def _limit_role(*, using: str, **_: Any) -> None:
-    db_timeouts.put_on_role(connections[using])
+def _set_role_timeouts(*, using: str, **_: Any) -> None:
+    db_timeouts.set_role_timeouts(connections[using])

@@ -14,16 +14,16 @@ from quorate.relay.errors import RelayError
 from quorate.relay.models import Message, Party, Room
 from quorate.runtime import pubsub
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
-from wire.room import RoomCall, RoomNews, party_keys
+from wire.room import RoomRequest, RoomResponse, parse_party_id
 
-_PRUNED_AT_ONCE = 50
+_PRUNE_BATCH_SIZE = 50
 
 
 @dataclass(frozen=True)
-class News:
+class RoomPollResult:
     """The result of polling a room for a party. It is truthy once it has what the party waits for."""
 
-    known: RoomNews
+    response: RoomResponse
     complete: bool
 
     def __bool__(self) -> bool:
@@ -38,12 +38,12 @@ def create_room(*, size: int) -> Room:
     if not 1 <= size <= MAX_PARTICIPANTS:
         raise RelayError(400, "bad_size", f"a room is for 1 to {MAX_PARTICIPANTS} parties")
     now = timezone.now()
-    expired = Room.objects.filter(expires_at__lt=now).values_list("pk", flat=True)[:_PRUNED_AT_ONCE]
+    expired = Room.objects.filter(expires_at__lt=now).values_list("pk", flat=True)[:_PRUNE_BATCH_SIZE]
     Room.objects.filter(pk__in=list(expired)).delete()
     return Room.objects.create(size=size, expires_at=now + timedelta(seconds=settings.QUORATE["ROOM_JOIN_S"]))
 
 
-def dedicate_room(*, room_id: UUID, size: int, purpose: str) -> None:
+def set_room_purpose(*, room_id: UUID, size: int, purpose: str) -> None:
     """Set the purpose of an unused room for `size` parties. The purpose can be set only once.
 
     Raises `RelayError` with the code room_unusable.
@@ -53,9 +53,9 @@ def dedicate_room(*, room_id: UUID, size: int, purpose: str) -> None:
         raise RelayError(409, "room_unusable", f"this is no room for {size} parties that is still unused")
 
 
-def purpose_of(*, room_id: UUID) -> str:
+def get_room_purpose(*, room_id: UUID) -> str:
     """Return the room's purpose, or "" if none is set. Raises `RelayError` with the code unknown_room."""
-    return _open_room(room_id).purpose
+    return _get_active_room(room_id).purpose
 
 
 def close_room(*, room_id: UUID) -> None:
@@ -70,39 +70,40 @@ def is_full(*, room_id: UUID) -> bool:
     return Room.objects.filter(pk=room_id, joined=F("size")).exists()
 
 
-def visit(*, room_id: UUID, call: RoomCall) -> News:
+def join_and_submit(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
     """Join the party to the room if necessary, store its envelopes, and return the envelopes for it.
 
-    Raises `RelayError` with the code unknown_room, room_full or room_not_full, or with a code of `_put`.
+    Raises `RelayError` with the code unknown_room, room_full or room_not_full, or with a code of
+    `_store_envelope`.
     """
-    room = _join(room_id, call.party)
-    if call.envelopes:
-        parties = _parties(room)
+    room = _join(room_id, request.party)
+    if request.envelopes:
+        parties = _sorted_party_ids(room)
         if len(parties) != room.size:
             raise RelayError(409, "room_not_full", "messages are taken once all parties have joined")
-        for data in call.envelopes:
-            _put(room, parties, call.party, data)
-    return read(room_id=room_id, call=call)
+        for data in request.envelopes:
+            _store_envelope(room, parties, request.party, data)
+    return read_messages(room_id=room_id, request=request)
 
 
-def read(*, room_id: UUID, call: RoomCall) -> News:
+def read_messages(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
     """Return the room's parties, and the envelopes of the requested round for a party that has joined.
 
     Raises `RelayError` with the code unknown_room.
     """
-    room = _open_room(room_id)
-    parties = _parties(room)
-    if len(parties) != room.size or call.round < 0:
-        return News(RoomNews(room.size, parties, ()), complete=len(parties) == room.size)
-    position = parties.index(call.party) + 1
+    room = _get_active_room(room_id)
+    parties = _sorted_party_ids(room)
+    if len(parties) != room.size or request.round < 0:
+        return RoomPollResult(RoomResponse(room.size, parties, ()), complete=len(parties) == room.size)
+    position = parties.index(request.party) + 1
     for_party = Message.objects.filter(room=room, recipient__in=(0, position)).exclude(sender=position)
     envelopes = [
-        bytes(message.envelope) for message in for_party.filter(type=ROUND_MESSAGE, round=call.round)
+        bytes(message.envelope) for message in for_party.filter(type=ROUND_MESSAGE, round=request.round)
     ]
     # Only one ABORT per sender is returned, so that a flood of them cannot hide the other messages.
     aborts = {message.sender: bytes(message.envelope) for message in for_party.filter(type=ABORT)}
     complete = len(envelopes) >= room.size - 1 or bool(aborts)
-    return News(RoomNews(room.size, parties, (*envelopes, *aborts.values())), complete=complete)
+    return RoomPollResult(RoomResponse(room.size, parties, (*envelopes, *aborts.values())), complete=complete)
 
 
 def room_key(room_id: UUID) -> str:
@@ -110,7 +111,7 @@ def room_key(room_id: UUID) -> str:
     return f"room:{room_id}"
 
 
-def _open_room(room_id: UUID) -> Room:
+def _get_active_room(room_id: UUID) -> Room:
     room = Room.objects.filter(pk=room_id, expires_at__gt=timezone.now()).first()
     if room is None:
         raise RelayError(404, "unknown_room", "there is no such room, or it has expired")
@@ -119,7 +120,7 @@ def _open_room(room_id: UUID) -> Room:
 
 def _join(room_id: UUID, name: str) -> Room:
     """Add the party `name` to the room unless it has already joined, and return the room."""
-    room = _open_room(room_id)
+    room = _get_active_room(room_id)
     if Party.objects.filter(room=room, name=name).exists():
         return room
     rooms = Room.objects.filter(pk=room_id)
@@ -139,7 +140,7 @@ def _join(room_id: UUID, name: str) -> Room:
     return room
 
 
-def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
+def _store_envelope(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
     """Verify an envelope and store it in its slot. Storing the same bytes again changes nothing.
 
     Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken or
@@ -152,7 +153,7 @@ def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
     if envelope.sender != parties.index(name) + 1 or envelope.recipient > room.size:
         raise RelayError(400, "foreign_sender", "a party sends its own messages, to parties of its room")
     # Only envelopes with a valid signature are stored, so a cheating party has signed the evidence (R22).
-    if not envelope.verify(party_keys(name)[0]):
+    if not envelope.verify(parse_party_id(name)[0]):
         raise RelayError(400, "bad_signature", "the envelope is not signed by this party")
     kind, round, sender, recipient = envelope.slot
     slot = {"type": kind, "round": round, "sender": sender, "recipient": recipient}
@@ -171,6 +172,6 @@ def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
             ) from None
 
 
-def _parties(room: Room) -> tuple[str, ...]:
+def _sorted_party_ids(room: Room) -> tuple[str, ...]:
     # The ids are sorted in Python, because databases collate text differently.
     return tuple(sorted(Party.objects.filter(room=room).values_list("name", flat=True)))

@@ -14,17 +14,19 @@ from django.views.decorators.csrf import csrf_exempt
 from quorate.relay import services
 from quorate.relay.errors import RelayError
 from quorate.runtime import long_poll, pubsub, rate_limiter
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from wire.canonical_json import CanonicalError, Json, parse_json
-from wire.fields import Fields, WireError
-from wire.room import RoomCall
+from wire.fields import FieldReader, WireError
+from wire.room import RoomRequest
 
 logger = logging.getLogger(__name__)
 
-Answer: TypeAlias = Coroutine[Any, Any, dict[str, Json]]
+JsonCoroutine: TypeAlias = Coroutine[Any, Any, dict[str, Json]]
 
 
-def _view(handler: Callable[..., Answer]) -> Callable[..., Coroutine[Any, Any, HttpResponse]]:
+def _json_post_view(
+    handler: Callable[..., JsonCoroutine],
+) -> Callable[..., Coroutine[Any, Any, HttpResponse]]:
     """Wrap a handler as a POST view that returns JSON, and reports errors in the format of the node API."""
 
     @wraps(handler)
@@ -45,41 +47,41 @@ def _view(handler: Callable[..., Answer]) -> Callable[..., Coroutine[Any, Any, H
     return csrf_exempt(view)
 
 
-@_view
+@_json_post_view
 async def create_room(request: HttpRequest) -> dict[str, Json]:
     """Create a room. The request must carry the relay's token."""
-    _authorise(request)
-    await _count("rooms", settings.QUORATE["ROOM_RATE"])
-    fields = Fields(_body(request), "body")
+    _check_relay_token(request)
+    await _enforce_rate_limit("rooms", settings.QUORATE["ROOM_RATE"])
+    fields = FieldReader(_parse_body(request), "body")
     size = fields.integer("size", low=1)
     fields.end()
-    room = await in_thread(lambda: services.create_room(size=size))
+    room = await run_in_thread(lambda: services.create_room(size=size))
     return {"room_id": str(room.pk), "expires_at": int(room.expires_at.timestamp() * 1000)}
 
 
-@_view
+@_json_post_view
 async def visit(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
     """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.room`)."""
-    room_request = RoomCall.entering(str(room_id), _body(request))
+    room_request = RoomRequest.parse_and_verify(str(room_id), _parse_body(request))
     key = services.room_key(room_id)
-    await _count(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])
+    await _enforce_rate_limit(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])
     # Subscribe before reading the rows, so that no notification is missed in between.
     async with pubsub.subscribe(key) as subscription:
-        result = await long_poll.wait(
-            await in_thread(lambda: services.visit(room_id=room_id, call=room_request)),
-            lambda: services.read(room_id=room_id, call=room_request),
+        result = await long_poll.run_long_poll(
+            await run_in_thread(lambda: services.join_and_submit(room_id=room_id, request=room_request)),
+            lambda: services.read_messages(room_id=room_id, request=room_request),
             caller=f"{key}:{room_request.party}",
-            doorbell=subscription,
+            subscription=subscription,
             wait_ms=room_request.wait_ms,
         )
-    return result.known.to_json()
+    return result.response.to_json()
 
 
-@_view
+@_json_post_view
 async def purpose(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
     """Return a room's purpose, which a party checks before it joins. The room's id is enough to ask."""
-    await _count(services.room_key(room_id), settings.QUORATE["ROOM_CALL_RATE"])
-    return {"purpose": await in_thread(lambda: services.purpose_of(room_id=room_id))}
+    await _enforce_rate_limit(services.room_key(room_id), settings.QUORATE["ROOM_CALL_RATE"])
+    return {"purpose": await run_in_thread(lambda: services.get_room_purpose(room_id=room_id))}
 
 
 async def health(request: HttpRequest) -> HttpResponse:
@@ -87,7 +89,7 @@ async def health(request: HttpRequest) -> HttpResponse:
     return HttpResponse("ok\n", content_type="text/plain")
 
 
-def _authorise(request: HttpRequest) -> None:
+def _check_relay_token(request: HttpRequest) -> None:
     token = settings.QUORATE["RELAY_TOKEN"]
     authorization = request.headers.get("Authorization", "")
     if not token:
@@ -96,11 +98,13 @@ def _authorise(request: HttpRequest) -> None:
         raise RelayError(401, "bad_token", "making a room needs the relay's token")
 
 
-async def _count(name: str, per_second: int) -> None:
-    seconds = await in_thread(lambda: rate_limiter.take(name, per_second=per_second, burst=10 * per_second))
+async def _enforce_rate_limit(name: str, per_second: int) -> None:
+    seconds = await run_in_thread(
+        lambda: rate_limiter.consume(name, per_second=per_second, burst=10 * per_second)
+    )
     if seconds:
         raise RelayError(429, "too_many_calls", f"wait {seconds} s")
 
 
-def _body(request: HttpRequest) -> Json:
+def _parse_body(request: HttpRequest) -> Json:
     return parse_json(request.body, max_bytes=settings.MAX_BODY_BYTES)

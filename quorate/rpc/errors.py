@@ -10,9 +10,9 @@ from vaults.errors import ErrorCode, ServiceError
 
 INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL = -32600, -32601, -32602, -32603
 # "Resource unavailable" in EIP-1474.
-WAITS = -32002
+PENDING = -32002
 # "Limit exceeded" in EIP-1474, after which the client should retry.
-TOO_MANY = -32005
+RATE_LIMITED = -32005
 # The provider errors of EIP-1193.
 REJECTED, FORBIDDEN, NO_CHAIN = 4001, 4100, 4901
 
@@ -30,7 +30,7 @@ class RpcError(Exception):
         )
 
 
-def of_service(error: ServiceError) -> RpcError:
+def from_service_error(error: ServiceError) -> RpcError:
     """Convert a `ServiceError` to the JSON-RPC error with the same message."""
     is_invalid = error.code in (ErrorCode.INVALID, ErrorCode.MISSING)
     return RpcError(INVALID_PARAMS if is_invalid else FORBIDDEN, error.message)

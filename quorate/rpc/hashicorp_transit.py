@@ -17,47 +17,47 @@ from chains.schemes import ED25519
 from mpc.base58 import b58decode
 from mpc.xpub import parse_path
 from quorate.rpc import rpc_keys, submissions, waiting
-from quorate.rpc.errors import INTERNAL, INVALID_PARAMS, INVALID_REQUEST, TOO_MANY, RpcError
+from quorate.rpc.errors import INTERNAL, INVALID_PARAMS, INVALID_REQUEST, RATE_LIMITED, RpcError
 from quorate.rpc.models import Asked, RpcKey
-from quorate.rpc.submissions import Call
-from quorate.runtime.thread_pool import in_thread
+from quorate.rpc.submissions import RpcContext
+from quorate.runtime.thread_pool import run_in_thread
 from tss.ceremonies import signatures
 from vaults.representation import addresses
 from vaults.responses import DerivedAddress
-from wire.address_list import Wanted
+from wire.address_list import AddressQuery
 from wire.fields import WireError
-from wire.sign_batch import RAW, Batch, Payload
+from wire.sign_batch import RAW, SignBatch, SignPayload
 
 logger = logging.getLogger("quorate.rpc")
 
 _NAME = re.compile(r"([0-9a-fA-F-]{36})(?:\.([0-9]{1,9}))?")
 _VERSION = 1
 # The HTTP status for each error code. Clients show the error text with any of them.
-_STATUS = {INVALID_PARAMS: 400, INVALID_REQUEST: 400, TOO_MANY: 429, INTERNAL: 500}
+_STATUS = {INVALID_PARAMS: 400, INVALID_REQUEST: 400, RATE_LIMITED: 429, INTERNAL: 500}
 _FORBIDDEN = 403
 # These fields have no effect on Ed25519, or ask for what is done here anyway.
-_IDLE = {"hash_algorithm", "signature_algorithm", "marshaling_algorithm"}
+_IGNORED_FIELDS = {"hash_algorithm", "signature_algorithm", "marshaling_algorithm"}
 
 
 async def key(request: HttpRequest, name: str) -> HttpResponse:
     """Handle GET /v1/transit/keys/NAME, which returns the public key of a Solana address."""
-    return await _answered(request, "GET", name, _description)
+    return await _handle(request, "GET", name, _describe_key)
 
 
 @csrf_exempt
 async def sign(request: HttpRequest, name: str, hash_algorithm: str = "") -> HttpResponse:
     """Handle POST /v1/transit/sign/NAME, which signs a message once the vault has approved it."""
-    return await _answered(request, "POST", name, _signature)
+    return await _handle(request, "POST", name, _sign_message)
 
 
-async def _answered(request: HttpRequest, method: str, name: str, handler: Any) -> HttpResponse:
+async def _handle(request: HttpRequest, method: str, name: str, handler: Any) -> HttpResponse:
     """Authenticate and rate-limit a request, run `handler`, and respond in the transit API's format."""
     if request.method != method:
         return HttpResponse(status=405, headers={"Allow": method})
     try:
-        key, index = await in_thread(lambda: _named(request, name))
-        if seconds := await in_thread(lambda: rpc_keys.seconds_to_wait(key)):
-            raise RpcError(TOO_MANY, f"Too many calls: wait {seconds} s.")
+        key, index = await run_in_thread(lambda: _authenticate(request, name))
+        if seconds := await run_in_thread(lambda: rpc_keys.consume_rate_limit(key)):
+            raise RpcError(RATE_LIMITED, f"Too many calls: wait {seconds} s.")
         return JsonResponse({"data": await handler(request, key, index)})
     except RpcError as error:
         return JsonResponse({"errors": [error.message]}, status=_STATUS.get(error.code, _FORBIDDEN))
@@ -67,7 +67,7 @@ async def _answered(request: HttpRequest, method: str, name: str, handler: Any) 
         return JsonResponse({"errors": [f"internal error {error_id}"]}, status=_STATUS[INTERNAL])
 
 
-def _named(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
+def _authenticate(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
     """Return the request's authenticated RPC key, and the address index in the key name `name`."""
     parts = _NAME.fullmatch(name)
     try:
@@ -77,20 +77,22 @@ def _named(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
             INVALID_PARAMS, "A key's name is the vault's id, or ID.3 for its fourth address"
         ) from None
     token = request.headers.get("X-Vault-Token", "")
-    return rpc_keys.key_of(token, vault_id, "X-Vault-Token is KEY:SECRET"), int(parts[2] or 0) if parts else 0
+    return rpc_keys.authenticate_key(token, vault_id, "X-Vault-Token is KEY:SECRET"), int(
+        parts[2] or 0
+    ) if parts else 0
 
 
-def _address(key: RpcKey, index: int) -> DerivedAddress:
+def _solana_address(key: RpcKey, index: int) -> DerivedAddress:
     try:
-        entries = addresses(key.vault, Wanted(chain="sol", first=index, count=1))["addresses"]
+        entries = addresses(key.vault, AddressQuery(chain="sol", first=index, count=1))["addresses"]
     except WireError as error:
         raise RpcError(INVALID_PARAMS, error.message) from None
     return entries[0]
 
 
-async def _description(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
+async def _describe_key(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
     """Return the key's description, which clients check before they sign."""
-    address = (await in_thread(lambda: _address(key, index)))["address"]
+    address = (await run_in_thread(lambda: _solana_address(key, index)))["address"]
     version = {
         "name": ED25519,
         "public_key": b64encode(b58decode(address)).decode(),
@@ -113,28 +115,30 @@ async def _description(request: HttpRequest, key: RpcKey, index: int) -> dict[st
     }
 
 
-async def _signature(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
-    message = _message(request.body)
+async def _sign_message(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
+    message = _parse_message(request.body)
 
     def submit() -> Asked:
-        path = parse_path(_address(key, index)["path"])
-        return submissions.sign(Call(key, 0), Batch(ED25519, "none", (), (Payload(RAW, message, path),)))
+        path = parse_path(_solana_address(key, index)["path"])
+        return submissions.request_signature(
+            RpcContext(key, 0), SignBatch(ED25519, "none", (), (SignPayload(RAW, message, path),))
+        )
 
     def poll(submission: Asked) -> str | None:
         if not submissions.is_signed(submission):
             return None
-        (signature,) = signatures.represent(submission.request)
+        (signature,) = signatures.serialize_signatures(submission.request)
         return b64encode(bytes.fromhex(signature["signature"])).decode()
 
-    signature = await waiting.answered(key, submit, poll, waiting.end())
+    signature = await waiting.wait_for_result(key, submit, poll, waiting.wait_deadline())
     return {"signature": f"vault:v{_VERSION}:{signature}", "key_version": _VERSION}
 
 
-def _message(body: bytes) -> bytes:
+def _parse_message(body: bytes) -> bytes:
     """Return the message to sign from a request body. Raises `RpcError` for unsupported options."""
     try:
         params = json.loads(body)
-        options = {name for name, value in params.items() if value} - _IDLE
+        options = {name for name, value in params.items() if value} - _IGNORED_FIELDS
         message = b64decode(params["input"], validate=True)
     except (ValueError, RecursionError, AttributeError, KeyError, TypeError):
         raise RpcError(INVALID_REQUEST, 'The body is {"input": "..."}, with the message in Base64') from None

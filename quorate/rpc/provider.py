@@ -15,14 +15,14 @@ from quorate.rpc.errors import INTERNAL, NO_CHAIN, RpcError
 logger = logging.getLogger("quorate.rpc")
 
 _TIMEOUT_S = 4.0
-_MAX_ANSWER = 16 * 1024 * 1024
+_MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 
 
-class Away(RpcError):
+class ProviderUnavailableError(RpcError):
     """The RPC provider did not respond. A later attempt may succeed."""
 
 
-class Chain:
+class RpcProvider:
     """A client for the RPC provider of one chain. Raises `RpcError` if none is configured for `chain_id`."""
 
     def __init__(self, chain_id: int) -> None:
@@ -34,11 +34,11 @@ class Chain:
                 f"This site has no node of chain {chain_id}: its operator names one in ETHEREUM_NODES.",
             )
 
-    def ask(self, method: str, parameters: Sequence[Any] = ()) -> Any:
+    def call(self, method: str, parameters: Sequence[Any] = ()) -> Any:
         """Call a JSON-RPC method and return its result.
 
-        Raises `Away` if no valid response arrives, and `RpcError` with the provider's own code and message if
-        it returns an error.
+        Raises `ProviderUnavailableError` if no valid response arrives, and `RpcError` with the provider's own
+        code and message if it returns an error.
         """
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
@@ -46,14 +46,16 @@ class Chain:
                 content = b""
                 for chunk in response.iter_bytes():
                     content += chunk
-                    if len(content) > _MAX_ANSWER:
+                    if len(content) > _MAX_RESPONSE_BYTES:
                         raise RpcError(INTERNAL, "The answer of the chain's node is too large: ask for less.")
             body_json = json.loads(content)
             provider_error = body_json.get("error")
         except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, AttributeError) as error:
             # The error's text is not logged, because the URL in it may contain the operator's password.
             logger.warning("the node of chain %d: %s", self.id, type(error).__name__)
-            raise Away(INTERNAL, f"The site's node of chain {self.id} does not answer.") from None
+            raise ProviderUnavailableError(
+                INTERNAL, f"The site's node of chain {self.id} does not answer."
+            ) from None
         if provider_error:
             raise RpcError(
                 int(provider_error.get("code", INTERNAL)),
@@ -73,9 +75,9 @@ class Chain:
         except (httpx2.RemoteProtocolError, httpx2.ReadError, httpx2.WriteError):
             return _client().send(request, stream=True)
 
-    def number(self, method: str, *parameters: Any) -> int:
+    def call_int(self, method: str, *parameters: Any) -> int:
         """Call a JSON-RPC method whose result is a hex quantity, and return it as an integer."""
-        return int(self.ask(method, parameters), 16)
+        return int(self.call(method, parameters), 16)
 
 
 @lru_cache(maxsize=1)

@@ -19,13 +19,13 @@ from quorate.runtime import rate_limiter
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Member, Role, Vault
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 
 _SECRET_BYTES = 32
 
 
 @dataclass(frozen=True)
-class MadeKey:
+class NewRpcKey:
     """A newly created RPC key with its `secret`, which is shown once and never stored."""
 
     key: RpcKey
@@ -42,15 +42,15 @@ class MadeKey:
         return f"{base_url.scheme}://{self.token}@{base_url.netloc}/rpc/{self.key.vault_id}/{chain_id}"
 
 
-def make_key(
+def create_key(
     *, actor: Actor, vault: Vault, name: str, owner: Member | None = None, expires_at: datetime | None = None
-) -> MadeKey:
+) -> NewRpcKey:
     """Create an RPC key. Raises `ServiceError` 2006 for an invalid name, owner or expiry.
 
     `owner` defaults to the acting member, or else to the organisation's first active administrator. A key has
     no owner only if the organisation has no such person.
     """
-    name, secret = read_name(name, field="name", max_length=30), secrets.token_hex(_SECRET_BYTES)
+    name, secret = validate_name(name, field="name", max_length=30), secrets.token_hex(_SECRET_BYTES)
     owner = owner or actor.member or _first_administrator(vault)
     if owner is not None and (owner.organisation_id != vault.organisation_id or not owner.user.is_active):
         raise invalid("owner", f"{owner.name} is not an active member of the vault's organisation")
@@ -58,7 +58,7 @@ def make_key(
         raise invalid("expires_at", "must be in the future")
     with transaction.atomic():
         key = RpcKey.objects.create(
-            vault=vault, name=name, secret_hash=_hash(secret), owner=owner, expires_at=expires_at
+            vault=vault, name=name, secret_hash=_hash_secret(secret), owner=owner, expires_at=expires_at
         )
         detail = {
             "name": name,
@@ -66,8 +66,8 @@ def make_key(
             "owner": str(owner.id) if owner else "",
             "expires_at": expires_at.isoformat() if expires_at else "",
         }
-        actor.did("rpc_key.granted", _subject(key), detail, vault.organisation_id)
-    return MadeKey(key, secret)
+        actor.record_audit_event("rpc_key.granted", _audit_subject(key), detail, vault.organisation_id)
+    return NewRpcKey(key, secret)
 
 
 def _first_administrator(vault: Vault) -> Member | None:
@@ -80,10 +80,12 @@ def revoke_key(*, actor: Actor, key: RpcKey) -> None:
     with transaction.atomic():
         if not RpcKey.objects.filter(pk=key.pk, revoked_at=None).update(revoked_at=timezone.now()):
             raise wrong_state("the key is revoked already")
-        actor.did("rpc_key.revoked", _subject(key), {"name": key.name}, key.vault.organisation_id)
+        actor.record_audit_event(
+            "rpc_key.revoked", _audit_subject(key), {"name": key.name}, key.vault.organisation_id
+        )
 
 
-def basic(authorization: str) -> str:
+def parse_basic_auth(authorization: str) -> str:
     """Return the credential in an HTTP Basic Authorization header, or "" if there is none."""
     scheme, _, text = authorization.partition(" ")
     try:
@@ -92,7 +94,7 @@ def basic(authorization: str) -> str:
         return ""
 
 
-def key_of(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
+def authenticate_key(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
     """Return the vault's RPC key for `token`. Raises `RpcError` unless the key is valid and usable.
 
     `usage_hint` tells the client in the error message where the token belongs.
@@ -105,7 +107,7 @@ def key_of(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
     rows = RpcKey.objects.select_related("vault__organisation", "owner__user")
     key = rows.filter(pk=key_id, vault=vault_id).first()
     # The hash is compared even for an unknown key, so that timing does not reveal which keys exist.
-    secret_matches = compare_digest(key.secret_hash if key else "", _hash(secret))
+    secret_matches = compare_digest(key.secret_hash if key else "", _hash_secret(secret))
     if key is None or not secret_matches or key.revoked_at is not None:
         raise RpcError(FORBIDDEN, "The key is unknown, revoked or of another vault.")
     if key.expires_at is not None and key.expires_at <= timezone.now():
@@ -115,22 +117,22 @@ def key_of(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
     return key
 
 
-def seconds_to_wait(key: RpcKey) -> int:
+def consume_rate_limit(key: RpcKey) -> int:
     """Count one request against the key's rate limit, and return the seconds to wait, or 0.
 
     The limit is the same as for API keys.
     """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
-    return rate_limiter.take(f"rpc:{key.id}", per_second=per_second, burst=burst)
+    return rate_limiter.consume(f"rpc:{key.id}", per_second=per_second, burst=burst)
 
 
-def actor_of(key: RpcKey) -> Actor:
-    return Actor(_subject(key), key.vault.organisation)
+def key_actor(key: RpcKey) -> Actor:
+    return Actor(_audit_subject(key), key.vault.organisation)
 
 
-def _subject(key: RpcKey) -> str:
+def _audit_subject(key: RpcKey) -> str:
     return f"rpc_key:{key.id}"
 
 
-def _hash(secret: str) -> str:
+def _hash_secret(secret: str) -> str:
     return sha256(secret.encode()).hexdigest()

@@ -17,119 +17,130 @@ from django.utils import timezone
 
 from chains.schemes import ECDSA
 from quorate.rpc import broadcast, rpc_keys, transactions
-from quorate.rpc.errors import FORBIDDEN, REJECTED, WAITS, RpcError, of_service
+from quorate.rpc.errors import FORBIDDEN, PENDING, REJECTED, RpcError, from_service_error
 from quorate.rpc.models import Asked, RpcKey
-from quorate.rpc.provider import Away, Chain
-from tss.builders import Wish
-from tss.documents import intent_of
+from quorate.rpc.provider import ProviderUnavailableError, RpcProvider
+from tss.builders import RequestParams
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State
 from tss.representation import request_url
 from tss.services import create_request, retry_request
 from vaults.api import denial_audit
 from vaults.errors import ServiceError
-from wire.conflict_keys import payments
-from wire.sign_batch import EVM, Batch, Payload
+from wire.conflict_keys import evm_payments
+from wire.sign_batch import EVM, SignBatch, SignPayload
 from wire.summaries import transaction_expiry
 
-_AGAIN = "then run the same command again; it pays once."
+_RETRY_HINT = "then run the same command again; it pays once."
 
 
 @dataclass(frozen=True)
-class Call:
+class RpcContext:
     """The context of an RPC request: the RPC key, which determines the vault, and the chain in the URL.
 
-    `Call.marker` is the Idempotency-Key header, with which a client distinguishes otherwise identical
-    payments.
+    `RpcContext.idempotency_key` is the Idempotency-Key header, with which a client distinguishes otherwise
+    identical payments.
     """
 
     key: RpcKey
     chain_id: int
-    marker: str = ""
+    idempotency_key: str = ""
 
     @property
-    def place(self) -> str:
+    def path(self) -> str:
         """Return the request's URL path for the audit log. The path for Solana has no chain id."""
         vault = self.key.vault_id
         return f"/rpc/{vault}/{self.chain_id}" if self.chain_id else f"/v1/transit/sign/{vault}"
 
-    def hash(self, *parts: Any) -> str:
+    def deduplication_hash(self, *parts: Any) -> str:
         """Return the hash by which identical requests are recognized. `parts` describe the request."""
-        text = json.dumps([self.chain_id, self.marker, *parts], sort_keys=True)
+        text = json.dumps([self.chain_id, self.idempotency_key, *parts], sort_keys=True)
         return sha256(text.encode()).hexdigest()
 
 
-def pay(context: Call, params: Mapping[str, Any]) -> Asked:
+def request_payment(context: RpcContext, params: Mapping[str, Any]) -> Asked:
     """Request a payment that the coordinator broadcasts (eth_sendTransaction). Raises `RpcError`.
 
     If an identical request is still open, its record is returned instead of a new one.
     """
-    requested = transactions.read(params, context.chain_id)
-    sender = transactions.account(context.key.vault, requested.sender)
-    call_hash = context.hash("pay", sender.address, requested.to.hex(), requested.value, requested.data.hex())
-    _free_nonces(context)
-    if duplicate := _open(context, call_hash):
+    requested = transactions.parse_transaction_params(params, context.chain_id)
+    sender = transactions.find_account(context.key.vault, requested.sender)
+    call_hash = context.deduplication_hash(
+        "pay", sender.address, requested.to.hex(), requested.value, requested.data.hex()
+    )
+    _release_dead_nonces(context)
+    if duplicate := _find_duplicate(context, call_hash):
         return duplicate
-    batch = _filled(context, requested, sender)
-    return _make(context, call_hash, batch, chain_id=context.chain_id, sender=sender.address, waits=True)
+    batch = _build_payment_batch(context, requested, sender)
+    return _create_submission(
+        context, call_hash, batch, chain_id=context.chain_id, sender=sender.address, waits=True
+    )
 
 
-def sign_payment(context: Call, params: Mapping[str, Any]) -> Asked:
+def request_signed_transaction(context: RpcContext, params: Mapping[str, Any]) -> Asked:
     """Request the signature of a payment that the client broadcasts itself (eth_signTransaction).
 
-    The client's nonce is used if it gives one. Identical requests are deduplicated as in `pay`.
+    The client's nonce is used if it gives one. Identical requests are deduplicated as in `request_payment`.
     """
-    requested = transactions.read(params, context.chain_id)
-    sender = transactions.account(context.key.vault, requested.sender)
-    nonce = transactions.number(params, "nonce")
+    requested = transactions.parse_transaction_params(params, context.chain_id)
+    sender = transactions.find_account(context.key.vault, requested.sender)
+    nonce = transactions.parse_quantity(params, "nonce")
     parts = sender.address, requested.to.hex(), requested.value, requested.data.hex(), nonce
-    call_hash = context.hash("sign a payment", *parts)
-    duplicate = _open(context, call_hash)
-    if duplicate and nonce is None and _is_used(duplicate, sender.address):
+    call_hash = context.deduplication_hash("sign a payment", *parts)
+    duplicate = _find_duplicate(context, call_hash)
+    if duplicate and nonce is None and _is_nonce_mined(duplicate, sender.address):
         _close(duplicate)
         duplicate = None
-    return duplicate or _make(context, call_hash, _filled(context, requested, sender, nonce))
+    return duplicate or _create_submission(
+        context, call_hash, _build_payment_batch(context, requested, sender, nonce)
+    )
 
 
-def _is_used(submission: Asked, sender: str) -> bool:
+def _is_nonce_mined(submission: Asked, sender: str) -> bool:
     """Return whether the signed payment's nonce is mined, so that a repeated request means a new payment."""
     if submission.request.state != State.SUCCEEDED:
         return False
-    ((_, signed, _),) = payments(intent_of(submission.request.intent))
-    chain = Chain(signed.chain_id or 0)
-    return signed.nonce < chain.number("eth_getTransactionCount", sender, "latest")
+    ((_, signed, _),) = evm_payments(parse_intent(submission.request.intent))
+    chain = RpcProvider(signed.chain_id or 0)
+    return signed.nonce < chain.call_int("eth_getTransactionCount", sender, "latest")
 
 
-def sign(context: Call, batch: Batch) -> Asked:
+def request_signature(context: RpcContext, batch: SignBatch) -> Asked:
     """Request the signature of a message, or return the record of an identical open request.
 
     Raises `RpcError` for a message that needs blind signing.
     """
-    if batch.opaque:
+    if batch.blind_signing_reasons:
         raise RpcError(
             FORBIDDEN,
-            f"This is {batch.opaque[0]}: nobody could read what it stands for. Ask for the signature of that"
-            " itself; a transaction of a Safe is typed data (eth_signTypedData_v4).",
+            f"This is {batch.blind_signing_reasons[0]}: nobody could read what it stands for. Ask for the"
+            " signature of that itself; a transaction of a Safe is typed data (eth_signTypedData_v4).",
         )
-    call_hash = context.hash("sign", batch.to_json())
-    return _open(context, call_hash) or _make(context, call_hash, batch)
+    call_hash = context.deduplication_hash("sign", batch.to_json())
+    return _find_duplicate(context, call_hash) or _create_submission(context, call_hash, batch)
 
 
-def _filled(
-    context: Call, requested: transactions.Payment, sender: transactions.Account, nonce: int | None = None
-) -> Batch:
+def _build_payment_batch(
+    context: RpcContext,
+    requested: transactions.TransactionParams,
+    sender: transactions.VaultEvmAccount,
+    nonce: int | None = None,
+) -> SignBatch:
     """Complete a payment with its nonce, gas and fees, and return the batch that signs it.
 
     If `nonce` is None, the account's next nonce is used, and no other payment may be waiting for it.
     """
     if nonce is None:
-        _leave_failed(context, sender.address)
-        _check_nobody_waits(context, sender.address)
+        _abandon_failed_payments(context, sender.address)
+        _check_no_pending_payment(context, sender.address)
     # The RPC provider is queried outside any database transaction, because it may take seconds.
-    message = transactions.fill(requested, sender.address, Chain(context.chain_id), nonce).encode()
-    return Batch(ECDSA, "", (), (Payload(EVM, message, sender.path),))
+    message = transactions.fill_transaction(
+        requested, sender.address, RpcProvider(context.chain_id), nonce
+    ).encode()
+    return SignBatch(ECDSA, "", (), (SignPayload(EVM, message, sender.path),))
 
 
-def _open(context: Call, call_hash: str) -> Asked | None:
+def _find_duplicate(context: RpcContext, call_hash: str) -> Asked | None:
     """Return the record of an identical earlier request that this request should join, or None."""
     # A finished request is remembered only as long as an Idempotency-Key, so that a monthly payment does not
     # count as a retry.
@@ -140,10 +151,10 @@ def _open(context: Call, call_hash: str) -> Asked | None:
         closed_at=timezone.now()
     )
     submission = candidates.select_related("request").first()
-    return submission if submission and _goes_on(context, submission) else None
+    return submission if submission and _resume_if_failed(context, submission) else None
 
 
-def _goes_on(context: Call, submission: Asked) -> bool:
+def _resume_if_failed(context: RpcContext, submission: Asked) -> bool:
     """Return whether this request may join `submission`, and retry its Sign request if that has failed.
 
     A failed Sign request is already approved, so the nodes only try to sign it again.
@@ -151,7 +162,7 @@ def _goes_on(context: Call, submission: Asked) -> bool:
     if submission.request.state != State.FAILED or not submission.request.retryable:
         return True
     try:
-        retry_request(actor=rpc_keys.actor_of(context.key), request=submission.request)
+        retry_request(actor=rpc_keys.key_actor(context.key), request=submission.request)
     except ServiceError:
         submission.request.refresh_from_db()
         # An identical concurrent request may already have retried it.
@@ -161,14 +172,14 @@ def _goes_on(context: Call, submission: Asked) -> bool:
     return True
 
 
-def _free_nonces(context: Call) -> None:
+def _release_dead_nonces(context: RpcContext) -> None:
     """Release the nonces of the vault's payments that will never be signed."""
     waiting = Asked.objects.filter(vault=context.key.vault, waits=True)
     waiting.exclude(request__state__in=(*OPEN_STATES, State.FAILED, State.SUCCEEDED)).update(waits=False)
     waiting.filter(request__state=State.FAILED, request__retryable=False).update(waits=False)
 
 
-def _leave_failed(context: Call, sender: str) -> None:
+def _abandon_failed_payments(context: RpcContext, sender: str) -> None:
     """Close the sender's failed payments, so that they block no other payment and are never broadcast."""
     failed = Asked.objects.filter(
         vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
@@ -176,7 +187,7 @@ def _leave_failed(context: Call, sender: str) -> None:
     failed.filter(request__state=State.FAILED).update(waits=False, closed_at=timezone.now())
 
 
-def _check_nobody_waits(context: Call, sender: str) -> None:
+def _check_no_pending_payment(context: RpcContext, sender: str) -> None:
     """Raise `RpcError` if another payment of the sender may still take the next nonce.
 
     If that payment were rejected, it would leave a nonce gap that blocks all later payments.
@@ -185,14 +196,14 @@ def _check_nobody_waits(context: Call, sender: str) -> None:
         vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
     )
     if first := waiting.select_related("request").first():
-        raise _waits(first, f"Another payment of {sender} comes first")
+        raise _approval_pending_error(first, f"Another payment of {sender} comes first")
 
 
-def _make(context: Call, call_hash: str, batch: Batch, **fields: Any) -> Asked:
+def _create_submission(context: RpcContext, call_hash: str, batch: SignBatch, **fields: Any) -> Asked:
     """Create the Sign request for `batch` and its record. `fields` are additional fields of the record."""
     vault = context.key.vault
-    params = Wish(
-        actor=rpc_keys.actor_of(context.key),
+    params = RequestParams(
+        actor=rpc_keys.key_actor(context.key),
         vault=vault,
         type=RequestType.SIGN,
         target_group_id="",
@@ -206,13 +217,13 @@ def _make(context: Call, call_hash: str, batch: Batch, **fields: Any) -> Asked:
             )
     except ServiceError as error:
         if denial_audit.is_denial(error):
-            denial_audit.write(params.actor, f"POST {context.place}", error)
-        raise of_service(error) from None
+            denial_audit.record_for_actor(params.actor, f"POST {context.path}", error)
+        raise from_service_error(error) from None
     except IntegrityError:
         # An identical request, or another payment from the same account, won the race.
-        if duplicate := _open(context, call_hash):
+        if duplicate := _find_duplicate(context, call_hash):
             return duplicate
-        _check_nobody_waits(context, fields.get("sender", ""))
+        _check_no_pending_payment(context, fields.get("sender", ""))
         raise
 
 
@@ -233,7 +244,7 @@ def is_signed(submission: Asked) -> bool:
     )
 
 
-def outcome(submission: Asked) -> str | None:
+def poll_result(submission: Asked) -> str | None:
     """Return a payment's transaction hash or the signed data, or None while the result is pending.
 
     A signed payment is broadcast if that has not happened yet. Raises `RpcError` if the request has failed
@@ -242,52 +253,54 @@ def outcome(submission: Asked) -> str | None:
     if not is_signed(submission):
         return None
     if not submission.chain_id:
-        (signed_hex,) = broadcast.signed(submission).values()
+        (signed_hex,) = broadcast.signed_output(submission).values()
         return f"0x{signed_hex}"
     try:
         if not submission.sent_at and not submission.error:
-            broadcast.send(submission)
-        sent = broadcast.taken(submission)
-    except Away:
+            broadcast.broadcast_payment(submission)
+        sent = broadcast.find_effective_payment(submission)
+    except ProviderUnavailableError:
         return None
     if submission.error:
         _close(submission)
         raise RpcError(FORBIDDEN, f"The chain's node refuses the signed payment: {submission.error}")
-    if not broadcast.pays_the_same(submission, sent):
+    if not broadcast.is_same_payment(submission, sent):
         _close(submission)
         raise RpcError(REJECTED, f"User denied: it was called off by request {sent.request_id}.")
     return sent.transaction_hash
 
 
-def still_waits(submission: Asked) -> RpcError:
+def pending_error(submission: Asked) -> RpcError:
     """Return the error that tells a client that its request is still pending, and what to do next."""
     request = submission.request
     if request.state == State.SUCCEEDED:
-        return RpcError(WAITS, f"Signed, but the chain's node does not answer: wait, {_AGAIN}")
+        return RpcError(PENDING, f"Signed, but the chain's node does not answer: wait, {_RETRY_HINT}")
     if request.state == State.AWAITING_APPROVAL:
-        return _waits(submission, "Waits for approval")
+        return _approval_pending_error(submission, "Waits for approval")
     why = f"could not sign it ({request.state_reason})" if request.state == State.FAILED else "are at it"
-    text = f"Request {request.id} is approved, and the holders' nodes {why}: see that they run, {_AGAIN}"
-    return RpcError(WAITS, f"{text} {request_url(request)}")
+    text = f"Request {request.id} is approved, and the holders' nodes {why}: see that they run, {_RETRY_HINT}"
+    return RpcError(PENDING, f"{text} {request_url(request)}")
 
 
-def _waits(submission: Asked, reason: str) -> RpcError:
+def _approval_pending_error(submission: Asked, reason: str) -> RpcError:
     request = submission.request
-    batch = intent_of(request.intent).sign
-    notes = [*transaction_expiry.notes(batch)] if batch else []
+    batch = parse_intent(request.intent).sign
+    notes = [*transaction_expiry.expiry_notes(batch)] if batch else []
     advice = (
-        "Make it with one, then ask again." if transaction_expiry.LAPSES in notes else f"Approve it, {_AGAIN}"
+        "Make it with one, then ask again."
+        if transaction_expiry.BLOCKHASH_EXPIRY_WARNING in notes
+        else f"Approve it, {_RETRY_HINT}"
     )
     return RpcError(
-        WAITS, " ".join([f"{reason}: request {request.id}.", *notes, advice, request_url(request)])
+        PENDING, " ".join([f"{reason}: request {request.id}.", *notes, advice, request_url(request)])
     )
 
 
-def learnt(context: Call, transaction_hash: str) -> None:
+def mark_receipt_seen(context: RpcContext, transaction_hash: str) -> None:
     """Close a payment whose receipt a client has seen, so that an identical request is a new payment."""
     sent = Asked.objects.filter(vault=context.key.vault, transaction_hash=transaction_hash.lower())
     for submission in sent.select_related("request"):
-        for original in broadcast.origins(submission):
+        for original in broadcast.replaced_payments(submission):
             _close(original)
 
 

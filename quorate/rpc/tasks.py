@@ -8,5 +8,5 @@ from quorate.rpc import broadcast
 @shared_task(name="rpc.tasks.sweep")
 def sweep() -> None:
     """Broadcast payments that were signed after their client stopped waiting, and poll for receipts."""
-    broadcast.send_due()
-    broadcast.follow()
+    broadcast.broadcast_due()
+    broadcast.poll_receipts()

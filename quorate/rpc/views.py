@@ -9,14 +9,14 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from quorate.rpc import methods, rpc_keys, submissions, waiting
-from quorate.rpc.errors import INTERNAL, INVALID_REQUEST, TOO_MANY, RpcError
-from quorate.rpc.submissions import Call
-from quorate.runtime.thread_pool import in_thread
+from quorate.rpc.errors import INTERNAL, INVALID_REQUEST, RATE_LIMITED, RpcError
+from quorate.rpc.submissions import RpcContext
+from quorate.runtime.thread_pool import run_in_thread
 
 logger = logging.getLogger("quorate.rpc")
 
 _MAX_BATCH = 100
-_MAX_MARKER = 255
+_MAX_IDEMPOTENCY_KEY = 255
 
 
 @csrf_exempt
@@ -29,26 +29,29 @@ async def endpoint(request: HttpRequest, vault_id: uuid.UUID, chain_id: int) -> 
     if request.method != "POST":
         return HttpResponse(status=405, headers={"Allow": "POST"})
     try:
-        token = rpc_keys.basic(request.headers.get("Authorization", ""))
-        key = await in_thread(
-            lambda: rpc_keys.key_of(token, vault_id, "https://KEY:SECRET@host/rpc/VAULT/CHAIN")
+        token = rpc_keys.parse_basic_auth(request.headers.get("Authorization", ""))
+        key = await run_in_thread(
+            lambda: rpc_keys.authenticate_key(token, vault_id, "https://KEY:SECRET@host/rpc/VAULT/CHAIN")
         )
-        if seconds := await in_thread(lambda: rpc_keys.seconds_to_wait(key)):
+        if seconds := await run_in_thread(lambda: rpc_keys.consume_rate_limit(key)):
             return HttpResponse(status=429, headers={"Retry-After": str(seconds)})
-        context = Call(key, chain_id, request.headers.get("Idempotency-Key", "")[:_MAX_MARKER])
-        payload = _read(request.body)
+        context = RpcContext(key, chain_id, request.headers.get("Idempotency-Key", "")[:_MAX_IDEMPOTENCY_KEY])
+        payload = _parse_body(request.body)
     except RpcError as error:
-        return JsonResponse(_answer(None, error=error.to_json()))
-    deadline = waiting.end()
+        return JsonResponse(_response_object(None, error=error.to_json()))
+    deadline = waiting.wait_deadline()
     if isinstance(payload, list):
         return JsonResponse(
-            [await _carry_out(context, each, deadline, position) for position, each in enumerate(payload)],
+            [
+                await _handle_request(context, each, deadline, position)
+                for position, each in enumerate(payload)
+            ],
             safe=False,
         )
-    return JsonResponse(await _carry_out(context, payload, deadline))
+    return JsonResponse(await _handle_request(context, payload, deadline))
 
 
-def _read(body: bytes) -> Any:
+def _parse_body(body: bytes) -> Any:
     try:
         payload = json.loads(body)
     except (ValueError, RecursionError):
@@ -58,7 +61,9 @@ def _read(body: bytes) -> Any:
     return payload
 
 
-async def _carry_out(context: Call, payload: Any, deadline: float, position: int = 0) -> dict[str, Any]:
+async def _handle_request(
+    context: RpcContext, payload: Any, deadline: float, position: int = 0
+) -> dict[str, Any]:
     """Run one JSON-RPC request, and return its response object with a result or an error.
 
     `position` is the request's index in a batch. Every request after the first is counted against the rate
@@ -66,27 +71,27 @@ async def _carry_out(context: Call, payload: Any, deadline: float, position: int
     """
     id = payload.get("id") if isinstance(payload, dict) else None
     try:
-        if position and (seconds := await in_thread(lambda: rpc_keys.seconds_to_wait(context.key))):
-            raise RpcError(TOO_MANY, f"Too many calls: wait {seconds} s.")
-        return _answer(id, result=await _result(context, payload, deadline))
+        if position and (seconds := await run_in_thread(lambda: rpc_keys.consume_rate_limit(context.key))):
+            raise RpcError(RATE_LIMITED, f"Too many calls: wait {seconds} s.")
+        return _response_object(id, result=await _run_method(context, payload, deadline))
     except RpcError as error:
-        return _answer(id, error=error.to_json())
+        return _response_object(id, error=error.to_json())
     except Exception:
         error_id = uuid.uuid4().hex
         logger.exception("%s", error_id)
-        return _answer(id, error=RpcError(INTERNAL, f"internal error {error_id}").to_json())
+        return _response_object(id, error=RpcError(INTERNAL, f"internal error {error_id}").to_json())
 
 
-async def _result(context: Call, payload: Any, deadline: float) -> Any:
+async def _run_method(context: RpcContext, payload: Any, deadline: float) -> Any:
     fields = payload if isinstance(payload, dict) else {}
     method, parameters = fields.get("method"), fields.get("params")
     parameters = [] if parameters is None else parameters
     if not isinstance(method, str) or not isinstance(parameters, list):
         raise RpcError(INVALID_REQUEST, "a call has a method, and params in a list")
-    return await waiting.answered(
-        context.key, lambda: methods.answer(context, method, parameters), submissions.outcome, deadline
+    return await waiting.wait_for_result(
+        context.key, lambda: methods.dispatch(context, method, parameters), submissions.poll_result, deadline
     )
 
 
-def _answer(id: Any, **content: Any) -> dict[str, Any]:
+def _response_object(id: Any, **content: Any) -> dict[str, Any]:
     return {"jsonrpc": "2.0", "id": id, **content}

@@ -8,22 +8,22 @@ from typing import TypeVar
 from quorate.rpc import submissions
 from quorate.rpc.models import Asked, RpcKey
 from quorate.runtime import long_poll, pubsub
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 
 T = TypeVar("T")
 
 # The limit stays below the 10 seconds after which viem times out.
-PATIENCE_S = 8.0
+MAX_WAIT_S = 8.0
 # The state is also polled, because notifications can be lost and the RPC provider can be unavailable.
 _RECHECK_S = 1.0
 
 
-def end() -> float:
+def wait_deadline() -> float:
     """Return the deadline of a request that starts now, on the event loop's clock."""
-    return asyncio.get_running_loop().time() + PATIENCE_S
+    return asyncio.get_running_loop().time() + MAX_WAIT_S
 
 
-async def answered(
+async def wait_for_result(
     key: RpcKey, submit: Callable[[], T | Asked], poll: Callable[[Asked], T | None], deadline: float
 ) -> T:
     """Run `submit` and return its result. If that is an `Asked` record, wait until `poll` has a result.
@@ -32,18 +32,18 @@ async def answered(
     """
     # Subscribe before submitting, so that no notification is missed in between.
     async with pubsub.subscribe(pubsub.events_key(str(key.vault.organisation_id))) as subscription:
-        submission = await in_thread(submit)
+        submission = await run_in_thread(submit)
         if not isinstance(submission, Asked):
             return submission
         read = partial(poll, submission)
         result = await long_poll.poll_until(
             lambda found: found is not None,
-            await in_thread(read),
+            await run_in_thread(read),
             read,
-            doorbell=subscription,
+            subscription=subscription,
             deadline=deadline,
             recheck_s=_RECHECK_S,
         )
         if result is None:
-            raise submissions.still_waits(submission)
+            raise submissions.pending_error(submission)
         return result

@@ -13,7 +13,7 @@ from celery import bootsteps, current_app
 from celery.worker.consumer.connection import Connection
 
 
-class NoHandBack(bootsteps.StartStopStep):
+class SurviveBrokerLossStep(bootsteps.StartStopStep):
     """A Celery boot step that disables requeueing, and skips acknowledgements once the connection is gone."""
 
     requires = (Connection,)
@@ -22,13 +22,13 @@ class NoHandBack(bootsteps.StartStopStep):
         channel = consumer.connection.default_channel
         channel.do_restore = False
         for name in ("basic_ack", "basic_reject"):
-            setattr(channel, name, partial(_while_whole, channel, getattr(channel, name)))
+            setattr(channel, name, partial(_call_if_connected, channel, getattr(channel, name)))
 
 
-def _while_whole(channel: Any, method: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+def _call_if_connected(channel: Any, method: Callable[..., None], *args: Any, **kwargs: Any) -> None:
     # Kombu's `Connection.collect` detaches the channel from its connection.
     if channel.connection is not None:
         method(*args, **kwargs)
 
 
-current_app.steps["consumer"].add(NoHandBack)
+current_app.steps["consumer"].add(SurviveBrokerLossStep)

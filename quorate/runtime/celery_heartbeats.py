@@ -12,38 +12,40 @@ from celery.worker.consumer.connection import Connection
 
 from quorate.runtime import celery_scheduler, heartbeats, task_queue
 
-_TAKE = "runtime.pulse.take"
+_HEARTBEAT_TASK = "runtime.pulse.take"
 
 
-class Scheduler(celery_scheduler.Scheduler):
+class HeartbeatScheduler(celery_scheduler.ClockSafeScheduler):
     """The beat scheduler. It writes a heartbeat for each due task, and skips tasks if the queue is full."""
 
     def apply_async(self, *args: Any, **options: Any) -> Any:
-        sent = None if task_queue.crowded() else super().apply_async(*args, **options)
-        heartbeats.give(heartbeats.BEAT)
+        sent = None if task_queue.is_full() else super().apply_async(*args, **options)
+        heartbeats.record(heartbeats.BEAT)
         return sent
 
 
 @task_prerun.connect
-def _taken(**_: Any) -> None:
-    heartbeats.give(heartbeats.WORKER)
+def _record_worker_heartbeat(**_: Any) -> None:
+    heartbeats.record(heartbeats.WORKER)
 
 
-@shared_task(name=_TAKE)
+@shared_task(name=_HEARTBEAT_TASK)
 def take() -> None:
     """Do nothing. Taking this task from the queue makes the worker write its heartbeat."""
 
 
-class Pulse(bootsteps.StartStopStep):
+class WorkerHeartbeatStep(bootsteps.StartStopStep):
     """A Celery boot step that enqueues an empty task regularly, for worker heartbeats even without beat."""
 
     requires = (Connection,)
 
     def start(self, consumer: Any) -> None:
-        self._timer = consumer.timer.call_repeatedly(heartbeats.EVERY_S, task_queue.call_again, (_TAKE,))
+        self._timer = consumer.timer.call_repeatedly(
+            heartbeats.INTERVAL_S, task_queue.enqueue_unless_full, (_HEARTBEAT_TASK,)
+        )
 
     def stop(self, consumer: Any) -> None:
         self._timer.cancel()
 
 
-current_app.steps["consumer"].add(Pulse)
+current_app.steps["consumer"].add(WorkerHeartbeatStep)

@@ -5,7 +5,7 @@ from typing import Any
 from celery import beat
 
 
-class Scheduler(beat.Scheduler):
+class ClockSafeScheduler(beat.Scheduler):
     """A scheduler that resets last-run times in the future. Celery's own would wait until the clock caught
     up.
     """

@@ -5,13 +5,13 @@ from collections.abc import Callable, Sequence
 from typing import Generic, TypeVar
 from weakref import WeakKeyDictionary
 
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 
 T = TypeVar("T")
 R = TypeVar("R")
 
 
-class _Queue(Generic[T, R]):
+class _PendingCalls(Generic[T, R]):
     """The calls that are waiting on one event loop, and the task that processes them."""
 
     def __init__(self) -> None:
@@ -19,7 +19,7 @@ class _Queue(Generic[T, R]):
         self.worker: asyncio.Task[None] | None = None
 
 
-class Combined(Generic[T, R]):
+class Coalescer(Generic[T, R]):
     """An async callable that collects the calls that arrive during one batch and runs them as the next batch.
 
     `work` takes up to `limit` items and returns one result for each. A result that is an exception is raised
@@ -29,23 +29,23 @@ class Combined(Generic[T, R]):
     def __init__(self, work: Callable[[Sequence[T]], Sequence[R | Exception]], limit: int = 64) -> None:
         self._work = work
         self._limit = limit
-        self._queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue[T, R]] = WeakKeyDictionary()
+        self._queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _PendingCalls[T, R]] = WeakKeyDictionary()
 
     async def __call__(self, item: T) -> R:
         loop = asyncio.get_running_loop()
-        queue = self._queues.setdefault(loop, _Queue())
+        queue = self._queues.setdefault(loop, _PendingCalls())
         future: asyncio.Future[R] = loop.create_future()
         queue.waiting.append((item, future))
         if queue.worker is None or queue.worker.done():
-            queue.worker = loop.create_task(self._go_on(queue))
+            queue.worker = loop.create_task(self._drain(queue))
         return await future
 
-    async def _go_on(self, queue: _Queue[T, R]) -> None:
+    async def _drain(self, queue: _PendingCalls[T, R]) -> None:
         """Run batches until no call is waiting, and give each caller its result."""
         while queue.waiting:
             batch, queue.waiting = queue.waiting[: self._limit], queue.waiting[self._limit :]
             items = [item for item, _ in batch]
-            results = await in_thread(lambda items=items: self._answers(items))  # type: ignore[misc]
+            results = await run_in_thread(lambda items=items: self._run_batch(items))  # type: ignore[misc]
             for (_, future), result in zip(batch, results, strict=True):
                 if future.done():
                     continue  # the caller was cancelled
@@ -54,7 +54,7 @@ class Combined(Generic[T, R]):
                 else:
                     future.set_result(result)
 
-    def _answers(self, items: Sequence[T]) -> Sequence[R | BaseException]:
+    def _run_batch(self, items: Sequence[T]) -> Sequence[R | BaseException]:
         """Return one result or exception for each item."""
         try:
             return self._work(items)
@@ -62,4 +62,4 @@ class Combined(Generic[T, R]):
             if len(items) == 1:
                 return [error]
             # One item may have failed the whole batch, so each item is retried alone.
-            return [self._answers([item])[0] for item in items]
+            return [self._run_batch([item])[0] for item in items]

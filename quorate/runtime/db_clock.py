@@ -1,7 +1,7 @@
 """The database's clock, which is the shared time of all machines of a coordinator.
 
 Use it for every timestamp that one machine writes and another compares. This clock can also be set, and its
-machine can be suspended, so code that detects a timeout should check `jumped` first.
+machine can be suspended, so code that detects a timeout should check `has_jumped_since` first.
 """
 
 import logging
@@ -18,26 +18,26 @@ from django.utils import timezone
 logger = logging.getLogger(__name__)
 
 # Smaller differences are ignored, because time servers make small corrections all the time.
-TOLERATED_S = 5.0
+MAX_SKEW_S = 5.0
 # A query that takes longer than this is too imprecise for comparing clocks.
-_SLOW_S = 1.0
-_REPEAT_S = 600.0
+_SLOW_QUERY_S = 1.0
+_WARNING_INTERVAL_S = 600.0
 
 
 _lock = threading.Lock()
 # These hold the last sample (database time and monotonic time), the database time just after the last jump,
 # and the monotonic time of the last warning about this machine's clock.
-_seen: tuple[datetime, float] | None = None
-_jumped: datetime | None = None
-_told = -_REPEAT_S
+_last_sample: tuple[datetime, float] | None = None
+_last_jump: datetime | None = None
+_last_warning_at = -_WARNING_INTERVAL_S
 
 
-def stamp() -> Any:
+def now_for_write() -> Any:
     """Return the current time for an ORM write or filter: an expression on Postgres, a value on SQLite."""
     return Now() if connection.vendor == "postgresql" else timezone.now()
 
 
-def in_sql() -> tuple[str, list[Any]]:
+def now_sql() -> tuple[str, list[Any]]:
     """Return the current time as a fragment of raw SQL and its parameters."""
     if connection.vendor == "postgresql":
         return "STATEMENT_TIMESTAMP()", []
@@ -46,17 +46,17 @@ def in_sql() -> tuple[str, list[Any]]:
 
 def now() -> datetime:
     """Return the database's current time as a datetime. On Postgres this costs a query."""
-    return look()[0]
+    return now_and_offset()[0]
 
 
-def in_query() -> Any:
+def now_column() -> Any:
     """Return an expression that selects the current time as an extra column, which saves a round trip."""
     if connection.vendor == "postgresql":
         return Func(function="clock_timestamp", output_field=DateTimeField())
     return Value(timezone.now(), output_field=DateTimeField())
 
 
-def look() -> tuple[datetime, float]:
+def now_and_offset() -> tuple[datetime, float]:
     """Return the database's current time, and the seconds by which this machine's clock is ahead of it.
 
     The offset is 0 if the query was too slow to measure it.
@@ -65,10 +65,10 @@ def look() -> tuple[datetime, float]:
     local_time = timezone.now()
     database_time = _database_time() if connection.vendor == "postgresql" else local_time
     ended = time.monotonic()
-    if ended - began > _SLOW_S:
+    if ended - began > _SLOW_QUERY_S:
         return database_time, 0.0
     offset_s = (local_time - database_time).total_seconds()
-    _compare(database_time, ended, offset_s)
+    _detect_clock_problems(database_time, ended, offset_s)
     return database_time, offset_s
 
 
@@ -79,25 +79,25 @@ def _database_time() -> datetime:
     return database_time
 
 
-def jumped(since: datetime) -> bool:
+def has_jumped_since(since: datetime) -> bool:
     """Return whether this process has seen the clock jump after `since`, which makes the elapsed time
     unreliable.
     """
-    return _jumped is not None and since < _jumped
+    return _last_jump is not None and since < _last_jump
 
 
-def _compare(database_time: datetime, sampled_at: float, offset_s: float) -> None:
+def _detect_clock_problems(database_time: datetime, sampled_at: float, offset_s: float) -> None:
     """Record a sample of the database's clock, and log a warning if it jumped or differs from the local
     clock.
     """
-    global _seen, _jumped, _told
+    global _last_sample, _last_jump, _last_warning_at
     with _lock:
-        if _seen is not None:
-            seconds = (database_time - _seen[0]).total_seconds() - (sampled_at - _seen[1])
-            if abs(seconds) > TOLERATED_S:
+        if _last_sample is not None:
+            seconds = (database_time - _last_sample[0]).total_seconds() - (sampled_at - _last_sample[1])
+            if abs(seconds) > MAX_SKEW_S:
                 logger.warning("the database's clock was set, or its machine has slept: %+.0f s", seconds)
-                _jumped = database_time
-        _seen = (database_time, sampled_at)
-        if abs(offset_s) > TOLERATED_S and sampled_at - _told > _REPEAT_S:
+                _last_jump = database_time
+        _last_sample = (database_time, sampled_at)
+        if abs(offset_s) > MAX_SKEW_S and sampled_at - _last_warning_at > _WARNING_INTERVAL_S:
             logger.warning("this machine's clock is %+.0f s off the database's: set both right", offset_s)
-            _told = sampled_at
+            _last_warning_at = sampled_at

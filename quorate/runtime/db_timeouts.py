@@ -6,14 +6,14 @@ a value that a session sets itself would apply to other clients.
 
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-LIMITS = {
+TIMEOUTS = {
     "statement_timeout": "15s",
     "lock_timeout": "10s",
     "idle_in_transaction_session_timeout": "30s",
 }
 
 
-def put_on_role(connection: BaseDatabaseWrapper) -> None:
+def set_role_timeouts(connection: BaseDatabaseWrapper) -> None:
     """Set the timeouts for future sessions of the connection's role in this database.
 
     This needs no special privilege and may be repeated at any time. A timeout that is already set is left
@@ -29,6 +29,6 @@ def put_on_role(connection: BaseDatabaseWrapper) -> None:
         already_set = {setting.partition("=")[0] for [settings] in cursor.fetchall() for setting in settings}
         cursor.execute("SELECT current_database()")
         database = connection.ops.quote_name(cursor.fetchone()[0])
-        for name, value in LIMITS.items():
+        for name, value in TIMEOUTS.items():
             if name not in already_set:
                 cursor.execute(f"ALTER ROLE CURRENT_USER IN DATABASE {database} SET {name} = '{value}'")

@@ -13,33 +13,33 @@ from django.conf import settings
 from quorate.runtime.redis_client import redis_client
 
 WORKER, BEAT, SWEEP = "worker", "beat", "sweep"
-EVERY_S = 3.0
+INTERVAL_S = 3.0
 # An older heartbeat is stale. The sweeper gets more time, because a sweep waits in the queue behind other
 # tasks.
-FRESH_S = {WORKER: 10.0, BEAT: 10.0, SWEEP: 30.0}
-_KEPT_S = 24 * 3600.0
+MAX_AGE_S = {WORKER: 10.0, BEAT: 10.0, SWEEP: 30.0}
+_TTL_S = 24 * 3600.0
 _PREFIX = "quorate:alive:"
 _SOCKET_TIMEOUT_S = 1.0
 
 # This holds the monotonic time of each component's last heartbeat in this process.
-_given: dict[str, float] = {}
+_last_recorded: dict[str, float] = {}
 
 
-def give(component: str) -> None:
-    """Record a heartbeat of `component`, unless this process has recorded one within the last `EVERY_S`
+def record(component: str) -> None:
+    """Record a heartbeat of `component`, unless this process has recorded one within the last `INTERVAL_S`
     seconds.
     """
     now = time.monotonic()
-    if now - _given.get(component, -EVERY_S) < EVERY_S:
+    if now - _last_recorded.get(component, -INTERVAL_S) < INTERVAL_S:
         return
-    _given[component] = now
+    _last_recorded[component] = now
     if url := _redis_url():
         # Errors can be ignored: while Redis is down, no task is delivered and no heartbeat can be read.
         with contextlib.suppress(redis.RedisError):
-            redis_client(url, _SOCKET_TIMEOUT_S).set(f"{_PREFIX}{component}", 1, px=int(_KEPT_S * 1000))
+            redis_client(url, _SOCKET_TIMEOUT_S).set(f"{_PREFIX}{component}", 1, px=int(_TTL_S * 1000))
 
 
-def ages() -> dict[str, float | None]:
+def read_ages() -> dict[str, float | None]:
     """Return the age in seconds of each component's last heartbeat, or None if there was none within a day.
 
     Raises RedisError if Redis is down or rejects writes, because it can then store neither heartbeats nor
@@ -48,27 +48,30 @@ def ages() -> dict[str, float | None]:
     if url := _redis_url():
         with redis_client(url, _SOCKET_TIMEOUT_S).pipeline(transaction=False) as pipeline:
             pipeline.set(f"{_PREFIX}probe", 1, px=1000)
-            for component in FRESH_S:
+            for component in MAX_AGE_S:
                 pipeline.pttl(f"{_PREFIX}{component}")
             _, *ttls_ms = pipeline.execute()
-        raw_ages = [_KEPT_S - ttl_ms / 1000 if ttl_ms >= 0 else None for ttl_ms in ttls_ms]
+        raw_ages = [_TTL_S - ttl_ms / 1000 if ttl_ms >= 0 else None for ttl_ms in ttls_ms]
     else:
         now = time.monotonic()
-        raw_ages = [now - _given[component] if component in _given else None for component in FRESH_S]
+        raw_ages = [
+            now - _last_recorded[component] if component in _last_recorded else None
+            for component in MAX_AGE_S
+        ]
     # A negative age means that the clock of Redis was set back. A live component will soon write a new
     # heartbeat.
     valid_ages = [age if age is not None and age >= 0 else None for age in raw_ages]
-    return dict(zip(FRESH_S, valid_ages, strict=True))
+    return dict(zip(MAX_AGE_S, valid_ages, strict=True))
 
 
-def alive(known_ages: dict[str, float | None] | None = None) -> dict[str, bool]:
+def check_alive(known_ages: dict[str, float | None] | None = None) -> dict[str, bool]:
     """Return, for the worker, beat and the sweeper, whether its heartbeat is fresh.
 
-    `known_ages` is a result of `ages` to reuse. Without it Redis is queried, which may raise RedisError.
+    `known_ages` is a result of `read_ages` to reuse. Without it Redis is queried, which may raise RedisError.
     """
     return {
-        component: age is not None and age < FRESH_S[component]
-        for component, age in (known_ages or ages()).items()
+        component: age is not None and age < MAX_AGE_S[component]
+        for component, age in (known_ages or read_ages()).items()
     }
 
 

@@ -38,38 +38,38 @@ class Lease(Generic[R]):
 
         Returns None if no row is free, or if another worker claimed the row first.
         """
-        row = rows.filter(free()).first()
+        row = rows.filter(unleased()).first()
         if row is None:
             return None
         fence = row.fence + 1
-        end = db_clock.stamp() + timedelta(seconds=seconds)
-        unclaimed = rows.filter(free(), pk=row.pk, fence=row.fence)
+        end = db_clock.now_for_write() + timedelta(seconds=seconds)
+        unclaimed = rows.filter(unleased(), pk=row.pk, fence=row.fence)
         if unclaimed.update(fence=fence, leased_until=end, **changes) != 1:
             return None
         # Reload the row, because it may have changed between the SELECT and the UPDATE.
         row.refresh_from_db()
         return cls(row, fence, seconds)
 
-    def hold(self) -> None:
+    def renew(self) -> None:
         """Renew the lease. Raises `LeaseLost` if another worker has taken it over.
 
         Call this inside the transaction of each write, so that a stalled worker cannot write after its
         successor.
         """
-        end = db_clock.stamp() + timedelta(seconds=self.seconds)
-        if self.mine().update(leased_until=end) != 1:
+        end = db_clock.now_for_write() + timedelta(seconds=self.seconds)
+        if self.fenced_row().update(leased_until=end) != 1:
             raise LeaseLost(f"{self.row._meta.label} {self.row.pk}, fence {self.fence}")
 
     def release(self) -> None:
         """Release the row for other workers. This does nothing if the lease has been taken over."""
-        self.mine().update(leased_until=None)
+        self.fenced_row().update(leased_until=None)
 
-    def mine(self) -> "QuerySet[R]":
+    def fenced_row(self) -> "QuerySet[R]":
         """Return a queryset that matches the row only while no other worker has claimed it."""
         rows: QuerySet[R] = type(self.row)._default_manager.filter(pk=self.row.pk, fence=self.fence)
         return rows
 
 
-def free() -> Q:
+def unleased() -> Q:
     """Return the filter for rows that have no lease or an expired lease."""
-    return Q(leased_until__isnull=True) | Q(leased_until__lt=db_clock.stamp())
+    return Q(leased_until__isnull=True) | Q(leased_until__lt=db_clock.now_for_write())

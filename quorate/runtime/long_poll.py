@@ -8,7 +8,7 @@ from typing import TypeVar
 from django.conf import settings
 
 from quorate.runtime import pubsub, shutdown
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 
 T = TypeVar("T")
 
@@ -16,7 +16,7 @@ T = TypeVar("T")
 _RECHECK_S = 2.0
 # A caller has one poll, and a few more may hang on broken connections. Beyond this number its oldest ends.
 _MAX_POLLS = 4
-_polls: defaultdict[str, list[pubsub.Doorbell]] = defaultdict(list)
+_polls: defaultdict[str, list[pubsub.Subscription]] = defaultdict(list)
 
 
 async def poll_until(
@@ -24,7 +24,7 @@ async def poll_until(
     value: T,
     read: Callable[[], T],
     *,
-    doorbell: pubsub.Doorbell,
+    subscription: pubsub.Subscription,
     deadline: float,
     recheck_s: float,
 ) -> T:
@@ -35,19 +35,19 @@ async def poll_until(
     """
     clock = asyncio.get_running_loop().time
     while not done(value) and (left := deadline - clock()) > 0:
-        await doorbell.wait(min(left, recheck_s))
-        value = await in_thread(read)
+        await subscription.wait(min(left, recheck_s))
+        value = await run_in_thread(read)
     return value
 
 
-async def wait(
+async def run_long_poll(
     value: T,
     read: Callable[[], T],
     *,
     caller: str,
-    doorbell: pubsub.Doorbell,
+    subscription: pubsub.Subscription,
     wait_ms: int,
-    most: int = _MAX_POLLS,
+    max_polls: int = _MAX_POLLS,
 ) -> T:
     """Run a client's long poll with `poll_until`, until `value` or a result of `read` is truthy.
 
@@ -56,17 +56,19 @@ async def wait(
     """
     deadline = asyncio.get_running_loop().time() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
     polls = _polls[caller]
-    polls.append(doorbell)
-    if len(polls) > most:
-        polls.pop(0).ring()
+    polls.append(subscription)
+    if len(polls) > max_polls:
+        polls.pop(0).wake()
 
     def done(result: T) -> bool:
-        return bool(result) or shutdown.told() or doorbell not in polls
+        return bool(result) or shutdown.is_requested() or subscription not in polls
 
     try:
-        return await poll_until(done, value, read, doorbell=doorbell, deadline=deadline, recheck_s=_RECHECK_S)
+        return await poll_until(
+            done, value, read, subscription=subscription, deadline=deadline, recheck_s=_RECHECK_S
+        )
     finally:
-        if doorbell in polls:
-            polls.remove(doorbell)
+        if subscription in polls:
+            polls.remove(subscription)
         if not polls:
             _polls.pop(caller, None)

@@ -25,7 +25,7 @@ MAX_WAITING = 256
 
 
 @dataclass(frozen=True)
-class Look:
+class PollResult:
     """A response, and whether it is final. The object is truthy if the response is final."""
 
     response: HttpResponseBase
@@ -35,58 +35,60 @@ class Look:
         return self.final
 
 
-class Patience:
+class PreferWait:
     """The object through which a view, from its thread, asks for its request to wait for a later response."""
 
-    def __init__(self, subscription: pubsub.Doorbell) -> None:
-        self._doorbell = subscription
-        self.waits: tuple[str, Callable[[], Look | None]] | None = None
+    def __init__(self, subscription: pubsub.Subscription) -> None:
+        self._subscription = subscription
+        self.pending_poll: tuple[str, Callable[[], PollResult | None]] | None = None
 
     def listen(self, key: str) -> None:
         """Subscribe to the wake-up `key`. Call this before reading the state or committing what will change
         it.
         """
-        self._doorbell.listen(key)
+        self._subscription.listen(key)
 
-    def wait(self, caller: str, poll: Callable[[], Look | None]) -> None:
+    def wait(self, caller: str, poll: Callable[[], PollResult | None]) -> None:
         """Make the request wait after the view returns, and call `poll` to get each newer response.
 
         `caller` identifies the client, for the limit on waiting requests. If `poll` returns None, the wait
         ends with the latest response.
         """
-        self.waits = caller, poll
+        self.pending_poll = caller, poll
 
 
-def of(request: HttpRequest) -> Patience | None:
-    """Return the request's `Patience`, or None if the client did not ask to wait."""
+def get_prefer_wait(request: HttpRequest) -> PreferWait | None:
+    """Return the request's `PreferWait`, or None if the client did not ask to wait."""
     return getattr(request, "_prefer_wait", None)
 
 
-async def answered(request: HttpRequest, view: Callable[[], Awaitable[HttpResponseBase]]) -> HttpResponseBase:
+async def respond_or_wait(
+    request: HttpRequest, view: Callable[[], Awaitable[HttpResponseBase]]
+) -> HttpResponseBase:
     """Run `view` and return its response, or a later one that is ready within the client's waiting time."""
     match = _WAIT.search(request.META.get("HTTP_PREFER", "")[:_MAX_HEADER])
     if match is None or not int(match[1]):
         return await view()
     async with pubsub.subscribe() as subscription:
-        waiter = vars(request)["_prefer_wait"] = Patience(subscription)
+        waiter = vars(request)["_prefer_wait"] = PreferWait(subscription)
         response = await view()
         # A view that asked to wait but then failed does not wait.
-        if waiter.waits is None or response.status_code >= 400:
+        if waiter.pending_poll is None or response.status_code >= 400:
             return response
-        return await _last(response, *waiter.waits, subscription, int(match[1]))
+        return await _poll_for_final_response(response, *waiter.pending_poll, subscription, int(match[1]))
 
 
-async def _last(
+async def _poll_for_final_response(
     first: HttpResponseBase,
     caller: str,
-    poll: Callable[[], Look | None],
-    subscription: pubsub.Doorbell,
+    poll: Callable[[], PollResult | None],
+    subscription: pubsub.Subscription,
     seconds: int,
 ) -> HttpResponseBase:
     """Poll until the response is final or `seconds` have passed, and return the latest response."""
-    latest = Look(first, final=False)
+    latest = PollResult(first, final=False)
 
-    def poll_again() -> Look:
+    def poll_again() -> PollResult:
         nonlocal latest
         try:
             result = poll()
@@ -95,10 +97,15 @@ async def _last(
             # committed.
             logger.exception("a call that waits gets the answer that it has")
             result = None
-        latest = Look(latest.response, final=True) if result is None else result
+        latest = PollResult(latest.response, final=True) if result is None else result
         return latest
 
-    await long_poll.wait(
-        latest, poll_again, caller=caller, doorbell=subscription, wait_ms=1000 * seconds, most=MAX_WAITING
+    await long_poll.run_long_poll(
+        latest,
+        poll_again,
+        caller=caller,
+        subscription=subscription,
+        wait_ms=1000 * seconds,
+        max_polls=MAX_WAITING,
     )
     return latest.response

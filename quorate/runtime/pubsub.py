@@ -1,8 +1,8 @@
 """Publish/subscribe for wake-ups: after a commit, `notify` wakes every request that has subscribed to a key.
 
 Delivery is not guaranteed. A poll therefore subscribes, reads the database, waits, and reads again after a
-wake-up or a timeout. `send` attaches a payload to the wake-up, so that a `Letterbox` need not read from the
-database what another process has just written.
+wake-up or a timeout. `publish` attaches a payload to the wake-up, so that a `PayloadSubscription` need not
+read from the database what another process has just written.
 
 The WAKEUPS setting selects the backend. "memory" reaches the subscribers in this process. "redis" reaches all
 web processes, over one connection per event loop that reconnects automatically. All subscribers are woken
@@ -36,160 +36,164 @@ CHANNEL = "quorate:wakeups"
 _RECONNECT_S = 0.5
 _SOCKET_TIMEOUT_S = 1.0
 # While Redis is down, all subscribers are woken at this interval, because they may have missed a wake-up.
-_DEAF_S = 2.0
+_OUTAGE_WAKE_S = 2.0
 # These limit the length of a payload and the queue of one subscriber. Beyond either limit the subscriber gets
 # a wake-up without a payload, and must read the database.
-_MAX_LETTER, _MAX_WAITING = 1 << 18, 256
+_MAX_PAYLOAD_LENGTH, _MAX_QUEUED_PAYLOADS = 1 << 18, 256
 # A wake-up is a key and a payload. The payload may be empty.
-Ring = tuple[str, str]
+Wakeup = tuple[str, str]
 
 
-class Doorbell:
+class Subscription:
     """A subscription to wake-up keys. All wake-ups before or during one `wait` count as a single wake-up."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._rung = asyncio.Event()
+        self._woken = asyncio.Event()
         self.keys: list[str] = []
         self.removed = False
 
     def listen(self, key: str) -> None:
         """Add `key` to this subscription while it is open. This may be called from any thread."""
-        _hub.add((key,), self)
+        _registry.add((key,), self)
 
-    def ring(self, payload: str = "") -> None:
-        """Wake the subscriber. This may be called from any thread. Only a `Letterbox` uses `payload`."""
+    def wake(self, payload: str = "") -> None:
+        """Wake the subscriber. This may be called from any thread. Only a `PayloadSubscription` uses
+        `payload`.
+        """
         with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing is waiting
-            self._loop.call_soon_threadsafe(self._rung.set)
+            self._loop.call_soon_threadsafe(self._woken.set)
 
     async def wait(self, timeout: float) -> bool:
         """Wait for at most `timeout` seconds, and return whether a wake-up arrived."""
         try:
             async with asyncio.timeout(timeout):
-                await self._rung.wait()
+                await self._woken.wait()
         except TimeoutError:
             return False
-        self._rung.clear()
+        self._woken.clear()
         return True
 
 
-class Letterbox(Doorbell):
+class PayloadSubscription(Subscription):
     """A subscription that also queues the payloads of its wake-ups."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._letters: deque[str] = deque()
+        self._payloads: deque[str] = deque()
 
-    def ring(self, payload: str = "") -> None:
-        if len(self._letters) >= _MAX_WAITING:
-            self._letters.clear()
+    def wake(self, payload: str = "") -> None:
+        if len(self._payloads) >= _MAX_QUEUED_PAYLOADS:
+            self._payloads.clear()
             payload = ""
-        self._letters.append(payload)
-        super().ring()
+        self._payloads.append(payload)
+        super().wake()
 
-    def take(self) -> list[str]:
+    def take_payloads(self) -> list[str]:
         """Remove and return the queued payloads, oldest first. A wake-up without a payload appears as ""."""
         payloads = []
-        while self._letters:
-            payloads.append(self._letters.popleft())
+        while self._payloads:
+            payloads.append(self._payloads.popleft())
         return payloads
 
 
-S = TypeVar("S", bound=Doorbell)
+S = TypeVar("S", bound=Subscription)
 
 
-class _Hub:
+class _SubscriptionRegistry:
     """The subscriptions of this process, by key."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._doorbells: dict[str, set[Doorbell]] = {}
+        self._subscriptions: dict[str, set[Subscription]] = {}
 
-    def add(self, keys: tuple[str, ...], subscription: Doorbell) -> None:
+    def add(self, keys: tuple[str, ...], subscription: Subscription) -> None:
         with self._lock:
             # A view's thread keeps running after its request was cancelled, and may add a key to a closed
             # subscription.
             for key in () if subscription.removed else keys:
-                self._doorbells.setdefault(key, set()).add(subscription)
+                self._subscriptions.setdefault(key, set()).add(subscription)
                 subscription.keys.append(key)
 
-    def remove(self, subscription: Doorbell) -> None:
+    def remove(self, subscription: Subscription) -> None:
         with self._lock:
             subscription.removed = True
             for key in subscription.keys:
-                waiting = self._doorbells.get(key, set())
+                waiting = self._subscriptions.get(key, set())
                 waiting.discard(subscription)
                 if not waiting:
-                    self._doorbells.pop(key, None)
+                    self._subscriptions.pop(key, None)
 
-    def ring(self, wakeups: Iterable[Ring] | None = None) -> None:
+    def wake(self, wakeups: Iterable[Wakeup] | None = None) -> None:
         """Deliver `wakeups` to the subscribers of their keys, or wake all subscribers if it is None."""
         with self._lock:
-            selected = [(key, "") for key in self._doorbells] if wakeups is None else wakeups
+            selected = [(key, "") for key in self._subscriptions] if wakeups is None else wakeups
             waiting = {
                 (subscription, text): None
                 for key, text in selected
-                for subscription in self._doorbells.get(key, ())
+                for subscription in self._subscriptions.get(key, ())
             }
         for subscription, payload in waiting:
-            subscription.ring(payload)
+            subscription.wake(payload)
 
 
-_hub = _Hub()
+_registry = _SubscriptionRegistry()
 _listeners: "WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Task[None]]" = WeakKeyDictionary()
 _token = secrets.token_hex(8)
 
 
-def subscribe(*keys: str) -> contextlib.AbstractAsyncContextManager[Doorbell]:
+def subscribe(*keys: str) -> contextlib.AbstractAsyncContextManager[Subscription]:
     """Open a subscription to `keys`. Subscribe before reading the database, so that no wake-up is lost."""
-    return _subscribed(keys, Doorbell)
+    return _open_subscription(keys, Subscription)
 
 
-def letters_to(key: str) -> contextlib.AbstractAsyncContextManager[Letterbox]:
+def subscribe_with_payloads(key: str) -> contextlib.AbstractAsyncContextManager[PayloadSubscription]:
     """Open a subscription to `key` that also receives the payloads."""
-    return _subscribed((key,), Letterbox)
+    return _open_subscription((key,), PayloadSubscription)
 
 
 @contextlib.asynccontextmanager
-async def _subscribed(keys: tuple[str, ...], subscription_class: type[S]) -> AsyncIterator[S]:
+async def _open_subscription(keys: tuple[str, ...], subscription_class: type[S]) -> AsyncIterator[S]:
     if settings.QUORATE["WAKEUPS"] == "redis":
-        _listen()
+        _ensure_listener()
     subscription = subscription_class()
-    _hub.add(keys, subscription)
+    _registry.add(keys, subscription)
     try:
         yield subscription
     finally:
-        _hub.remove(subscription)
+        _registry.remove(subscription)
 
 
 def notify(keys: Iterable[str]) -> None:
     """Wake the subscribers of `keys` when the current transaction commits, or immediately outside a
     transaction.
     """
-    send(dict.fromkeys(keys, ""))
+    publish(dict.fromkeys(keys, ""))
 
 
-def send(payloads: Mapping[str, str]) -> None:
+def publish(payloads: Mapping[str, str]) -> None:
     """Wake subscribers like `notify`, with a payload for each key. A payload is a single line and may be
     empty.
     """
     if payloads:
-        _RINGS.add([(key, text if len(text) <= _MAX_LETTER else "") for key, text in payloads.items()])
+        _PENDING_WAKEUPS.add(
+            [(key, text if len(text) <= _MAX_PAYLOAD_LENGTH else "") for key, text in payloads.items()]
+        )
 
 
-def _at_commit(wakeups: list[Sequence[Ring]]) -> WriteSteps:
+def _publish_on_commit(wakeups: list[Sequence[Wakeup]]) -> WriteSteps:
     """Combine all wake-ups of a transaction into one message, which is published after the commit."""
     selected = tuple(dict.fromkeys(chain.from_iterable(wakeups)))
-    transaction.on_commit(lambda: _ring(selected), robust=True)
+    transaction.on_commit(lambda: _publish_now(selected), robust=True)
     yield []
 
 
-_RINGS = WriteQueue(_at_commit, order=4)
+_PENDING_WAKEUPS = WriteQueue(_publish_on_commit, order=4)
 
 
-def ring_everybody() -> None:
+def wake_all() -> None:
     """Wake all subscribers in this process."""
-    _hub.ring()
+    _registry.wake()
 
 
 def events_key(organisation_id: str, type: str = "") -> str:
@@ -197,22 +201,24 @@ def events_key(organisation_id: str, type: str = "") -> str:
     return f"events:{organisation_id}:{type}" if type else f"events:{organisation_id}"
 
 
-def ring_events(organisation_id: str, type: str) -> None:
+def notify_event(organisation_id: str, type: str) -> None:
     """Wake the subscribers to an organisation's events of `type` when the current transaction commits."""
     notify([events_key(organisation_id), events_key(organisation_id, type)])
 
 
-def _ring(wakeups: Sequence[Ring]) -> None:
+def _publish_now(wakeups: Sequence[Wakeup]) -> None:
     """Wake the subscribers in this process, and publish the wake-ups to the other processes through Redis."""
-    _hub.ring(wakeups)
+    _registry.wake(wakeups)
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(CHANNEL, _written(wakeups))
+            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(
+                CHANNEL, _encode_message(wakeups)
+            )
         except RedisError as error:
             logger.warning("wake-up not published, polls find out by themselves: %s", error)
 
 
-def _written(wakeups: Sequence[Ring]) -> str:
+def _encode_message(wakeups: Sequence[Wakeup]) -> str:
     """Encode wake-ups as a Redis message: the sender's id, a line per key, and a "key payload" line per
     payload.
 
@@ -229,8 +235,8 @@ def _written(wakeups: Sequence[Ring]) -> str:
     return "\n".join((_process_id(), *keys, *with_payload, *empty_payloads))
 
 
-def _read(lines: Sequence[str]) -> list[Ring]:
-    """Decode the lines that follow the sender's id in a message from `_written`."""
+def _decode_message(lines: Sequence[str]) -> list[Wakeup]:
+    """Decode the lines that follow the sender's id in a message from `_encode_message`."""
     with_payload = [
         (key, payload) for key, space, payload in (line.partition(" ") for line in lines) if space
     ]
@@ -243,20 +249,20 @@ def _process_id() -> str:
     return f"{os.getpid()}-{_token}"
 
 
-def _listen() -> None:
+def _ensure_listener() -> None:
     """Start the Redis listener task of the current event loop, unless it is already running."""
     loop = asyncio.get_running_loop()
     task = _listeners.get(loop)
     if task is None or task.done():
-        _listeners[loop] = loop.create_task(_relay())
+        _listeners[loop] = loop.create_task(_listen_to_redis())
 
 
-async def _relay() -> None:
+async def _listen_to_redis() -> None:
     """Pass on what other processes publish until the task is cancelled. Reconnect while Redis is down."""
     clock = asyncio.get_running_loop().time
     woken_at = clock()
     url = settings.QUORATE["REDIS_URL"]
-    while not _ending():
+    while not _is_cancelled():
         try:
             # Protocol 2 is used because, with protocol 3, the Redis client formats a log line for every
             # message.
@@ -267,30 +273,30 @@ async def _relay() -> None:
                 client.pubsub() as pubsub,
             ):
                 await pubsub.subscribe(CHANNEL)
-                while not _ending():
+                while not _is_cancelled():
                     match await pubsub.get_message(timeout=_SOCKET_TIMEOUT_S):
                         case {"type": "subscribe"}:
                             # Wake-ups were lost while this process was not subscribed.
                             woken_at = clock()
-                            _hub.ring()
+                            _registry.wake()
                         case {"type": "message", "data": message}:
-                            _pass_on(message)
+                            _deliver_message(message)
         except (RedisError, OSError) as error:
             logger.warning("wake-ups interrupted, reconnecting: %s", error)
-            if clock() - woken_at > _DEAF_S:
+            if clock() - woken_at > _OUTAGE_WAKE_S:
                 woken_at = clock()
-                _hub.ring()
+                _registry.wake()
             await asyncio.sleep(_RECONNECT_S)
 
 
-def _pass_on(message: bytes) -> None:
+def _deliver_message(message: bytes) -> None:
     origin, *keys = message.decode(errors="replace").split("\n")
     # This process has delivered its own wake-ups already.
     if origin != _process_id():
-        _hub.ring(_read(keys))
+        _registry.wake(_decode_message(keys))
 
 
-def _ending() -> bool:
+def _is_cancelled() -> bool:
     """Return whether this task is being cancelled. The Redis client swallows a cancellation while it
     connects.
     """

@@ -22,7 +22,7 @@ _PREFIX = "quorate:rate:"
 _SOCKET_TIMEOUT_S = 0.25
 # After a failure Redis is skipped for this long, so that not every request waits for the timeout.
 _PAUSE_S = 2.0
-_MAX_LOCAL = 10_000
+_MAX_LOCAL_BUCKETS = 10_000
 
 # KEYS[1] is the bucket. ARGV holds the cost of one request and the bucket's capacity, both in microseconds.
 # The script uses the clock of Redis, which all processes share. It returns the microseconds to wait, or 0 if
@@ -47,35 +47,35 @@ return math.max(math.ceil(wait), 0)
 class _Rate:
     """The cost of one request and the capacity of the bucket, both in microseconds."""
 
-    each: int
+    cost: int
     capacity: int
 
 
-class _Local:
+class _LocalBuckets:
     """The buckets of this process, each stored as the monotonic time (microseconds) when it is full again."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._full: dict[str, int] = {}
+        self._full_at: dict[str, int] = {}
 
-    def wait(self, name: str, rate: _Rate) -> int:
+    def consume(self, name: str, rate: _Rate) -> int:
         """Count one request and return the microseconds to wait, or 0 if the request is allowed."""
         now = time.monotonic_ns() // 1000
         with self._lock:
-            if len(self._full) >= _MAX_LOCAL:
-                self._full = {key: full for key, full in self._full.items() if full > now}
-            full = max(self._full.get(name, now), now)
-            wait = full + rate.each - rate.capacity - now
+            if len(self._full_at) >= _MAX_LOCAL_BUCKETS:
+                self._full_at = {key: full for key, full in self._full_at.items() if full > now}
+            full = max(self._full_at.get(name, now), now)
+            wait = full + rate.cost - rate.capacity - now
             if wait <= 0:
-                self._full[name] = full + rate.each
+                self._full_at[name] = full + rate.cost
         return max(wait, 0)
 
 
-_local = _Local()
-_redis_away_until = 0.0
+_local = _LocalBuckets()
+_skip_redis_until = 0.0
 
 
-def take(name: str, *, per_second: int, burst: int) -> int:
+def consume(name: str, *, per_second: int, burst: int) -> int:
     """Count one request in the bucket `name`, and return the seconds to wait, or 0 if the request is allowed.
 
     `per_second` is the sustained rate, where 0 means no limit. `burst` is the number of requests allowed at
@@ -84,23 +84,23 @@ def take(name: str, *, per_second: int, burst: int) -> int:
     if per_second == 0:
         return 0
     cost = 1_000_000 // per_second
-    return math.ceil(_wait(name, _Rate(cost, cost * burst)) / 1_000_000)
+    return math.ceil(_consume_shared_or_local(name, _Rate(cost, cost * burst)) / 1_000_000)
 
 
-def _wait(name: str, rate: _Rate) -> int:
+def _consume_shared_or_local(name: str, rate: _Rate) -> int:
     """Count one request in Redis, or locally if Redis is unavailable. Return the microseconds to wait."""
-    global _redis_away_until
+    global _skip_redis_until
     url = settings.QUORATE.get("REDIS_URL", "")
-    if url and time.monotonic() >= _redis_away_until:
+    if url and time.monotonic() >= _skip_redis_until:
         try:
-            return _counted(url, f"{_PREFIX}{name}", rate)
+            return _consume_in_redis(url, f"{_PREFIX}{name}", rate)
         except RedisError as error:
-            _redis_away_until = time.monotonic() + _PAUSE_S
+            _skip_redis_until = time.monotonic() + _PAUSE_S
             logger.warning("each web process counts calls by itself: Redis: %s", error)
-    return _local.wait(name, rate)
+    return _local.consume(name, rate)
 
 
-def _counted(url: str, key: str, rate: _Rate) -> int:
+def _consume_in_redis(url: str, key: str, rate: _Rate) -> int:
     # EVAL is used instead of EVALSHA: Redis caches the compiled script anyway, and may lose it in a restart.
-    wait: Any = redis_client(url, _SOCKET_TIMEOUT_S).eval(_SCRIPT, 1, key, rate.each, rate.capacity)
+    wait: Any = redis_client(url, _SOCKET_TIMEOUT_S).eval(_SCRIPT, 1, key, rate.cost, rate.capacity)
     return int(wait)

@@ -9,15 +9,15 @@ from types import FrameType
 
 from quorate.runtime import pubsub
 
-_told = threading.Event()
+_requested = threading.Event()
 
 
-def told() -> bool:
+def is_requested() -> bool:
     """Return whether this process has received SIGTERM or SIGINT."""
-    return _told.is_set()
+    return _requested.is_set()
 
 
-def watch() -> None:
+def install_signal_handlers() -> None:
     """Wrap the server's SIGTERM and SIGINT handlers. Call this in its event loop, after it has installed
     them.
     """
@@ -33,13 +33,13 @@ def watch() -> None:
         def stop(signum: int, frame: FrameType | None, handle: object = handle) -> None:
             # Defer this to the event loop, because the signal may have interrupted code that holds the
             # pub/sub lock.
-            loop.call_soon_threadsafe(_begin)
+            loop.call_soon_threadsafe(_begin_shutdown)
             if callable(handle):
                 handle(signum, frame)
 
         signal.signal(number, stop)
 
 
-def _begin() -> None:
-    _told.set()
-    pubsub.ring_everybody()
+def _begin_shutdown() -> None:
+    _requested.set()
+    pubsub.wake_all()

@@ -14,10 +14,10 @@ from redis.exceptions import RedisError
 logger = logging.getLogger(__name__)
 
 # With this many tasks in the queue, the workers are down or behind, and periodic tasks are skipped.
-_CROWD = 500
+_MAX_QUEUED_TASKS = 500
 
 
-def crowded() -> bool:
+def is_full() -> bool:
     """Return whether the queue is so long that periodic tasks should be skipped, to keep Redis from filling
     up.
 
@@ -26,10 +26,10 @@ def crowded() -> bool:
     """
     with current_app.producer_or_acquire() as producer:
         queue = producer.channel.queue_declare(queue=current_app.conf.task_default_queue)
-    return bool(queue.message_count >= _CROWD)
+    return bool(queue.message_count >= _MAX_QUEUED_TASKS)
 
 
-def call(task: str, *args: int | str) -> None:
+def enqueue(task: str, *args: int | str) -> None:
     """Enqueue `task` now. If the broker is down, log a warning instead of raising an exception."""
     try:
         current_app.send_task(task, args=args, retry=False)
@@ -37,17 +37,17 @@ def call(task: str, *args: int | str) -> None:
         logger.warning("broker not reachable, %s waits for the sweeper: %s", task, error)
 
 
-def call_again(task: str) -> None:
+def enqueue_unless_full(task: str) -> None:
     """Enqueue a periodic task, unless the queue is full or the broker is down."""
     try:
-        if crowded():
+        if is_full():
             return
     except (OperationalError, RedisError, OSError):
         return
-    call(task)
+    enqueue(task)
 
 
-def call_after_commit(task: str, *args: int | str) -> None:
+def enqueue_on_commit(task: str, *args: int | str) -> None:
     """Enqueue `task` when the current transaction commits, or immediately outside a transaction."""
     # A partial would not work here: Django logs a failed hook by its __qualname__, which a partial lacks.
-    transaction.on_commit(lambda: call(task, *args), robust=True)
+    transaction.on_commit(lambda: enqueue(task, *args), robust=True)

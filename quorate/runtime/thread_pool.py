@@ -15,7 +15,7 @@ T = TypeVar("T")
 EXECUTOR = ThreadPoolExecutor(max_workers=16, thread_name_prefix="work")
 
 
-async def in_thread(work: Callable[[], T]) -> T:
+async def run_in_thread(work: Callable[[], T]) -> T:
     """Run `work` in a worker thread. Afterwards the caller holds neither a thread nor a connection."""
     return await asyncio.get_running_loop().run_in_executor(EXECUTOR, copy_context().run, _run, work)
 

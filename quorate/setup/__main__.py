@@ -20,7 +20,7 @@ from quorate.setup.environment_file import EnvironmentFileError
 from quorate.setup.errors import SetupError
 
 
-def _quorate() -> str:
+def _quorate_command() -> str:
     """Return the `quorate` command as users must type it here, with its folder if it is not on PATH."""
     program, *rest = product.command_line("web")[:-1]
     on_path = shutil.which(Path(program).name)
@@ -28,7 +28,7 @@ def _quorate() -> str:
     return " ".join((Path(program).name if is_on_path else program, *rest))
 
 
-_QUORATE = _quorate()
+_QUORATE = _quorate_command()
 _HEADER = f"""\
 # The site's settings and secrets, for web, worker, beat and `{_QUORATE} manage`.
 # Back SECRET_KEY and RESPONSE_SIGNING_KEY up elsewhere. What else may stand here: docs/settings.md.
@@ -36,7 +36,7 @@ _HEADER = f"""\
 
 
 @dataclass(frozen=True)
-class Wishes:
+class SetupOptions:
     """The command-line options. An option that was not given is empty or None."""
 
     url: str
@@ -52,7 +52,7 @@ class Wishes:
 
 
 @dataclass(frozen=True)
-class Plan:
+class SetupPlan:
     """The validated settings that setup will apply.
 
     `values` holds the variables for the environment file. `database` is None if the coordinator's database
@@ -64,7 +64,7 @@ class Plan:
     organisation: str
     admin: str
     port: int
-    database: database.Plan | None
+    database: database.DatabasePlan | None
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -97,9 +97,9 @@ class Plan:
     "--caddy",
     type=click.Path(path_type=Path, dir_okay=False),
     is_flag=False,
-    flag_value=str(proxies.SERVED),
+    flag_value=str(proxies.SYSTEM_CADDYFILE),
     metavar="[FILE]",
-    help=f"Have Caddy on this machine serve the site. FILE: what it reads, else {proxies.SERVED}.",
+    help=f"Have Caddy on this machine serve the site. FILE: what it reads, else {proxies.SYSTEM_CADDYFILE}.",
 )
 def setup(
     url: str,
@@ -122,11 +122,11 @@ def setup(
     coordinator's own database). These are environment variables, because every user of the machine can read a
     command line.
     """
-    options = Wishes(
+    options = SetupOptions(
         url=url,
         organisation=organisation,
         admin=admin,
-        holders=_names(holders),
+        holders=_split_names(holders),
         database_name=database_name,
         redis=redis,
         port=port,
@@ -136,10 +136,10 @@ def setup(
     )
     try:
         is_first = not options.environment.exists()
-        plan = _plan(options)
+        plan = _make_plan(options)
         if is_first and sys.stdin.isatty():
-            options = _offer(options)
-        _carry_out(plan, options)
+            options = _prompt_for_optional_settings(options)
+        _apply_plan(plan, options)
     except (SetupError, EnvironmentFileError) as error:
         raise click.ClickException(str(error)) from None
 
@@ -152,30 +152,30 @@ def main(argv: list[str]) -> int:
         return int(end.code or 0)
 
 
-def _plan(options: Wishes) -> Plan:
+def _make_plan(options: SetupOptions) -> SetupPlan:
     """Run all checks and return the plan, without changing the machine. Raises SetupError."""
-    preflight.folders(options.environment.parent, options.units)
+    preflight.check_folders_writable(options.environment.parent, options.units)
     if options.units == systemd_units.FOLDER:
-        preflight.program()
+        preflight.check_install_location()
     if options.caddy:
-        proxies.check_served(options.caddy, options.environment.parent / "Caddyfile")
+        proxies.check_can_replace_caddyfile(options.caddy, options.environment.parent / "Caddyfile")
     saved_values = environment_file.read(options.environment) if options.environment.exists() else {}
-    ask = _Questions()
-    url = preflight.address(
+    ask = _Prompter()
+    url = preflight.validate_public_url(
         saved_values.get("SITE_URL") or options.url or ask("--url", "Address of the site, https://...")
     )
-    if saved_values and options.url and preflight.address(options.url) != url:
+    if saved_values and options.url and preflight.validate_public_url(options.url) != url:
         raise SetupError(f"the site is {url}: to move it, change {options.environment} by hand")
     redis_url = (
         options.redis or saved_values.get("REDIS_URL") or os.environ.get("REDIS_URL") or preflight.LOCAL_REDIS
     )
-    preflight.redis_server(redis_url, on_command_line=bool(options.redis))
+    preflight.check_redis(redis_url, on_command_line=bool(options.redis))
     database_url, database_plan = _find_database(options, saved_values)
     organisation, admin = options.organisation, options.admin
-    if database_plan or not database.check(database_url):
+    if database_plan or not database.check_database(database_url):
         organisation = organisation or ask("--organisation", "Name of the organisation")
         admin = admin or ask("--admin", "User name of its first administrator")
-    ask.end()
+    ask.raise_if_missing()
     host = url.removeprefix("https://").partition(":")[0]
     values = {
         "DJANGO_SETTINGS_MODULE": "config.settings.production",
@@ -187,93 +187,97 @@ def _plan(options: Wishes) -> Plan:
         "RESPONSE_SIGNING_KEY": secrets.token_hex(32),
     }
     values |= saved_values | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
-    port = options.port or systemd_units.known_port(options.units) or 8000
-    preflight.port(port, host, values["RESPONSE_SIGNING_KEY"])
-    preflight.settings(values)
-    return Plan(values, url, organisation, admin, port, database_plan)
+    port = options.port or systemd_units.find_configured_port(options.units) or 8000
+    preflight.check_port(port, host, values["RESPONSE_SIGNING_KEY"])
+    preflight.check_settings(values)
+    return SetupPlan(values, url, organisation, admin, port, database_plan)
 
 
-def _offer(options: Wishes) -> Wishes:
+def _prompt_for_optional_settings(options: SetupOptions) -> SetupOptions:
     """Prompt for the optional settings that most installations need: holder names and Caddy."""
     if not options.holders:
         prompt = "Names of the nodes that shall hold shares, with commas; or nothing"
-        options = replace(options, holders=_names(click.prompt(prompt, default="", show_default=False)))
-    if options.caddy is None and proxies.SERVED.parent.is_dir():
+        options = replace(options, holders=_split_names(click.prompt(prompt, default="", show_default=False)))
+    if options.caddy is None and proxies.SYSTEM_CADDYFILE.parent.is_dir():
         own_caddyfile = options.environment.parent / "Caddyfile"
         try:
-            proxies.check_served(proxies.SERVED, own_caddyfile)
+            proxies.check_can_replace_caddyfile(proxies.SYSTEM_CADDYFILE, own_caddyfile)
         except SetupError:
             return options
         if click.confirm("Have Caddy on this machine serve the site?", default=True):
-            options = replace(options, caddy=proxies.SERVED)
+            options = replace(options, caddy=proxies.SYSTEM_CADDYFILE)
     return options
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _split_names(text: str) -> tuple[str, ...]:
     return tuple(name.strip() for name in text.split(",") if name.strip())
 
 
-def _find_database(options: Wishes, saved_values: dict[str, str]) -> tuple[str, database.Plan | None]:
+def _find_database(
+    options: SetupOptions, saved_values: dict[str, str]
+) -> tuple[str, database.DatabasePlan | None]:
     """Return the URL of the coordinator's database, and a plan to create it if it does not exist yet."""
     url = saved_values.get("DATABASE_URL") or os.environ.get("DATABASE_URL", "")
-    administrator = os.environ.get("DATABASE_ADMIN_URL") or database.local_administrator()
+    administrator = os.environ.get("DATABASE_ADMIN_URL") or database.local_admin_url()
     if not url:
         if not administrator:
             raise SetupError(
                 "found no Postgres that lets me make a database: start it and run this as root, or set"
                 " DATABASE_ADMIN_URL or DATABASE_URL in the environment"
             )
-        database_plan = database.plan(administrator, options.database_name)
+        database_plan = database.plan_database(administrator, options.database_name)
         return database_plan.url, database_plan
     try:
-        database.check(url)
+        database.check_database(url)
     except SetupError:
         # An earlier run may have been interrupted after it wrote the URL and before it created the database.
-        unfinished = database.unfinished(administrator, url) if saved_values and administrator else None
+        unfinished = (
+            database.find_unfinished_plan(administrator, url) if saved_values and administrator else None
+        )
         if unfinished is None:
             raise
         return url, unfinished
     return url, None
 
 
-def _carry_out(plan: Plan, options: Wishes) -> None:
+def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
     """Write the settings, database, units and proxy files, then check that the coordinator starts.
 
     Every step can be repeated after an interruption.
     """
     text = options.environment.read_text() if options.environment.exists() else _HEADER
-    environment_file.write(options.environment, environment_file.updated(text, plan.values))
+    environment_file.write(options.environment, environment_file.set_variables(text, plan.values))
     click.echo(f"settings    {options.environment}")
     if plan.database:
-        database.make(plan.database)
-        database.check(plan.database.url)
+        database.create_database(plan.database)
+        database.check_database(plan.database.url)
     _migrate()
     click.echo("database    ready")
-    systemd_units.write_all(options.units, options.environment, plan.port)
+    systemd_units.write_units(options.units, options.environment, plan.port)
     click.echo(f"units       {options.units / systemd_units.TARGET} and its services")
     examples = [options.environment.parent / name for name in proxies.NAMES]
-    proxies.write_all(options.environment.parent, plan.url, plan.port)
+    proxies.write_configs(options.environment.parent, plan.url, plan.port)
     if options.caddy:
-        proxies.serve(options.caddy, examples[0])
+        proxies.link_caddyfile(options.caddy, examples[0])
         click.echo(f"proxy       Caddy, by {examples[0]}")
     else:
         click.echo(f"proxy       yours to start, by {' or '.join(map(str, examples))}")
-    is_started = options.units == systemd_units.FOLDER and smoke_test.systemd_runs()
+    is_started = options.units == systemd_units.FOLDER and smoke_test.is_systemd_running()
     host = plan.values["ALLOWED_HOSTS"].partition(",")[0]
     if is_started:
         smoke_test.start_units()
         if options.caddy:
             smoke_test.systemctl("reload-or-restart", "caddy")
-        smoke_test.await_ready(plan.port, host, None)
+        smoke_test.wait_until_ready(plan.port, host, None)
         click.echo("processes   run, and start with the machine; a job went through Redis to the worker")
-    elif smoke_test.response_key(plan.port, host):
-        smoke_test.await_ready(plan.port, host, None)
+    elif smoke_test.fetch_response_key(plan.port, host):
+        smoke_test.wait_until_ready(plan.port, host, None)
         click.echo("processes   run; a job went through Redis to the worker")
     else:
-        with smoke_test.started(plan.values, plan.port) as processes:
-            smoke_test.await_ready(plan.port, host, processes)
+        with smoke_test.run_processes(plan.values, plan.port) as processes:
+            smoke_test.wait_until_ready(plan.port, host, processes)
         click.echo("processes   tried: a job went through Redis to the worker")
-    _tell(plan, options, is_started)
+    _create_accounts_and_print_next_steps(plan, options, is_started)
 
 
 def _migrate() -> None:
@@ -288,16 +292,16 @@ def _migrate() -> None:
         raise SetupError(f"the database cannot be brought up to date: {str(error).strip()}") from None
 
 
-def _tell(plan: Plan, options: Wishes, is_started: bool) -> None:
+def _create_accounts_and_print_next_steps(plan: SetupPlan, options: SetupOptions, is_started: bool) -> None:
     """Create the first accounts and enrolment codes, print each one, and print the next steps."""
     # Models can be imported only after `django.setup()`.
     from quorate.setup import initial_accounts
 
     echo: Callable[[str], None] = click.echo
-    organisation = initial_accounts.provide_organisation(plan.organisation, plan.admin)
+    organisation = initial_accounts.ensure_organisation(plan.organisation, plan.admin)
     click.echo(f"\nThe site of {organisation.name}: {plan.url}, from 127.0.0.1:{plan.port}")
-    initial_accounts.provide_way_in(organisation, plan.url, echo)
-    initial_accounts.provide_api_key(organisation, echo)
+    initial_accounts.issue_login_links(organisation, plan.url, echo)
+    initial_accounts.ensure_api_key(organisation, echo)
     if not is_started:
         copy = (
             ""
@@ -309,7 +313,7 @@ def _tell(plan: Plan, options: Wishes, is_started: bool) -> None:
     if not options.holders:
         return
     click.echo("\nEach holder, on the own machine:")
-    initial_accounts.provide_codes(organisation, options.holders, plan.url, echo)
+    initial_accounts.issue_enrolment_codes(organisation, options.holders, plan.url, echo)
     threshold = len(options.holders) // 2 + 1
     if len(options.holders) > 1:
         file = "" if options.environment == environment_file.DEFAULT else f" --env {options.environment}"
@@ -320,7 +324,7 @@ def _tell(plan: Plan, options: Wishes, is_started: bool) -> None:
         )
 
 
-class _Questions:
+class _Prompter:
     """A callable that prompts for a missing option, or records the option if there is no terminal."""
 
     def __init__(self) -> None:
@@ -332,7 +336,7 @@ class _Questions:
         self._missing.append(option)
         return ""
 
-    def end(self) -> None:
+    def raise_if_missing(self) -> None:
         """Raise SetupError with the names of all missing options, if there are any."""
         if self._missing:
             raise SetupError(f"give {', '.join(self._missing)}: there is no terminal to ask at")

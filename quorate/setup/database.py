@@ -14,21 +14,21 @@ import psycopg
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from config.environment import BadSetting
-from config.url_parsing import server
+from config.environment import InvalidSetting
+from config.url_parsing import parse_server_url
 from quorate.setup.errors import SetupError
 
 # On Debian, the system user `postgres` can log in without a password through the sockets in this folder.
 _SOCKETS = Path("/var/run/postgresql")
 LOCAL_ADMINISTRATOR = f"postgresql:///postgres?host={_SOCKETS}&user=postgres"
-_OLDEST = 14
+_MIN_POSTGRES_VERSION = 14
 # Migrations create these extensions. They ship with Postgres, but some systems package them separately.
 _EXTENSIONS = ("btree_gin", "pg_trgm")
-_CONNECT_S = 5
+_CONNECT_TIMEOUT_S = 5
 
 
 @dataclass(frozen=True)
-class Plan:
+class DatabasePlan:
     """A role and a database that are still to be created.
 
     `administrator` is the URL of an account that may create them. `url` is the coordinator's own connection
@@ -39,7 +39,7 @@ class Plan:
     url: str = field(repr=False)
 
 
-def plan(administrator: str, name: str) -> Plan:
+def plan_database(administrator: str, name: str) -> DatabasePlan:
     """Plan a role and a database that are both called `name`, with a new password.
 
     Raises SetupError if either of them exists.
@@ -54,30 +54,30 @@ def plan(administrator: str, name: str) -> Plan:
                     " or set DATABASE_URL to the address of the site's own database"
                 )
         _check_server(connection)
-        return Plan(administrator, _own_url(connection, name))
+        return DatabasePlan(administrator, _new_database_url(connection, name))
 
 
-def unfinished(administrator: str, url: str) -> Plan | None:
+def find_unfinished_plan(administrator: str, url: str) -> DatabasePlan | None:
     """Return a plan that completes an interrupted creation of the database at `url`.
 
     Return None if `url` and `administrator` point to different servers.
     """
     parameters = conninfo_to_dict(url)
     with _connect(administrator) as connection:
-        is_same = _place(connection) == (parameters.get("host"), int(parameters.get("port") or 5432))
-    return Plan(administrator, url) if is_same else None
+        is_same = _host_and_port(connection) == (parameters.get("host"), int(parameters.get("port") or 5432))
+    return DatabasePlan(administrator, url) if is_same else None
 
 
-def check(url: str) -> bool:
+def check_database(url: str) -> bool:
     """Check the database at `url`, and return whether it has an organisation. Raises SetupError."""
     with _connect(url) as connection:
         _check_server(connection)
-        if not _value(connection, "SELECT to_regclass('vaults_organisation') IS NOT NULL"):
+        if not _fetch_value(connection, "SELECT to_regclass('vaults_organisation') IS NOT NULL"):
             return False
-        return bool(_value(connection, "SELECT EXISTS (SELECT 1 FROM vaults_organisation)"))
+        return bool(_fetch_value(connection, "SELECT EXISTS (SELECT 1 FROM vaults_organisation)"))
 
 
-def make(database_plan: Plan) -> None:
+def create_database(database_plan: DatabasePlan) -> None:
     """Create the planned role and database, unless they exist. Raises SetupError."""
     parameters = {name: str(value) for name, value in conninfo_to_dict(database_plan.url).items()}
     role, database = parameters["user"], parameters["dbname"]
@@ -94,26 +94,28 @@ def make(database_plan: Plan) -> None:
             connection.execute(statement.format(sql.Identifier(database), sql.Identifier(role)))
 
 
-def local_administrator() -> str:
+def local_admin_url() -> str:
     """Return the administrator URL of the local Postgres, or "" unless there is one and we are root."""
     return LOCAL_ADMINISTRATOR if os.geteuid() == 0 and any(_SOCKETS.glob(".s.PGSQL.*")) else ""
 
 
-def _own_url(connection: psycopg.Connection[Any], name: str) -> str:
+def _new_database_url(connection: psycopg.Connection[Any], name: str) -> str:
     """Return a URL with a new password for the role and database `name` on the server of `connection`."""
-    host, port = _place(connection)
+    host, port = _host_and_port(connection)
     netloc = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     quoted_name = quote(name, safe="")
-    return f"postgresql://{quoted_name}:{secrets.token_hex(24)}@{netloc}/{quoted_name}{_tls(connection)}"
+    return (
+        f"postgresql://{quoted_name}:{secrets.token_hex(24)}@{netloc}/{quoted_name}{_tls_query(connection)}"
+    )
 
 
-def _place(connection: psycopg.Connection[Any]) -> tuple[str, int]:
+def _host_and_port(connection: psycopg.Connection[Any]) -> tuple[str, int]:
     """Return the server's host and port. A Unix socket maps to 127.0.0.1, where password login works."""
     info = connection.info
     return "127.0.0.1" if info.host.startswith("/") else info.host, info.port
 
 
-def _tls(connection: psycopg.Connection[Any]) -> str:
+def _tls_query(connection: psycopg.Connection[Any]) -> str:
     """Return the TLS options of `connection` as the query string of a URL."""
     parameters = connection.info.get_parameters()
     options = [
@@ -123,9 +125,10 @@ def _tls(connection: psycopg.Connection[Any]) -> str:
 
 
 def _check_server(connection: psycopg.Connection[Any]) -> None:
-    if connection.info.server_version < _OLDEST * 10_000:
+    if connection.info.server_version < _MIN_POSTGRES_VERSION * 10_000:
         raise SetupError(
-            f"Postgres {_OLDEST} or later is needed, this is {connection.info.server_version // 10_000}"
+            f"Postgres {_MIN_POSTGRES_VERSION} or later is needed, this is"
+            f" {connection.info.server_version // 10_000}"
         )
     available = {name for (name,) in connection.execute("SELECT name FROM pg_available_extensions")}
     if missing := [name for name in _EXTENSIONS if name not in available]:
@@ -134,7 +137,7 @@ def _check_server(connection: psycopg.Connection[Any]) -> None:
         )
 
 
-def _value(connection: psycopg.Connection[Any], query: LiteralString) -> Any:
+def _fetch_value(connection: psycopg.Connection[Any], query: LiteralString) -> Any:
     row = connection.execute(query).fetchone()
     return row and row[0]
 
@@ -144,9 +147,9 @@ def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
     """Yield an autocommit connection, and convert all errors to SetupError without showing the password."""
     try:
         # Normalize the URL, because the settings accept forms that libpq may not.
-        url = server("the address of Postgres", url, "postgresql", "postgres").url()
+        url = parse_server_url("the address of Postgres", url, "postgresql", "postgres").to_url()
         parameters = conninfo_to_dict(url)
-    except BadSetting as error:
+    except InvalidSetting as error:
         raise SetupError(str(error)) from None
     except psycopg.ProgrammingError:
         # The exception's text may contain the URL with its password.
@@ -155,7 +158,7 @@ def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
     try:
         with _as_socket_user(parameters):
             connection = psycopg.connect(
-                make_conninfo(url, connect_timeout=parameters.get("connect_timeout", _CONNECT_S)),
+                make_conninfo(url, connect_timeout=parameters.get("connect_timeout", _CONNECT_TIMEOUT_S)),
                 autocommit=True,
             )
     except psycopg.OperationalError as error:

@@ -28,7 +28,7 @@ class EnvironmentFileError(ValueError):
 
 def read(path: Path) -> dict[str, str]:
     """Read and parse the file at `path`. Raises EnvironmentFileError."""
-    return parse(_text(path), str(path))
+    return parse(_read_text(path), str(path))
 
 
 def parse(text: str, name: str) -> dict[str, str]:
@@ -45,20 +45,18 @@ def parse(text: str, name: str) -> dict[str, str]:
             raise EnvironmentFileError(f"{name}, line {number}: must be NAME=VALUE, without spaces around =")
         if variable in values:
             raise EnvironmentFileError(f"{name}, line {number}: {variable} is set a second time")
-        values[variable] = _unquoted(value.rstrip(), f"{name}, line {number}: {variable}")
+        values[variable] = _unquote(value.rstrip(), f"{name}, line {number}: {variable}")
     return values
 
 
-def updated(text: str, values: Mapping[str, str]) -> str:
+def set_variables(text: str, values: Mapping[str, str]) -> str:
     """Return `text` with `values` set. Existing lines are replaced in place, and new ones are appended."""
     missing = dict(values)
     lines = []
     for line in text.splitlines():
         variable = line.partition("=")[0]
-        lines.append(
-            f"{variable}={_quoted(variable, missing.pop(variable))}" if variable in missing else line
-        )
-    lines += [f"{variable}={_quoted(variable, value)}" for variable, value in missing.items()]
+        lines.append(f"{variable}={_quote(variable, missing.pop(variable))}" if variable in missing else line)
+    lines += [f"{variable}={_quote(variable, value)}" for variable, value in missing.items()]
     return "\n".join(lines) + "\n"
 
 
@@ -83,7 +81,7 @@ def write(path: Path, text: str, *, mode: int = 0o600) -> None:
         raise EnvironmentFileError(f"{path} cannot be written: {error.strerror}") from None
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         return path.read_text()
     except OSError as error:
@@ -92,7 +90,7 @@ def _text(path: Path) -> str:
         raise EnvironmentFileError(f"{path} cannot be read: it is not UTF-8 text") from None
 
 
-def _unquoted(value: str, where: str) -> str:
+def _unquote(value: str, where: str) -> str:
     if _PLAIN.fullmatch(value):
         return value
     if single := _SINGLE.fullmatch(value):
@@ -104,7 +102,7 @@ def _unquoted(value: str, where: str) -> str:
     )
 
 
-def _quoted(variable: str, value: str) -> str:
+def _quote(variable: str, value: str) -> str:
     if not value.isprintable():
         raise EnvironmentFileError(f"{variable} must be one line of printable characters")
     return value if _PLAIN.fullmatch(value) else '"' + _ESCAPE.sub(r"\\\1", value) + '"'

@@ -20,10 +20,10 @@ from vaults.scopes import ALL_SCOPES
 
 # A later run recognizes the API key of an earlier run by this name.
 _KEY_NAME = "setup"
-Say = Callable[[str], None]
+Echo = Callable[[str], None]
 
 
-def provide_organisation(name: str, admin: str) -> Organisation:
+def ensure_organisation(name: str, admin: str) -> Organisation:
     """Return the organisation, creating it with the administrator `admin` if none exists.
 
     Raises SetupError.
@@ -33,7 +33,7 @@ def provide_organisation(name: str, admin: str) -> Organisation:
         try:
             with transaction.atomic():
                 organisation = services.create_organisation(actor=shell_actor(), name=name)
-                # Nobody learns the password. The link from `provide_way_in` lets the administrator choose
+                # Nobody learns the password. The link from `issue_login_links` lets the administrator choose
                 # one.
                 services.create_admin(
                     actor=shell_actor(), organisation=organisation, username=admin, name=admin
@@ -48,17 +48,17 @@ def provide_organisation(name: str, admin: str) -> Organisation:
     return matches[0]
 
 
-def provide_way_in(organisation: Organisation, url: str, echo: Say) -> None:
+def issue_login_links(organisation: Organisation, url: str, echo: Echo) -> None:
     """Print a one-time login link for every administrator who has never logged in."""
     members = Member.objects.filter(organisation=organisation, role=Role.ADMIN, user__last_login=None)
     for member in members.select_related("user"):
         with transaction.atomic():
-            code = recovery.make_code(actor=shell_actor(), user=member.user)
+            code = recovery.create_recovery_code(actor=shell_actor(), user=member.user)
             echo(f"{member.user.username} comes in by this link, once, within an hour:")
-            echo(f"    {recovery.link(url, code)}")
+            echo(f"    {recovery.recovery_link(url, code)}")
 
 
-def provide_api_key(organisation: Organisation, echo: Say) -> None:
+def ensure_api_key(organisation: Organisation, echo: Echo) -> None:
     """Create and print an API key with all scopes, unless an earlier run has created it."""
     if ApiKey.objects.filter(organisation=organisation, name=_KEY_NAME).exists():
         return
@@ -72,7 +72,7 @@ def provide_api_key(organisation: Organisation, echo: Say) -> None:
         echo(f"    {generated.secret}")
 
 
-def provide_codes(organisation: Organisation, holders: Sequence[str], url: str, echo: Say) -> None:
+def issue_enrolment_codes(organisation: Organisation, holders: Sequence[str], url: str, echo: Echo) -> None:
     """Print a `join` command with a new enrolment code for each holder whose node has not enrolled.
 
     A holder who still has a valid code gets no new one.

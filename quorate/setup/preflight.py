@@ -11,14 +11,14 @@ import redis
 from nacl.signing import SigningKey
 
 from config import url_parsing
-from config.environment import BadSetting
+from config.environment import InvalidSetting
 from quorate.setup import smoke_test, systemd_units
 from quorate.setup.errors import SetupError
 
 LOCAL_REDIS = "redis://127.0.0.1:6379/0"
 
 
-def folders(*paths: Path) -> None:
+def check_folders_writable(*paths: Path) -> None:
     """Check that files can be created in each folder, or in its nearest existing parent."""
     for folder in paths:
         existing = next(path for path in (folder, *folder.parents) if path.exists())
@@ -29,16 +29,16 @@ def folders(*paths: Path) -> None:
             raise SetupError(f"{folder} cannot be written{hint}")
 
 
-def program() -> None:
+def check_install_location() -> None:
     """Check that Quorate is installed in a place that the sandboxed services can read."""
-    if hidden := systemd_units.hidden_program():
+    if hidden := systemd_units.find_hidden_program():
         raise SetupError(
             f"services cannot see {hidden}: install Quorate elsewhere, for example in /opt/quorate,"
             " or name another folder with --units"
         )
 
 
-def address(url: str) -> str:
+def validate_public_url(url: str) -> str:
     """Validate the coordinator's public URL, and return its origin as browsers send it.
 
     An empty `url` is returned unchanged.
@@ -46,8 +46,8 @@ def address(url: str) -> str:
     if not url:
         return ""
     try:
-        origin = url_parsing.origin("--url", url)
-    except BadSetting as error:
+        origin = url_parsing.parse_origin("--url", url)
+    except InvalidSetting as error:
         raise SetupError(str(error)) from None
     if not origin.startswith("https://"):
         raise SetupError("--url must be an https:// address: the proxy in front speaks HTTPS only")
@@ -56,12 +56,12 @@ def address(url: str) -> str:
     return origin
 
 
-def redis_server(url: str, *, on_command_line: bool) -> None:
+def check_redis(url: str, *, on_command_line: bool) -> None:
     """Check that Redis responds, and that its password was not given on the command line."""
     try:
-        parts = url_parsing.server("REDIS_URL", url, "redis", "rediss")
-        normalized_url = url_parsing.redis_url(url)
-    except BadSetting as error:
+        parts = url_parsing.parse_server_url("REDIS_URL", url, "redis", "rediss")
+        normalized_url = url_parsing.normalize_redis_url(url)
+    except InvalidSetting as error:
         raise SetupError(str(error)) from None
     if on_command_line and parts.password:
         raise SetupError("others can read a command line: set REDIS_URL in the environment")
@@ -75,16 +75,16 @@ def redis_server(url: str, *, on_command_line: bool) -> None:
         raise SetupError(f"Redis ({location}) does not answer: {error}") from None
 
 
-def settings(values: Mapping[str, str]) -> None:
+def check_settings(values: Mapping[str, str]) -> None:
     """Add `values` to this process's environment, and check that the Django settings accept them."""
     os.environ.update(values)
     try:
         import_module(values["DJANGO_SETTINGS_MODULE"])
-    except BadSetting as error:
+    except InvalidSetting as error:
         raise SetupError(str(error)) from None
 
 
-def port(number: int, host: str, response_key: str) -> None:
+def check_port(number: int, host: str, response_key: str) -> None:
     """Check that the port is free, or that this same coordinator is already listening on it."""
     with socket.socket() as probe:
         # The web server sets this option too, so connections that are still closing do not block the port.
@@ -93,7 +93,7 @@ def port(number: int, host: str, response_key: str) -> None:
             probe.bind(("127.0.0.1", number))
         except OSError as error:
             own_key = SigningKey(bytes.fromhex(response_key)).verify_key.encode().hex()
-            if smoke_test.response_key(number, host) != own_key:
+            if smoke_test.fetch_response_key(number, host) != own_key:
                 raise SetupError(
                     f"port {number} of 127.0.0.1: {error.strerror}; choose another --port"
                 ) from None

@@ -11,15 +11,15 @@ from pathlib import Path
 import urllib3
 from urllib3.exceptions import HTTPError
 
-from quickstart.processes import ProcessDied, Processes
+from quickstart.processes import ProcessDied, ProcessSupervisor
 from quorate.setup import systemd_units
 from quorate.setup.errors import SetupError
 
 # This allows two Python processes to import all of Django on a small, busy machine.
-_PATIENCE_S = 90.0
+_READY_TIMEOUT_S = 90.0
 
 
-def systemd_runs() -> bool:
+def is_systemd_running() -> bool:
     """Return whether this machine was booted with systemd (see sd_booted(3))."""
     return Path("/run/systemd/system").is_dir()
 
@@ -42,26 +42,26 @@ def systemctl(*arguments: str) -> None:
 
 
 @contextmanager
-def started(environment: Mapping[str, str], port: int) -> Iterator[Processes]:
+def run_processes(environment: Mapping[str, str], port: int) -> Iterator[ProcessSupervisor]:
     """Run the coordinator's processes as children of this process for the duration of the block."""
     with tempfile.TemporaryDirectory(prefix="quorate-setup-") as folder:
-        processes = Processes(Path(folder))
+        processes = ProcessSupervisor(Path(folder))
         try:
             for name in systemd_units.PROCESSES:
-                processes.start(name, systemd_units.command(name, port), environment)
+                processes.start(name, systemd_units.process_command(name, port), environment)
             yield processes
         finally:
             processes.stop()
 
 
-def await_ready(port: int, host: str, processes: Processes | None) -> None:
+def wait_until_ready(port: int, host: str, processes: ProcessSupervisor | None) -> None:
     """Wait until /readyz reports that the coordinator and its background jobs are ready.
 
     `processes` is None if this process did not start them. Raises SetupError if one of them exits or the wait
     times out.
     """
-    deadline = time.monotonic() + _PATIENCE_S
-    while (response := _ask(port, host, "/readyz?jobs=1")) is None or response[0] != 200:
+    deadline = time.monotonic() + _READY_TIMEOUT_S
+    while (response := _get_json(port, host, "/readyz?jobs=1")) is None or response[0] != 200:
         if processes is not None:
             try:
                 processes.check()
@@ -73,18 +73,18 @@ def await_ready(port: int, host: str, processes: Processes | None) -> None:
             )
             detail = "it does not answer" if response is None else f"it says {json.dumps(response[1])}"
             raise SetupError(
-                f"the site is not ready after {_PATIENCE_S:.0f} s: {detail}. To see more: {logs}"
+                f"the site is not ready after {_READY_TIMEOUT_S:.0f} s: {detail}. To see more: {logs}"
             )
         time.sleep(0.2)
 
 
-def response_key(port: int, host: str) -> str | None:
+def fetch_response_key(port: int, host: str) -> str | None:
     """Return the response signing public key of the coordinator on `port`, or None if none responds."""
-    response = _ask(port, host, "/.well-known/quorate-response-key")
+    response = _get_json(port, host, "/.well-known/quorate-response-key")
     return None if response is None else str(response[1].get("public_key"))
 
 
-def _ask(port: int, host: str, path: str) -> tuple[int, dict[str, object]] | None:
+def _get_json(port: int, host: str, path: str) -> tuple[int, dict[str, object]] | None:
     """Return the status and JSON body of a GET to the local coordinator, or None if the request fails."""
     try:
         with urllib3.PoolManager(retries=False) as pool:

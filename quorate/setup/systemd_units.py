@@ -70,38 +70,38 @@ WantedBy=quorate.target
 """
 
 
-def command(process: str, port: int) -> tuple[str, ...]:
+def process_command(process: str, port: int) -> tuple[str, ...]:
     """Return the command line of the web, worker or beat process."""
     return (*product.command_line(process), *(("--port", str(port)) if process == "web" else ()))
 
 
-def write_all(folder: Path, environment: Path, port: int) -> None:
+def write_units(folder: Path, environment: Path, port: int) -> None:
     """Write the target and one service per process to `folder`. Raises EnvironmentFileError."""
     for name, description in PROCESSES.items():
         text = _SERVICE.format(
             name=name,
             what=description,
-            environment=systemd_quoting.escaped(str(environment)),
-            command=systemd_quoting.command_line(command(name, port)),
+            environment=systemd_quoting.escape_specifiers(str(environment)),
+            command=systemd_quoting.format_exec_start(process_command(name, port)),
         )
         write(folder / f"quorate-{name}.service", text, mode=0o644)
     write(folder / TARGET, _TARGET, mode=0o644)
 
 
-def read(folder: Path, process: str) -> list[str]:
+def read_exec_start(folder: Path, process: str) -> list[str]:
     """Return the command line in the unit of `process`, or an empty list if there is no unit."""
     unit = folder / f"quorate-{process}.service"
     match = re.search(r"^ExecStart=(.*)$", unit.read_text(), re.MULTILINE) if unit.exists() else None
-    return systemd_quoting.read_command_line(match[1]) if match else []
+    return systemd_quoting.parse_exec_start(match[1]) if match else []
 
 
-def known_port(folder: Path) -> int | None:
+def find_configured_port(folder: Path) -> int | None:
     """Return the web port that an earlier setup wrote to the unit, or None."""
-    arguments = read(folder, "web")
+    arguments = read_exec_start(folder, "web")
     return int(arguments[arguments.index("--port") + 1]) if "--port" in arguments else None
 
 
-def hidden_program() -> Path | None:
+def find_hidden_program() -> Path | None:
     """Return the path of the `quorate` program if the sandbox would hide it from a service, else None."""
     program = Path(product.command_line("web")[0]).resolve()
     return program if any(program.is_relative_to(folder) for folder in _HIDDEN) else None

@@ -14,15 +14,15 @@ from vaults.selectors import parse_id
 from wire import user_token
 from wire.user_token import Issuer, TokenError, UserToken
 
-_BACKUP = "quorate/backup"
-_BACKUP_S = 60
+_BACKUP_ISSUER = "quorate/backup"
+_BACKUP_TOKEN_LIFETIME_S = 60
 # These codes are distinguished only in the log, so that an unauthenticated client cannot learn which
 # environments and issuers exist.
-_NOT_KNOWN = ("unknown_environment", "unknown_issuer", "bad_signature")
+_CONCEALED_CODES = ("unknown_environment", "unknown_issuer", "bad_signature")
 
 
 @dataclass(frozen=True)
-class Caller:
+class WalletCaller:
     """An authenticated wallet user. `text` is the raw token, which the wallet signer verifies again (R32)."""
 
     environment: Environment
@@ -38,12 +38,16 @@ class Caller:
 
         It is valid for one minute, and never longer than the user's own token.
         """
-        claims = {"environment_id": str(self.environment.pk), "sub": self.token.subject, "iss": _BACKUP}
-        expires = min(int(time.time()) + _BACKUP_S, self.token.expires)
+        claims = {
+            "environment_id": str(self.environment.pk),
+            "sub": self.token.subject,
+            "iss": _BACKUP_ISSUER,
+        }
+        expires = min(int(time.time()) + _BACKUP_TOKEN_LIFETIME_S, self.token.expires)
         return jwt.encode({**claims, "jti": uuid4().hex, "exp": expires}, _backup_key(), algorithm="HS256")
 
 
-def authenticate(text: str) -> Caller:
+def authenticate(text: str) -> WalletCaller:
     """Verify a user's bearer token and return the caller. Raises `WalletError` 401."""
     try:
         key = parse_id(user_token.claimed_environment(text))
@@ -55,22 +59,22 @@ def authenticate(text: str) -> Caller:
             Issuer(issuer_key.issuer, issuer_key.algorithm, issuer_key.public_key, issuer_key.audience)
             for issuer_key in environment.issuer_keys.all()
         ]
-        return Caller(environment, user_token.verify(text, issuers, now=int(time.time())), text)
+        return WalletCaller(environment, user_token.verify(text, issuers, now=int(time.time())), text)
     except TokenError as error:
         unknown = "is signed by no issuer of an environment here"
-        reason = unknown if error.code in _NOT_KNOWN else str(error)
+        reason = unknown if error.code in _CONCEALED_CODES else str(error)
         raise WalletError(401, error.code, f"the token {reason}") from None
 
 
-def authenticate_backup(text: str) -> Caller:
-    """Authenticate a token from `Caller.backup_token` or a user token. Raises `WalletError` 401."""
+def authenticate_backup(text: str) -> WalletCaller:
+    """Authenticate a token from `WalletCaller.backup_token` or a user token. Raises `WalletError` 401."""
     try:
-        claims = jwt.decode(text, _backup_key(), algorithms=["HS256"], issuer=_BACKUP)
+        claims = jwt.decode(text, _backup_key(), algorithms=["HS256"], issuer=_BACKUP_ISSUER)
     except jwt.InvalidTokenError:
         return authenticate(text)
     environments = Environment.objects.select_related("organisation", "signer")
     token = UserToken(claims["environment_id"], claims["sub"], claims["jti"], claims["exp"])
-    return Caller(environments.get(pk=token.environment_id), token, text)
+    return WalletCaller(environments.get(pk=token.environment_id), token, text)
 
 
 def _backup_key() -> bytes:

@@ -12,23 +12,23 @@ from quorate.waas.models import Environment
 from vaults.errors import invalid
 from wire.user_token import Issuer
 
-NAME = "quorate/test-issuer"
+ISSUER_NAME = "quorate/test-issuer"
 
 
-def issuer() -> Issuer:
+def get_issuer() -> Issuer:
     """Return the test issuer. Raises `ServiceError` if the settings have no test issuer key."""
-    public_key = _key().public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
-    return Issuer(NAME, "EdDSA", public_key.decode())
+    public_key = _signing_key().public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+    return Issuer(ISSUER_NAME, "EdDSA", public_key.decode())
 
 
-def token(*, environment: Environment, subject: str, lifetime_s: int) -> str:
+def issue_token(*, environment: Environment, subject: str, lifetime_s: int) -> str:
     """Sign a token for the user `subject`. Raises `ServiceError` if the settings have no test issuer key."""
     now = int(time.time())
-    claims = {"iss": NAME, "sub": subject, "jti": uuid4().hex, "iat": now, "exp": now + lifetime_s}
-    return jwt.encode({**claims, "environment_id": str(environment.pk)}, _key(), algorithm="EdDSA")
+    claims = {"iss": ISSUER_NAME, "sub": subject, "jti": uuid4().hex, "iat": now, "exp": now + lifetime_s}
+    return jwt.encode({**claims, "environment_id": str(environment.pk)}, _signing_key(), algorithm="EdDSA")
 
 
-def _key() -> Ed25519PrivateKey:
+def _signing_key() -> Ed25519PrivateKey:
     seed = settings.QUORATE["WALLET_TEST_ISSUER_KEY"]
     if seed is None:
         raise invalid("test-issuer", "exists on embedded sites only: name an issuer of your own")

@@ -11,11 +11,11 @@ from django.db import models
 from django.db.models import F, Q
 from django.utils import timezone
 
-from chains.wallet_chains import Chain, chain_named
+from chains.wallet_chains import WalletChain, get_wallet_chain
 from vaults.models import Node, Organisation
 from wire.room import MAX_PARTY_ID
 from wire.user_token import ALGORITHMS, MAX_ID
-from wire.wallet_order import Operation
+from wire.wallet_order import WalletOperation
 
 
 class Environment(models.Model):
@@ -86,9 +86,9 @@ class Wallet(models.Model):
     exported_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
-    def on_chain(self, address_type: str = "") -> Chain:
+    def on_chain(self, address_type: str = "") -> WalletChain:
         """Return the rules by which the wallet's chain uses the key. Raises `ChainError`."""
-        return chain_named(self.chain, address_type or self.address_type, imported=self.imported)
+        return get_wallet_chain(self.chain, address_type or self.address_type, imported=self.imported)
 
     def __str__(self) -> str:
         return self.address or str(self.id)
@@ -201,7 +201,7 @@ class Ceremony(models.Model):
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     wallet = models.ForeignKey(Wallet, on_delete=models.PROTECT, related_name="ceremonies")
     signer = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
-    operation = models.CharField(max_length=8, choices=[(each.value, each.value) for each in Operation])
+    operation = models.CharField(max_length=8, choices=[(each.value, each.value) for each in WalletOperation])
     share_set = models.ForeignKey(
         ShareSet, null=True, blank=True, on_delete=models.PROTECT, related_name="ceremonies"
     )

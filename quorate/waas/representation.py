@@ -8,14 +8,14 @@ from typing import Any
 
 from chains.wallet_chains import TAPROOT
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
-from quorate.waas.share_layouts import layout_of, name_of
+from quorate.waas.share_layouts import layout_name, layout_of
 
 Json = dict[str, Any]
 # The chain names in Dynamic's credentials, which are CAIP-2 namespaces where these exist.
 _CHAINS = {"EVM": "eip155", "TEMPO": "tempo", "SVM": "solana", "BTC": "bip122"}
 
 
-def opened(ceremony: Ceremony) -> Json:
+def serialize_room(ceremony: Ceremony) -> Json:
     """Serialize a ceremony whose room the wallet signer has joined.
 
     `shareSetId` is the share set that the ceremony creates, or null if it creates none.
@@ -32,7 +32,7 @@ def opened(ceremony: Ceremony) -> Json:
     }
 
 
-def completed(ceremony: Ceremony) -> Json:
+def serialize_completion(ceremony: Ceremony) -> Json:
     """Serialize the data of the event that is sent when a ceremony has succeeded."""
     share_set = ceremony.new_set or ceremony.share_set
     return {
@@ -43,14 +43,14 @@ def completed(ceremony: Ceremony) -> Json:
     }
 
 
-def progress(ceremony: Ceremony) -> Json:
+def serialize_ceremony(ceremony: Ceremony) -> Json:
     """Serialize a ceremony with its status. Dynamic's API has no such resource."""
     return {
-        **opened(ceremony),
+        **serialize_room(ceremony),
         "operation": ceremony.operation,
         "state": ceremony.state,
-        "expiresAt": _time(ceremony.expires_at),
-        "endedAt": _time(ceremony.ended_at) if ceremony.ended_at else None,
+        "expiresAt": _format_time(ceremony.expires_at),
+        "endedAt": _format_time(ceremony.ended_at) if ceremony.ended_at else None,
         "code": ceremony.code,
         "error": ceremony.detail,
         "failedParty": ceremony.failed_party or None,
@@ -59,7 +59,7 @@ def progress(ceremony: Ceremony) -> Json:
     }
 
 
-def settings_of(wallet: Wallet) -> Json:
+def serialize_settings(wallet: Wallet) -> Json:
     return {
         "hasDeniedDelegatedAccess": wallet.denies_delegated_access,
         "shouldRefreshOnNextSignOn": False,
@@ -68,22 +68,22 @@ def settings_of(wallet: Wallet) -> Json:
     }
 
 
-def user_with(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> Json:
+def serialize_user(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> Json:
     """Serialize a user, with the given wallets as verified credentials."""
     return {
         "id": user_id,
         "projectEnvironmentId": environment_id,
-        "verifiedCredentials": [_credential(each) for each in wallets],
+        "verifiedCredentials": [_serialize_credential(each) for each in wallets],
     }
 
 
-def _credential(wallet: Wallet) -> Json:
+def _serialize_credential(wallet: Wallet) -> Json:
     # Dynamic's generated API client reads the snake_case names, and its wallet SDK reads the camelCase names.
     aliased = {
         # Dynamic's clients recognize embedded wallets by this name.
         ("wallet_name", "walletName"): "dynamicwaas",
         ("wallet_provider", "walletProvider"): "embeddedWallet",
-        ("wallet_properties", "walletProperties"): _properties(wallet),
+        ("wallet_properties", "walletProperties"): _serialize_properties(wallet),
     }
     return {
         "id": str(wallet.pk),
@@ -95,7 +95,7 @@ def _credential(wallet: Wallet) -> Json:
     }
 
 
-def _properties(wallet: Wallet) -> Json:
+def _serialize_properties(wallet: Wallet) -> Json:
     active = list(wallet.share_sets.filter(state=ShareSetState.ACTIVE).exclude(type=ShareSetType.SERVER))
     primary = next((each for each in active if each.type == ShareSetType.ROOT_USER), None)
     path = wallet.on_chain().path
@@ -105,19 +105,21 @@ def _properties(wallet: Wallet) -> Json:
         "derivationPath": json.dumps({str(index): step for index, step in enumerate(path)}) if path else "",
         **({"addressType": wallet.address_type or TAPROOT} if wallet.chain == "BTC" else {}),
         "version": "V3",
-        "settings": settings_of(wallet),
-        **(_share_set(primary) if primary else {}),
-        "keyShares": [key_share(each) for each in primary.backups.all()] if primary else [],
+        "settings": serialize_settings(wallet),
+        **(_serialize_share_set(primary) if primary else {}),
+        "keyShares": [serialize_key_share(each) for each in primary.backups.all()] if primary else [],
         "otherShareSets": [
-            {**_share_set(each), "createdAt": _time(each.created_at)} for each in active if each != primary
+            {**_serialize_share_set(each), "createdAt": _format_time(each.created_at)}
+            for each in active
+            if each != primary
         ],
     }
 
 
-def _share_set(share_set: ShareSet) -> Json:
+def _serialize_share_set(share_set: ShareSet) -> Json:
     """Serialize a share set. `thresholdSignatureScheme` is included only if Dynamic has a name for it."""
     layout = layout_of(share_set)
-    name = name_of(layout)
+    name = layout_name(layout)
     return {
         "shareSetId": str(share_set.pk),
         "shareSetType": share_set.type,
@@ -127,7 +129,7 @@ def _share_set(share_set: ShareSet) -> Json:
     }
 
 
-def key_share(backup: Backup, stored: StoredShare | None = None) -> Json:
+def serialize_key_share(backup: Backup, stored: StoredShare | None = None) -> Json:
     """Serialize a backup record, with the client's encrypted share if `stored` is given."""
     return {
         "id": str(backup.pk),
@@ -139,5 +141,5 @@ def key_share(backup: Backup, stored: StoredShare | None = None) -> Json:
     }
 
 
-def _time(moment: datetime) -> str:
+def _format_time(moment: datetime) -> str:
     return moment.isoformat().replace("+00:00", "Z")

@@ -5,12 +5,12 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
-from quorate.waas.authentication import Caller
+from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import malformed, not_active, not_found
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
 
 # EVM and native SegWit addresses are case-insensitive. All other addresses are case-sensitive.
-_ANY_CASE = ("0x", "bc1")
+_CASE_INSENSITIVE_PREFIXES = ("0x", "bc1")
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
@@ -21,36 +21,36 @@ def parse_uuid(text: str, field: str) -> UUID:
     return UUID(text)
 
 
-def own_wallet(caller: Caller, wallet_id: str) -> Wallet:
+def get_wallet(caller: WalletCaller, wallet_id: str) -> Wallet:
     """Return the caller's wallet with this id.
 
     Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's (A01).
     """
-    return _one(own_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
+    return _first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
 
 
-def wallet_at(caller: Caller, address: str) -> Wallet:
+def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
     """Return the caller's wallet with this address or payment URI. Raises `WalletError` 404."""
     # Accept URIs such as bitcoin:BC1Q...?amount=1 and ethereum:0x...@1. PostgreSQL rejects U+0000.
     text = re.split("[?@]", address.rpartition(":")[2])[0].strip().replace("\x00", " ")[:100]
-    lookup = "iexact" if text.lower().startswith(_ANY_CASE) else "exact"
-    return _one(own_wallets(caller).filter(**{f"address__{lookup}": text}))
+    lookup = "iexact" if text.lower().startswith(_CASE_INSENSITIVE_PREFIXES) else "exact"
+    return _first_or_404(caller_wallets(caller).filter(**{f"address__{lookup}": text}))
 
 
-def own_wallets(caller: Caller) -> "QuerySet[Wallet]":
+def caller_wallets(caller: WalletCaller) -> "QuerySet[Wallet]":
     """Return the caller's wallets, with their user preloaded."""
     wallets = Wallet.objects.filter(user__environment=caller.environment, user__subject=caller.token.subject)
     return wallets.select_related("user")
 
 
-def _one(wallets: "QuerySet[Wallet]") -> Wallet:
+def _first_or_404(wallets: "QuerySet[Wallet]") -> Wallet:
     wallet = wallets.first()
     if wallet is None:
         raise not_found("wallet")
     return wallet
 
 
-def key_shares(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, StoredShare | None]]:
+def list_backups(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, StoredShare | None]]:
     """Return the backups of the wallet's active share sets, each with its stored ciphertext, if any.
 
     `ids` restricts the result to backups with these ids or external ids. None selects all backups.
@@ -64,7 +64,7 @@ def key_shares(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, Stor
     ]
 
 
-def active_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
+def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
     """Return the active share set with this id, or the user's own active set if no id is given.
 
     Raises `WalletError` 400 for a malformed id, 404 for a set of another wallet, and 422 wallet_not_active.
@@ -83,7 +83,7 @@ def active_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
     return share_set
 
 
-def own_ceremony(caller: Caller, room_id: str) -> Ceremony:
+def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
     """Return the caller's ceremony in this room. Raises `WalletError` 400 or 404."""
     ceremonies = Ceremony.objects.filter(
         wallet__user__environment=caller.environment, wallet__user__subject=caller.token.subject

@@ -7,7 +7,7 @@ from quorate.waas.errors import WalletError
 from quorate.waas.models import ShareSet
 
 
-class Layout(NamedTuple):
+class ShareLayout(NamedTuple):
     """The number of shares that are needed (`threshold`), and that `client` and `server` each hold."""
 
     threshold: int
@@ -19,24 +19,24 @@ class Layout(NamedTuple):
         return self.client + self.server
 
 
-NAMED = {
-    "TWO_OF_TWO": Layout(2, 1, 1),
-    "TWO_OF_THREE": Layout(2, 2, 1),
-    "THREE_OF_FIVE": Layout(3, 3, 2),
+NAMED_LAYOUTS = {
+    "TWO_OF_TWO": ShareLayout(2, 1, 1),
+    "TWO_OF_THREE": ShareLayout(2, 2, 1),
+    "THREE_OF_FIVE": ShareLayout(3, 3, 2),
 }
-DEFAULT = "TWO_OF_TWO"
+DEFAULT_LAYOUT = "TWO_OF_TWO"
 
 
-def layout_of(share_set: ShareSet) -> Layout:
-    return Layout(share_set.threshold, share_set.client_shares, share_set.server_shares)
+def layout_of(share_set: ShareSet) -> ShareLayout:
+    return ShareLayout(share_set.threshold, share_set.client_shares, share_set.server_shares)
 
 
-def name_of(layout: Layout) -> str | None:
+def layout_name(layout: ShareLayout) -> str | None:
     """Return Dynamic's name for a layout, or None if it has none."""
-    return next((name for name, each in NAMED.items() if each == layout), None)
+    return next((name for name, each in NAMED_LAYOUTS.items() if each == layout), None)
 
 
-def check(layout: Layout, client_ids: list[str]) -> Layout:
+def validate_layout(layout: ShareLayout, client_ids: list[str]) -> ShareLayout:
     """Return the layout if it is valid and has one client share per id. Raises `WalletError` otherwise."""
     if not (1 <= layout.server < layout.threshold <= layout.size <= MAX_PARTICIPANTS):
         message = "the server holds at least one share and fewer than the threshold, which all shares reach"

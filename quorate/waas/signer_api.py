@@ -6,10 +6,10 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from quorate.runtime import long_poll, pubsub
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from quorate.waas import signer_sync
 from quorate.waas.services.start_ceremony import signer_key
-from tss.nodes.http_views import read_call, refusal
+from tss.nodes.http_views import build_error_response, parse_node_request
 from vaults.errors import ServiceError
 
 
@@ -17,20 +17,20 @@ from vaults.errors import ServiceError
 async def sync(request: HttpRequest) -> HttpResponse:
     """Store a wallet signer's reports and return its new work, waiting for work if the signer asks to."""
     try:
-        node_request = read_call(request)
+        node_request = parse_node_request(request)
         key = signer_key(node_request.node_id)
         # Subscribe before reading the rows, so that no notification is missed in between.
         async with pubsub.subscribe(key) as subscription:
-            stored = await in_thread(lambda: signer_sync.take(node_request))
-            work = await long_poll.wait(
-                await in_thread(stored.read),
-                stored.read,
+            stored = await run_in_thread(lambda: signer_sync.store_reports(node_request))
+            work = await long_poll.run_long_poll(
+                await run_in_thread(stored.read_work),
+                stored.read_work,
                 caller=key,
-                doorbell=subscription,
+                subscription=subscription,
                 wait_ms=stored.wait_ms,
             )
     except ServiceError as error:
-        return refusal(error)
+        return build_error_response(error)
     return JsonResponse(
         {
             "ceremonies": work.ceremonies,

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 from mpc.certificate import MAX_CERTIFICATE_BYTES
 from quorate.waas.models import Ceremony, ShareSet, ShareSetState
 from quorate.waas.services import outcomes
-from quorate.waas.services.outcomes import ReportRefused
+from quorate.waas.services.outcomes import InvalidReportError
 from tss.nodes import handlers
 from vaults.errors import invalid
 from vaults.models import Node
 from vaults.selectors import parse_id
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
 from wire.room import MAX_PARTY_ID
 
@@ -24,7 +24,7 @@ JOINED, SUCCEEDED, FAILED = "joined", "succeeded", "failed"
 
 
 @dataclass(frozen=True)
-class News:
+class WalletSignerWork:
     """The work for a wallet signer: ceremonies to join, and newly activated share sets. Falsy when empty."""
 
     ceremonies: list[Json] = field(default_factory=list)
@@ -35,7 +35,7 @@ class News:
 
 
 @dataclass(frozen=True)
-class SignerCall:
+class WalletSignerSync:
     """A sync request whose reports have been stored. `running` lists the ceremonies that the signer knows."""
 
     node: Node
@@ -43,13 +43,13 @@ class SignerCall:
     wait_ms: int
     errors: list[Json]
 
-    def read(self) -> News:
+    def read_work(self) -> WalletSignerWork:
         """Return the ceremonies and activations that the signer has not seen yet."""
-        waiting = Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING)
+        waiting = Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING_STATES)
         sets = ShareSet.objects.filter(
             state=ShareSetState.ACTIVE, wallet__user__environment__signer=self.node
         )
-        return News(
+        return WalletSignerWork(
             [
                 {
                     "ceremony_id": str(each.pk),
@@ -70,40 +70,40 @@ class SignerCall:
         )
 
 
-def take(request: handlers.Call) -> SignerCall:
+def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     """Authenticate a sync request and store its reports. An invalid report does not affect the others.
 
     Raises `ServiceError` 2006, 2023 or 2024.
     """
     node = handlers.authenticate(request)
     try:
-        fields = Fields(handlers.parse_body(request), "body")
+        fields = FieldReader(handlers.parse_body(request), "body")
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
         running = fields.texts("running", max_length=MAX_WALLET_ITEMS)
-        activated = fields.hexes("activated", 32, max_length=MAX_WALLET_ITEMS)
+        activated = fields.hex_list("activated", 32, max_length=MAX_WALLET_ITEMS)
         reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
         fields.end()
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
-    handlers.seen(node, software)
+    handlers.update_last_seen(node, software)
     signer_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
     signer_sets.filter(certificate_hash__in=[each.hex() for each in activated]).update(activation_token="")
     errors = []
     for position, item in enumerate(reports):
         try:
-            _report(node, Fields(item, f"reports[{position}]"))
-        except (WireError, ReportRefused) as error:
+            _store_report(node, FieldReader(item, f"reports[{position}]"))
+        except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
-    return SignerCall(node, tuple(each for each in running if parse_id(each)), wait_ms, errors)
+    return WalletSignerSync(node, tuple(each for each in running if parse_id(each)), wait_ms, errors)
 
 
-def _report(node: Node, fields: Fields) -> None:
+def _store_report(node: Node, fields: FieldReader) -> None:
     key = parse_id(fields.identifier("ceremony_id"))
     state = fields.text("state", choices=(JOINED, SUCCEEDED, FAILED))
     server_ids = list(fields.texts("server_ids", max_length=100))
     new_server_ids = list(fields.texts("new_server_ids", max_length=100))
-    certificate = _base64(fields)
+    certificate = _parse_certificate(fields)
     code = fields.text("code", max_length=MAX_CODE, empty=True)
     detail = fields.text("detail", max_length=MAX_REASON, empty=True)
     party = fields.text("party", max_length=MAX_PARTY_ID, empty=True)
@@ -111,16 +111,16 @@ def _report(node: Node, fields: Fields) -> None:
     ceremonies = Ceremony.objects.filter(signer=node).select_related("wallet", "new_set")
     ceremony = ceremonies.filter(pk=key).first() if key else None
     if ceremony is None:
-        raise ReportRefused("this signer has no such ceremony")
+        raise InvalidReportError("this signer has no such ceremony")
     if state == JOINED:
-        outcomes.joined(ceremony=ceremony, server_ids=server_ids, new_server_ids=new_server_ids)
+        outcomes.record_joined(ceremony=ceremony, server_ids=server_ids, new_server_ids=new_server_ids)
     elif state == SUCCEEDED:
-        outcomes.succeeded(ceremony=ceremony, certificate=certificate)
+        outcomes.record_success(ceremony=ceremony, certificate=certificate)
     else:
-        outcomes.failed(ceremony=ceremony, code=code, detail=detail, party=party)
+        outcomes.record_failure(ceremony=ceremony, code=code, detail=detail, party=party)
 
 
-def _base64(fields: Fields) -> bytes:
+def _parse_certificate(fields: FieldReader) -> bytes:
     text = fields.text("certificate", max_length=4 * MAX_CERTIFICATE_BYTES // 3 + 4, empty=True)
     try:
         return b64decode(text, validate=True)

@@ -9,4 +9,4 @@ from quorate.waas.services import outcomes
 def sweep() -> None:
     """Expire overdue ceremonies and pending share sets, and delete old ceremonies."""
     outcomes.expire()
-    outcomes.forget_old()
+    outcomes.delete_old_ceremonies()

@@ -1,6 +1,6 @@
 """All webhook event types with their descriptions, as listed by GET /v2/webhooks/events/definitions."""
 
-COMPATIBLE = {
+COBO_EVENT_TYPES = {
     "wallets.mpc.tss_request.created": "A TSS request was created.",
     "wallets.mpc.tss_request.updated": "A TSS request changed.",
     "wallets.mpc.tss_request.succeeded": "A TSS request succeeded.",
@@ -9,7 +9,7 @@ COMPATIBLE = {
     "mpc_vaults.updated": "A vault was renamed, or got its root keys.",
     "mpc_vaults.deleted": "A vault was deleted. No call of this service does that.",
 }
-NATIVE = {
+NATIVE_EVENT_TYPES = {
     "quorate.tss_request.created": "A request of a type that only this service has was created.",
     "quorate.tss_request.updated": "Such a request changed.",
     "quorate.tss_request.succeeded": "Such a request succeeded.",
@@ -41,4 +41,4 @@ NATIVE = {
     "quorate.wallet.exported": "A wallet's whole key was asked for; somebody may know it from now on.",
     "quorate.webhook_endpoint.disabled": "The service stopped delivering to an endpoint.",
 }
-ALL = COMPATIBLE | NATIVE
+EVENT_TYPES = COBO_EVENT_TYPES | NATIVE_EVENT_TYPES

@@ -18,7 +18,7 @@ from quorate.webhooks import delivery_worker
 logger = logging.getLogger(__name__)
 
 
-class _Rung(Enum):
+class _DispatchState(Enum):
     """Whether an endpoint needs one delivery run, or was dispatched again and needs another run after it."""
 
     ONCE = 1
@@ -26,15 +26,15 @@ class _Rung(Enum):
 
 
 _lock = threading.Lock()
-_rung: dict[uuid.UUID, _Rung] = {}
+_dispatched: dict[uuid.UUID, _DispatchState] = {}
 _threads: ThreadPoolExecutor | None = None
 
 
 def dispatch(endpoint_id: uuid.UUID) -> None:
     """Queue a delivery run for the endpoint. If a run is already queued or active, run once more after it."""
     with _lock:
-        if endpoint_id in _rung:
-            _rung[endpoint_id] = _Rung.AGAIN
+        if endpoint_id in _dispatched:
+            _dispatched[endpoint_id] = _DispatchState.AGAIN
         else:
             _submit(endpoint_id)
 
@@ -44,7 +44,7 @@ def _submit(endpoint_id: uuid.UUID) -> None:
     global _threads
     if _threads is None:
         _threads = ThreadPoolExecutor(settings.QUORATE["WEBHOOK_COURIERS"], thread_name_prefix="courier")
-    _rung[endpoint_id] = _Rung.ONCE
+    _dispatched[endpoint_id] = _DispatchState.ONCE
     _threads.submit(_run, endpoint_id)
 
 
@@ -52,13 +52,13 @@ def _run(endpoint_id: uuid.UUID) -> None:
     """Perform one delivery run, and queue the endpoint again if it has more work."""
     more = False
     try:
-        more = delivery_worker.serve(endpoint_id)
+        more = delivery_worker.deliver_to_endpoint(endpoint_id)
     except Exception:
         logger.exception("endpoint %s could not be served", endpoint_id)
     with _lock:
-        again = more or _rung[endpoint_id] is _Rung.AGAIN
+        again = more or _dispatched[endpoint_id] is _DispatchState.AGAIN
         # A process that is shutting down takes no more work. The next process finds the rows.
         if again and threading.main_thread().is_alive():
             _submit(endpoint_id)
         else:
-            _rung.pop(endpoint_id, None)
+            _dispatched.pop(endpoint_id, None)

@@ -13,9 +13,9 @@ from django.utils import timezone
 from quorate.runtime import db_clock
 from quorate.runtime.leases import Lease
 from quorate.webhooks import outbox, smtp_errors
-from quorate.webhooks.http_client import Answer
+from quorate.webhooks.http_client import WebhookResponse
 from quorate.webhooks.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
-from quorate.webhooks.retries import next_try
+from quorate.webhooks.retries import next_retry_time
 from vaults.actors import Actor
 from vaults.models import Member, Role
 
@@ -26,30 +26,30 @@ _GONE = 410
 
 
 @dataclass(frozen=True)
-class Try:
+class AttemptResult:
     """The result of one delivery attempt.
 
-    `headers` are the request headers that were sent. `text` is the response body with secrets masked.
+    `headers` are the request headers that were sent. `masked_body` is the response body with secrets masked.
     """
 
     delivery: Delivery
     headers: dict[str, str]
-    answer: Answer
-    text: str = ""
+    response: WebhookResponse
+    masked_body: str = ""
 
     @property
     def success(self) -> bool:
-        return self.answer.status is not None and 200 <= self.answer.status < 300
+        return self.response.status is not None and 200 <= self.response.status < 300
 
 
-def record(lease: Lease[WebhookEndpoint], attempts: list[Try]) -> None:
+def record_attempts(lease: Lease[WebhookEndpoint], attempts: list[AttemptResult]) -> None:
     """Store the results of a batch, in which only the last attempt may have failed.
 
     Raises LeaseLost, and writes nothing, if another worker has taken over the endpoint.
     """
     now = db_clock.now()
     with transaction.atomic():
-        lease.hold()
+        lease.renew()
         endpoint = lease.row
         # The row is locked from here until the commit, so the status that is read now cannot change.
         endpoint.refresh_from_db(fields=["status", "failing_since"])
@@ -57,21 +57,23 @@ def record(lease: Lease[WebhookEndpoint], attempts: list[Try]) -> None:
         Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
         )
-        Attempt.objects.bulk_create(_log(attempt) for attempt in attempts)
+        Attempt.objects.bulk_create(_build_attempt_row(attempt) for attempt in attempts)
         last = attempts[-1]
         if delivered_ids and endpoint.failing_since is not None:
-            lease.mine().update(failing_since=None)
+            lease.fenced_row().update(failing_since=None)
             endpoint.failing_since = None
         if not last.success:
-            _failed(lease, last, now)
+            _handle_failure(lease, last, now)
 
 
-def _failed(lease: Lease[WebhookEndpoint], last: Try, now: datetime) -> None:
+def _handle_failure(lease: Lease[WebhookEndpoint], last: AttemptResult, now: datetime) -> None:
     """Schedule a retry or fail the delivery, and disable an endpoint that is gone or keeps failing."""
     delivery, endpoint = last.delivery, lease.row
     next_attempt_at = None
     if endpoint.status == EndpointStatus.ACTIVE:
-        next_attempt_at = next_try(tries=delivery.tries + 1, retry_after=last.answer.retry_after, now=now)
+        next_attempt_at = next_retry_time(
+            tries=delivery.tries + 1, retry_after=last.response.retry_after, now=now
+        )
     Delivery.objects.filter(pk=delivery.pk).update(
         status=DeliveryStatus.FAILED if next_attempt_at is None else DeliveryStatus.RETRYING,
         next_attempt_at=next_attempt_at,
@@ -81,8 +83,8 @@ def _failed(lease: Lease[WebhookEndpoint], last: Try, now: datetime) -> None:
         return
     since = endpoint.failing_since or now
     if endpoint.failing_since is None:
-        lease.mine().update(failing_since=now)
-    if last.answer.status == _GONE:
+        lease.fenced_row().update(failing_since=now)
+    if last.response.status == _GONE:
         _disable(endpoint, "it answered 410 Gone")
     elif now - since >= timedelta(seconds=settings.QUORATE["WEBHOOK_DISABLE_AFTER_S"]):
         _disable(endpoint, f"nothing could be delivered since {since:%Y-%m-%d %H:%M} UTC")
@@ -93,29 +95,29 @@ def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
     WebhookEndpoint.objects.filter(pk=endpoint.pk).update(
         status=EndpointStatus.INACTIVE, disabled_reason=reason, updated_at=timezone.now()
     )
-    give_up(endpoint)
+    fail_pending_deliveries(endpoint)
     organisation_id = str(endpoint.organisation_id)
     outbox.emit(
         organisation_id=organisation_id,
         type="quorate.webhook_endpoint.disabled",
         data={"data_type": "WebhookEndpoint", "endpoint_id": str(endpoint.pk), "reason": reason},
     )
-    transaction.on_commit(lambda: _mail(endpoint, reason), robust=True)
-    _SERVICE.did(
+    transaction.on_commit(lambda: _email_administrators(endpoint, reason), robust=True)
+    _SERVICE.record_audit_event(
         "webhook_endpoint.disabled", f"webhook_endpoint:{endpoint.pk}", {"reason": reason}, organisation_id
     )
 
 
-def give_up(endpoint: WebhookEndpoint) -> None:
+def fail_pending_deliveries(endpoint: WebhookEndpoint) -> None:
     """Mark an inactive endpoint's pending deliveries as failed. They can be resent after reactivation."""
     Delivery.objects.filter(endpoint=endpoint, status=DeliveryStatus.RETRYING).update(
         status=DeliveryStatus.FAILED, next_attempt_at=None
     )
 
 
-def _log(attempt: Try) -> Attempt:
+def _build_attempt_row(attempt: AttemptResult) -> Attempt:
     """Return the unsaved `Attempt` row for a result."""
-    response = attempt.answer
+    response = attempt.response
     failure = response.failure
     if not attempt.success and not failure:
         redirect = response.status is not None and 300 <= response.status < 400
@@ -125,13 +127,13 @@ def _log(attempt: Try) -> Attempt:
         request_headers=attempt.headers,
         success=attempt.success,
         response_status_code=response.status,
-        response_body=attempt.text,
+        response_body=attempt.masked_body,
         response_time=response.milliseconds,
         failure_reason=failure,
     )
 
 
-def _mail(endpoint: WebhookEndpoint, reason: str) -> None:
+def _email_administrators(endpoint: WebhookEndpoint, reason: str) -> None:
     """Tell the organisation's administrators by e-mail that the endpoint was disabled."""
     # The endpoint's URL is left out, because it may contain a token.
     text = (
@@ -145,4 +147,6 @@ def _mail(endpoint: WebhookEndpoint, reason: str) -> None:
         for address in addresses:
             send_mail("A webhook endpoint was disabled", text, None, [address])
     except OSError as error:  # The errors of smtplib are also OSErrors.
-        logger.warning("endpoint %s: no mail could be sent: %s", endpoint.pk, smtp_errors.trouble(error))
+        logger.warning(
+            "endpoint %s: no mail could be sent: %s", endpoint.pk, smtp_errors.describe_error(error)
+        )

@@ -21,11 +21,11 @@ from django.utils import timezone
 from quorate.runtime import db_clock
 from quorate.runtime.leases import Lease, LeaseLost
 from quorate.webhooks import representation
-from quorate.webhooks.delivery_results import Try, record
-from quorate.webhooks.http_client import Answer, Client
+from quorate.webhooks.delivery_results import AttemptResult, record_attempts
+from quorate.webhooks.http_client import WebhookClient, WebhookResponse
 from quorate.webhooks.models import Delivery, EndpointStatus, WebhookEndpoint
-from quorate.webhooks.signing import Signer, signer_of
-from quorate.webhooks.ssrf import Refused, target_of
+from quorate.webhooks.signing import WebhookSigner, build_signer
+from quorate.webhooks.ssrf import ForbiddenUrlError, parse_target
 
 logger = logging.getLogger(__name__)
 
@@ -40,81 +40,83 @@ _SLOW_MS = 2000
 _IDLE_S = 30.0
 
 
-def serve(endpoint_id: uuid.UUID) -> bool:
+def deliver_to_endpoint(endpoint_id: uuid.UUID) -> bool:
     """Send an endpoint's due deliveries for one time slice, and return whether more are due.
 
     Also return False if another worker holds the lease, because that worker checks again after releasing it.
     """
     try:
         active = WebhookEndpoint.objects.filter(pk=endpoint_id, status=EndpointStatus.ACTIVE)
-        lease = Lease.claim(active, seconds=lease_s())
+        lease = Lease.claim(active, seconds=lease_seconds())
         if lease is None:
             return False
         try:
-            _serve(lease)
+            _deliver_batches(lease)
         except LeaseLost as error:
             logger.warning("lease lost: %s", error)
             return False
         finally:
             lease.release()
         # Check again, because a worker that was notified while we held the lease has given up.
-        return due(endpoint_id).exists()
+        return due_deliveries(endpoint_id).exists()
     finally:
         connection.close()
 
 
-def due(endpoint_id: uuid.UUID) -> "QuerySet[Delivery]":
+def due_deliveries(endpoint_id: uuid.UUID) -> "QuerySet[Delivery]":
     """Return the endpoint's deliveries that are due now, oldest event first."""
-    rows = Delivery.objects.filter(endpoint=endpoint_id, next_attempt_at__lte=db_clock.stamp())
+    rows = Delivery.objects.filter(endpoint=endpoint_id, next_attempt_at__lte=db_clock.now_for_write())
     return rows.select_related("event").order_by("event_id")
 
 
-def release_all() -> None:
+def release_all_leases() -> None:
     """Release the leases of all endpoints. Call this only when no worker can be running."""
     WebhookEndpoint.objects.filter(leased_until__isnull=False).update(leased_until=None)
 
 
-def lease_s() -> float:
+def lease_seconds() -> float:
     """Return the lease duration in seconds: one delivery attempt plus the normal lease of a job."""
     seconds: float = settings.QUORATE["WEBHOOK_TIMEOUT_S"] + settings.QUORATE["JOB_LEASE_S"]
     return seconds
 
 
-def _serve(lease: Lease[WebhookEndpoint]) -> None:
+def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
     """Send and record batches until none is due, the time slice ends or the endpoint proves slow."""
     end = time.monotonic() + _SLICE_S
     # Stop between batches if the process is shutting down.
     while time.monotonic() < end and threading.main_thread().is_alive():
         endpoint = lease.row
-        batch = list(due(endpoint.pk)[:_BATCH])
+        batch = list(due_deliveries(endpoint.pk)[:_BATCH])
         if not batch or endpoint.status != EndpointStatus.ACTIVE:
             return
         connection.close()
-        attempts = _send(endpoint, batch)
-        record(lease, attempts)
-        if attempts[-1].answer.milliseconds > _SLOW_MS:
+        attempts = _send_batch(endpoint, batch)
+        record_attempts(lease, attempts)
+        if attempts[-1].response.milliseconds > _SLOW_MS:
             return
         endpoint.refresh_from_db()
 
 
-def _send(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[Try]:
+def _send_batch(endpoint: WebhookEndpoint, batch: list[Delivery]) -> list[AttemptResult]:
     """Send deliveries in order until one fails or the batch's time is up, and return the attempts."""
-    signer = signer_of(endpoint, timezone.now())
+    signer = build_signer(endpoint, timezone.now())
     end = time.monotonic() + _BATCH_S
-    attempts: list[Try] = []
+    attempts: list[AttemptResult] = []
     try:
-        client = _clients.take(endpoint)
-    except Refused as error:
-        return [Try(batch[0], {}, Answer(None, failure=f"not sent: the URL {error}"))]
+        client = _client_pool.acquire(endpoint)
+    except ForbiddenUrlError as error:
+        return [AttemptResult(batch[0], {}, WebhookResponse(None, failure=f"not sent: the URL {error}"))]
     for delivery in batch:
-        attempts.append(_try(client, signer, endpoint, delivery))
+        attempts.append(_attempt_delivery(client, signer, endpoint, delivery))
         if not attempts[-1].success or time.monotonic() >= end:
             break
-    _clients.give_back(endpoint, client)
+    _client_pool.release(endpoint, client)
     return attempts
 
 
-def _try(client: Client, signer: Signer, endpoint: WebhookEndpoint, delivery: Delivery) -> Try:
+def _attempt_delivery(
+    client: WebhookClient, signer: WebhookSigner, endpoint: WebhookEndpoint, delivery: Delivery
+) -> AttemptResult:
     """Sign and POST one delivery, and return the result."""
     payload = representation.payload(delivery.event, endpoint.url)
     body = json.dumps(payload, ensure_ascii=False, separators=(",", ":")).encode()
@@ -124,26 +126,26 @@ def _try(client: Client, signer: Signer, endpoint: WebhookEndpoint, delivery: De
         **signer.headers(event_id=str(delivery.event.event_id), body=body, now=timezone.now()),
     }
     response = client.post(body, headers)
-    return Try(delivery, headers, response, signer.masked(response.body))
+    return AttemptResult(delivery, headers, response, signer.mask_secrets(response.body))
 
 
 @dataclass
-class _Clients:
+class _ClientPool:
     """A pool of HTTP clients that keeps each endpoint's connection open between time slices."""
 
     _lock: threading.Lock = field(default_factory=threading.Lock)
-    _idle: dict[uuid.UUID, tuple[float, Client]] = field(default_factory=dict)
+    _idle: dict[uuid.UUID, tuple[float, WebhookClient]] = field(default_factory=dict)
 
-    def take(self, endpoint: WebhookEndpoint) -> Client:
+    def acquire(self, endpoint: WebhookEndpoint) -> WebhookClient:
         """Return a client for the endpoint, for the caller's exclusive use. Raises Refused."""
         with self._lock:
             pooled = self._idle.pop(endpoint.pk, None)
-        target = target_of(endpoint.url)
+        target = parse_target(endpoint.url)
         if pooled is not None and pooled[1].target == target:
             return pooled[1]
-        return Client(target, timeout=settings.QUORATE["WEBHOOK_TIMEOUT_S"])
+        return WebhookClient(target, timeout=settings.QUORATE["WEBHOOK_TIMEOUT_S"])
 
-    def give_back(self, endpoint: WebhookEndpoint, client: Client) -> None:
+    def release(self, endpoint: WebhookEndpoint, client: WebhookClient) -> None:
         """Return a client to the pool, and close the clients that have been idle for too long."""
         now = time.monotonic()
         with self._lock:
@@ -156,4 +158,4 @@ class _Clients:
             old_client.close()
 
 
-_clients = _Clients()
+_client_pool = _ClientPool()

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from django.db import connection
 from django.db.models import Q
 
-from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import OutboxEvent
 
 # One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
@@ -36,7 +36,7 @@ WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND pid <>
 """
 
 
-class Horizon:
+class CommitHorizon:
     """A tracker of the highest final sequence number, below which no new outbox event can appear."""
 
     def __init__(self) -> None:
@@ -58,7 +58,7 @@ class Horizon:
 
 
 @dataclass(frozen=True)
-class Batch:
+class EventBatch:
     """A batch of outbox events in sequence order.
 
     There are no other matching events up to the sequence number `reached`. `held` is true if further events
@@ -75,7 +75,9 @@ def newest_sequence() -> int:
     return OutboxEvent.objects.order_by("-sequence").values_list("sequence", flat=True).first() or 0
 
 
-def read(*, organisation_id: str, after: int, until: int, types: Collection[str], limit: int) -> Batch:
+def read_events(
+    *, organisation_id: str, after: int, until: int, types: Collection[str], limit: int
+) -> EventBatch:
     """Return one batch of an organisation's events with sequence numbers above `after` and up to `until`.
 
     `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
@@ -90,13 +92,15 @@ def read(*, organisation_id: str, after: int, until: int, types: Collection[str]
     )
     events = [each for each in candidates if each.sequence <= until]
     reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
-    return Batch(events, reached, held=len(events) < len(candidates))
+    return EventBatch(events, reached, held=len(events) < len(candidates))
 
 
-def named(types: Collection[str]) -> list[str]:
-    """Return the event types in the catalogue that `read` matches for the names and patterns in `types`."""
+def expand_event_types(types: Collection[str]) -> list[str]:
+    """Return the event types in the catalogue that `read_events` matches for the names and patterns in
+    `types`.
+    """
     families = tuple(each[:-1] for each in types if each.endswith(".*"))
-    return [each for each in ALL if not types or each in types or each.startswith(families)]
+    return [each for each in EVENT_TYPES if not types or each in types or each.startswith(families)]
 
 
 def _writers() -> frozenset[str]:

@@ -15,15 +15,15 @@ from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-from quorate.webhooks.ssrf import Address, Refused, Target, resolve
+from quorate.webhooks.ssrf import ForbiddenUrlError, IpAddress, WebhookTarget, resolve
 
 MAX_RESPONSE = 64 * 1024
 # This many characters of a response body are stored in the attempt log.
-_KEPT = 2048
+_MAX_LOGGED_CHARACTERS = 2048
 
 
 @dataclass(frozen=True)
-class Answer:
+class WebhookResponse:
     """The result of one POST.
 
     If there was no response, `status` is None and `failure` gives the reason from a fixed set of texts.
@@ -38,29 +38,33 @@ class Answer:
     milliseconds: int = 0
 
 
-class Client:
+class WebhookClient:
     """An HTTP client for one target, which reuses its connection for as long as the server allows.
 
     `timeout` is the limit in seconds for a whole POST. `tls` sets the trusted certificate authorities, and
     defaults to those of the system.
     """
 
-    def __init__(self, target: Target, *, timeout: float, tls: ssl.SSLContext | None = None) -> None:
+    def __init__(self, target: WebhookTarget, *, timeout: float, tls: ssl.SSLContext | None = None) -> None:
         self.target = target
         self._timeout = timeout
         self._tls = tls
-        self._connection: _Connection | None = None
+        self._connection: _PinnedConnection | None = None
 
-    def post(self, body: bytes, headers: Mapping[str, str]) -> Answer:
+    def post(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
         """Send one POST and return the result. Network and server failures are returned, never raised."""
         started_at = time.monotonic()
         deadline = started_at + self._timeout
         try:
             status, text, retry_after = self._send(body, headers, deadline)
-        except (OSError, HTTPException, Refused, _TooLarge, ValueError) as error:
+        except (OSError, HTTPException, ForbiddenUrlError, _ResponseTooLargeError, ValueError) as error:
             self.close()
-            return Answer(None, failure=_failure(error), milliseconds=_since(started_at))
-        return Answer(status, body=text, retry_after=retry_after, milliseconds=_since(started_at))
+            return WebhookResponse(
+                None, failure=_describe_failure(error), milliseconds=_elapsed_ms(started_at)
+            )
+        return WebhookResponse(
+            status, body=text, retry_after=retry_after, milliseconds=_elapsed_ms(started_at)
+        )
 
     def close(self) -> None:
         """Close the connection, if there is one."""
@@ -70,7 +74,7 @@ class Client:
 
     def _send(self, body: bytes, headers: Mapping[str, str], deadline: float) -> tuple[int, str, str]:
         """POST on a reused or new connection, and return the status, body text and Retry-After header."""
-        if self._connection is not None and not self._connection.idle():
+        if self._connection is not None and not self._connection.is_reusable():
             self.close()
         if self._connection is not None:
             try:
@@ -78,35 +82,35 @@ class Client:
             except ConnectionError:
                 # The server has just closed the idle connection, so retry on a new one.
                 self.close()
-        connection = _Connection(self.target, resolve(self.target), deadline, self._tls)
+        connection = _PinnedConnection(self.target, resolve(self.target), deadline, self._tls)
         self._connection = connection
         connection.connect()
         return self._exchange(connection, body, headers, deadline)
 
     def _exchange(
-        self, connection: "_Connection", body: bytes, headers: Mapping[str, str], deadline: float
+        self, connection: "_PinnedConnection", body: bytes, headers: Mapping[str, str], deadline: float
     ) -> tuple[int, str, str]:
         """Send the request on `connection`, and return the status, body text and Retry-After header."""
-        connection.until(deadline)
+        connection.set_deadline(deadline)
         connection.request("POST", self.target.path, body=body, headers=dict(headers))
         response = connection.getresponse()
         content = response.read(MAX_RESPONSE + 1)
         if len(content) > MAX_RESPONSE:
-            raise _TooLarge
+            raise _ResponseTooLargeError
         if response.will_close:
             self.close()
         if response.getheader("Content-Encoding", "identity") == "identity":
-            text = content.decode("utf-8", "replace").replace("\x00", "")[:_KEPT]
+            text = content.decode("utf-8", "replace").replace("\x00", "")[:_MAX_LOGGED_CHARACTERS]
         else:
             text = ""  # We asked for no compression, and decompressing could trigger a decompression bomb.
         return response.status, text, response.getheader("Retry-After", "")
 
 
-class _TooLarge(Exception):
+class _ResponseTooLargeError(Exception):
     """The error raised when a response body exceeds MAX_RESPONSE."""
 
 
-class _Timed:
+class _DeadlineMixin:
     """A socket mixin that gives each read only the time left until a deadline.
 
     A server therefore cannot hold the connection by sending data slowly (W04).
@@ -115,26 +119,26 @@ class _Timed:
     deadline = float("inf")
 
     def recv_into(self, *arguments: Any) -> int:
-        self.settimeout(_left(self.deadline))  # type: ignore[attr-defined]
+        self.settimeout(_seconds_left(self.deadline))  # type: ignore[attr-defined]
         received: int = super().recv_into(*arguments)  # type: ignore[misc]
         return received
 
 
-class _Socket(_Timed, socket.socket):
+class _DeadlineSocket(_DeadlineMixin, socket.socket):
     pass
 
 
-class _TlsSocket(_Timed, ssl.SSLSocket):
+class _DeadlineTlsSocket(_DeadlineMixin, ssl.SSLSocket):
     pass
 
 
-class _Connection(HTTPConnection):
+class _PinnedConnection(HTTPConnection):
     """An HTTP connection to already checked IP addresses, which prevents DNS rebinding (W02)."""
 
     sock: Any
 
     def __init__(
-        self, target: Target, addresses: list[Address], deadline: float, tls: ssl.SSLContext | None
+        self, target: WebhookTarget, addresses: list[IpAddress], deadline: float, tls: ssl.SSLContext | None
     ) -> None:
         self.default_port = 443 if target.scheme == "https" else 80
         super().__init__(target.host, target.port)
@@ -143,25 +147,25 @@ class _Connection(HTTPConnection):
         self._context = (tls or _system_tls()) if target.scheme == "https" else None
 
     def connect(self) -> None:
-        sock = self._reach()
+        sock = self._open_socket()
         if self._context is not None:
             try:
                 # This timeout covers the whole handshake.
-                sock.settimeout(_left(self._deadline))
-                self._context.sslsocket_class = _TlsSocket
+                sock.settimeout(_seconds_left(self._deadline))
+                self._context.sslsocket_class = _DeadlineTlsSocket
                 sock = self._context.wrap_socket(sock, server_hostname=self.host)
             except BaseException:
                 sock.close()
                 raise
         self.sock = sock
-        self.until(self._deadline)
+        self.set_deadline(self._deadline)
 
-    def until(self, deadline: float) -> None:
+    def set_deadline(self, deadline: float) -> None:
         """Set the deadline for all further sending and receiving."""
         self.sock.deadline = deadline
-        self.sock.settimeout(_left(deadline))
+        self.sock.settimeout(_seconds_left(deadline))
 
-    def idle(self) -> bool:
+    def is_reusable(self) -> bool:
         """Return whether the connection is open and has received no unexpected data."""
         if self.sock is None:
             return False
@@ -169,13 +173,13 @@ class _Connection(HTTPConnection):
         poll.register(self.sock, select.POLLIN)
         return not poll.poll(0)
 
-    def _reach(self) -> socket.socket:
+    def _open_socket(self) -> socket.socket:
         """Connect to the first address that accepts the connection. Raises the last OSError if none does."""
         last_error: OSError = OSError("no address")
         for address in self._addresses:
-            sock = _Socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
+            sock = _DeadlineSocket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
             try:
-                sock.settimeout(_left(self._deadline))
+                sock.settimeout(_seconds_left(self._deadline))
                 sock.connect((str(address), self.port))
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             except OSError as error:
@@ -193,7 +197,7 @@ def _system_tls() -> ssl.SSLContext:
     return ssl.create_default_context()
 
 
-def _left(deadline: float) -> float:
+def _seconds_left(deadline: float) -> float:
     """Return the seconds until `deadline`. Raises TimeoutError if it has passed."""
     left = deadline - time.monotonic()
     if left <= 0:
@@ -201,16 +205,16 @@ def _left(deadline: float) -> float:
     return left if left != float("inf") else 1e6
 
 
-def _since(started_at: float) -> int:
+def _elapsed_ms(started_at: float) -> int:
     return int((time.monotonic() - started_at) * 1000)
 
 
-def _failure(error: Exception) -> str:
+def _describe_failure(error: Exception) -> str:
     """Return a fixed description of the error. The exception's text could reveal parts of the URL (W12)."""
     match error:
-        case Refused():
+        case ForbiddenUrlError():
             return f"not sent: the URL {error}"
-        case _TooLarge():
+        case _ResponseTooLargeError():
             return f"the answer is larger than {MAX_RESPONSE} bytes"
         case ssl.SSLCertVerificationError():
             return f"the certificate is not acceptable: {error.verify_message}"[:200]

@@ -30,10 +30,10 @@ def collect() -> Iterator[Metric]:
     for status, count in WebhookEndpoint.objects.order_by().values_list("status").annotate(Count("pk")):
         endpoints.add_metric([status], count)
     yield endpoints
-    yield _attempts()
+    yield _attempts_gauge()
 
 
-def _attempts() -> Metric:
+def _attempts_gauge() -> Metric:
     newest = Attempt.objects.order_by("-pk").values_list("pk", flat=True).first() or 0
     recent = Attempt.objects.filter(pk__gt=newest - _MAX_ATTEMPTS, created_at__gte=timezone.now() - _HOUR)
     counts = dict(recent.order_by().values_list("success").annotate(Count("pk")))

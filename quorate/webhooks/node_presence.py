@@ -25,9 +25,9 @@ def announce_changes() -> None:
 
 def _announce(node: Node, *, online: bool) -> None:
     with transaction.atomic():
-        if not _changed(node.tss_node_id, online):  # Another sweeper has already announced it.
+        if not _update_presence(node.tss_node_id, online):  # Another sweeper has already announced it.
             return
-        for organisation_id in _concerned(node):
+        for organisation_id in _affected_organisation_ids(node):
             outbox.emit(
                 organisation_id=organisation_id,
                 type="quorate.node.online" if online else "quorate.node.offline",
@@ -35,7 +35,7 @@ def _announce(node: Node, *, online: bool) -> None:
             )
 
 
-def _changed(tss_node_id: str, online: bool) -> bool:
+def _update_presence(tss_node_id: str, online: bool) -> bool:
     """Store the node's new status by compare-and-swap, and return whether this call changed it."""
     now = timezone.now()
     if NodePresence.objects.filter(pk=tss_node_id, online=not online).update(online=online, changed_at=now):
@@ -50,7 +50,7 @@ def _changed(tss_node_id: str, online: bool) -> bool:
     return True
 
 
-def _concerned(node: Node) -> list[str]:
+def _affected_organisation_ids(node: Node) -> list[str]:
     """Return the node's organisation or, for a service signer, every organisation that has enabled it."""
     if node.kind != NodeKind.SERVICE:
         return [str(node.organisation_id)]

@@ -5,7 +5,7 @@ from typing import Any
 
 from quorate.db import CompiledQuery, WriteQueue, WriteSteps, insert_sql
 from quorate.runtime import db_clock, pubsub, task_queue
-from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import Delivery, EndpointStatus, OutboxEvent, WebhookEndpoint
 
 DELIVER = "webhooks.tasks.deliver"
@@ -24,17 +24,17 @@ def emit(
     `data` must have a `data_type` and should be minimal: ids, states and public keys. `resource_version` is
     the version of the affected object, if it has one. Raises ValueError if `type` is not in the catalogue.
     """
-    if type not in ALL:
+    if type not in EVENT_TYPES:
         raise ValueError(f"{type} is not in quorate.webhooks.catalogue")
     event = OutboxEvent(
         organisation_id=organisation_id, type=type, data=data, resource_version=resource_version
     )
     _EVENTS.add(event)
-    pubsub.ring_events(organisation_id, type)
+    pubsub.notify_event(organisation_id, type)
     return event
 
 
-def _write(events: list[OutboxEvent]) -> WriteSteps:
+def _insert_events(events: list[OutboxEvent]) -> WriteSteps:
     """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
     active = (_ACTIVE.bind(organisation=each) for each in organisations)
@@ -43,13 +43,13 @@ def _write(events: list[OutboxEvent]) -> WriteSteps:
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
-        address(event, [each for each in interested if event.type in each.subscribed_events])
+        create_deliveries(event, [each for each in interested if event.type in each.subscribed_events])
 
 
-_EVENTS = WriteQueue(_write, order=2, atomic=True)
+_EVENTS = WriteQueue(_insert_events, order=2, atomic=True)
 
 
-def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
+def create_deliveries(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
     """Create a delivery of the event for each endpoint, due now, and notify workers after the commit."""
     deliveries = [
         Delivery(
@@ -57,16 +57,16 @@ def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
             event=event,
             type=event.type,
             created_at=event.created_at,
-            next_attempt_at=db_clock.stamp(),
+            next_attempt_at=db_clock.now_for_write(),
         )
         for endpoint in endpoints
     ]
     # The endpoints' own rows are not updated, so transactions that emit events never wait for each other.
     Delivery.objects.bulk_create(deliveries)
     for delivery in deliveries:
-        ring(delivery.endpoint)
+        notify_worker(delivery.endpoint)
 
 
-def ring(endpoint: WebhookEndpoint) -> None:
+def notify_worker(endpoint: WebhookEndpoint) -> None:
     """Enqueue the endpoint's delivery task after the commit. If the broker is down, the sweeper does it."""
-    task_queue.call_after_commit(DELIVER, str(endpoint.pk))
+    task_queue.enqueue_on_commit(DELIVER, str(endpoint.pk))

@@ -2,8 +2,8 @@
 
 from quorate.webhooks import responses
 from quorate.webhooks.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
-from quorate.webhooks.retries import MAX_TRIES
-from vaults.representation import milliseconds
+from quorate.webhooks.retries import MAX_ATTEMPTS
+from vaults.representation import to_milliseconds
 
 
 def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
@@ -13,12 +13,12 @@ def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
         "description": row.description,
         "subscribed_events": row.subscribed_events,
         "status": row.status,
-        "created_timestamp": milliseconds(row.created_at),
-        "updated_timestamp": milliseconds(row.updated_at),
+        "created_timestamp": to_milliseconds(row.created_at),
+        "updated_timestamp": to_milliseconds(row.updated_at),
         "disabled_reason": row.disabled_reason,
-        "failing_since_timestamp": milliseconds(row.failing_since) if row.failing_since else None,
+        "failing_since_timestamp": to_milliseconds(row.failing_since) if row.failing_since else None,
         "previous_secret_until_timestamp": (
-            milliseconds(row.previous_secret_until) if row.previous_secret_until else None
+            to_milliseconds(row.previous_secret_until) if row.previous_secret_until else None
         ),
     }
 
@@ -28,7 +28,7 @@ def event_fields(event: OutboxEvent) -> responses.EventFields:
     version = event.resource_version
     return {
         "event_id": str(event.event_id),
-        "created_timestamp": milliseconds(event.created_at),
+        "created_timestamp": to_milliseconds(event.created_at),
         "type": event.type,
         "data": event.data,
         "sequence": event.sequence,
@@ -46,8 +46,8 @@ def event(row: Delivery) -> responses.WebhookEvent:
     """Serialize an event with the status of its delivery. Reads `event` and `endpoint`."""
     retry: responses.RetrySchedule = {}
     if row.status == DeliveryStatus.RETRYING and row.next_attempt_at is not None:
-        retry["next_retry_timestamp"] = milliseconds(row.next_attempt_at)
-        retry["retries_left"] = MAX_TRIES - row.tries
+        retry["next_retry_timestamp"] = to_milliseconds(row.next_attempt_at)
+        retry["retries_left"] = MAX_ATTEMPTS - row.tries
     return {**payload(row.event, row.endpoint.url), "status": row.status, **retry}
 
 
@@ -55,7 +55,7 @@ def attempt(row: Attempt) -> responses.WebhookAttempt:
     """Serialize a delivery attempt. Reads `delivery` with its event and endpoint."""
     return {
         "id": str(row.pk),
-        "created_timestamp": milliseconds(row.created_at),
+        "created_timestamp": to_milliseconds(row.created_at),
         "request_headers": row.request_headers,
         "request_body": payload(row.delivery.event, row.delivery.endpoint.url),
         "response_body": row.response_body,

@@ -4,13 +4,13 @@ from typing import Annotated, Any, NotRequired, TypedDict
 
 from msgspec import Meta
 
-from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import DeliveryStatus, EndpointStatus
 from quorate.webhooks.services import MAX_DESCRIPTION
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.responses import Count, Timestamp, Uuid, doc, one_of
 
-EventTypeName = Annotated[str, one_of(*ALL)]
+EventTypeName = Annotated[str, one_of(*EVENT_TYPES)]
 EndpointUrl = Annotated[str, Meta(max_length=MAX_URL)]
 
 

@@ -23,7 +23,7 @@ _VAULT: dict[str, Any] = {
 }
 
 
-def sample(type: str) -> dict[str, Any]:
+def sample_data(type: str) -> dict[str, Any]:
     """Return the data for a test event of the given type. The field `test` marks it as a test."""
     if ".tss_request." in type:
         data = _TSS_REQUEST

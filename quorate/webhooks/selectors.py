@@ -9,7 +9,7 @@ from typing import Any
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from quorate.runtime import db_clock
-from quorate.runtime.leases import free
+from quorate.runtime.leases import unleased
 from quorate.webhooks.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
 from vaults.errors import not_found
 from vaults.models import Organisation
@@ -66,13 +66,13 @@ def attempts(delivery: Delivery) -> "QuerySet[Attempt]":
     return rows.select_related("delivery__event", "delivery__endpoint")
 
 
-def total(rows: "QuerySet[Any]") -> int:
+def capped_count(rows: "QuerySet[Any]") -> int:
     """Count the rows up to MAX_TOTAL, so that the cost of a total does not grow with the list."""
     return min(MAX_TOTAL, rows.order_by()[: MAX_TOTAL + 1].count())
 
 
 def due_endpoints(limit: int = 500) -> list[uuid.UUID]:
     """Return the ids of the active endpoints that have due deliveries and are not leased by a worker."""
-    due = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__lte=db_clock.stamp())
-    rows = WebhookEndpoint.objects.filter(free(), Exists(due), status=EndpointStatus.ACTIVE)
+    due = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__lte=db_clock.now_for_write())
+    rows = WebhookEndpoint.objects.filter(unleased(), Exists(due), status=EndpointStatus.ACTIVE)
     return list(rows.values_list("pk", flat=True)[:limit])

@@ -15,10 +15,10 @@ from django.utils import timezone
 
 from quorate.runtime import db_clock
 from quorate.webhooks import outbox, selectors, ssrf
-from quorate.webhooks.catalogue import ALL
-from quorate.webhooks.delivery_results import give_up
+from quorate.webhooks.catalogue import EVENT_TYPES
+from quorate.webhooks.delivery_results import fail_pending_deliveries
 from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
-from quorate.webhooks.sample_events import sample
+from quorate.webhooks.sample_events import sample_data
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state
 from vaults.models import Organisation
@@ -45,12 +45,12 @@ def create_endpoint(
     ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints.
     """
     try:
-        ssrf.check(url)
-    except ssrf.Refused as error:
+        ssrf.validate_url(url)
+    except ssrf.ForbiddenUrlError as error:
         raise invalid("url", str(error)) from None
     _check_events(subscribed_events)
     check_text(description, field="description", max_length=MAX_DESCRIPTION)
-    _check_room(organisation.pk)
+    _check_endpoint_limit(organisation.pk)
     with transaction.atomic():
         endpoint = WebhookEndpoint.objects.create(
             organisation_id=organisation.pk,
@@ -59,7 +59,10 @@ def create_endpoint(
             subscribed_events=list(subscribed_events),
         )
         _audit(
-            actor, "created", endpoint, {"host": ssrf.target_of(url).host, "events": list(subscribed_events)}
+            actor,
+            "created",
+            endpoint,
+            {"host": ssrf.parse_target(url).host, "events": list(subscribed_events)},
         )
     return endpoint
 
@@ -87,13 +90,13 @@ def update_endpoint(
     if description is not None:
         changes["description"] = check_text(description, field="description", max_length=MAX_DESCRIPTION)
     if status == EndpointStatus.ACTIVE and endpoint.status != status:
-        _check_room(endpoint.organisation_id)
+        _check_endpoint_limit(endpoint.organisation_id)
         changes |= {"failing_since": None, "disabled_reason": ""}
     with transaction.atomic():
         rows = WebhookEndpoint.objects.filter(pk=endpoint.pk)
         rows.update(**changes, updated_at=timezone.now())
         if status == EndpointStatus.INACTIVE:
-            give_up(endpoint)
+            fail_pending_deliveries(endpoint)
         _audit(
             actor, "updated", endpoint, {name: changes[name] for name in changes if name != "failing_since"}
         )
@@ -135,8 +138,8 @@ def resend(*, actor: Actor, delivery: Delivery, delivered: bool = False) -> Deli
     if delivery.status == DeliveryStatus.SUCCESS and not delivered:
         raise wrong_state("the event has been delivered: only Retrying and Failed ones are retried")
     with transaction.atomic():
-        _due_now(Delivery.objects.filter(pk=delivery.pk))
-        outbox.ring(endpoint)
+        _reschedule_now(Delivery.objects.filter(pk=delivery.pk))
+        outbox.notify_worker(endpoint)
         _audit(actor, "resent", endpoint, {"event_id": str(delivery.event.event_id)})
     delivery.refresh_from_db()
     return delivery
@@ -173,16 +176,16 @@ def resend_since(
             raise invalid(
                 "since", f"more than {MAX_RESENT} events: give an earlier until, then go on from there"
             )
-        resent = _due_now(existing)
+        resent = _reschedule_now(existing)
         for event in missed_events:
-            outbox.address(event, [endpoint])
-        outbox.ring(endpoint)
+            outbox.create_deliveries(event, [endpoint])
+        outbox.notify_worker(endpoint)
         detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(missed_events)}
         _audit(actor, "resent", endpoint, detail)
     return resent + len(missed_events)
 
 
-def send_test(
+def send_test_event(
     *, actor: Actor, organisation: Organisation, type: str, override: Mapping[str, Any] | None = None
 ) -> OutboxEvent:
     """Send a test event to every active endpoint that subscribes to `type`.
@@ -190,12 +193,12 @@ def send_test(
     `override` replaces fields of the sample data. Raises ServiceError 2006 for invalid input, or 2029 if no
     active endpoint subscribes to the type.
     """
-    if type not in ALL:
+    if type not in EVENT_TYPES:
         raise invalid("event_type", "is not a type of event; list the event definitions")
     text = json.dumps(dict(override or {}))
     if len(text) > _MAX_OVERRIDE or "\\u0000" in text:
         raise invalid("override_data", f"must have at most {_MAX_OVERRIDE} bytes, and no U+0000")
-    defaults = sample(type)
+    defaults = sample_data(type)
     data = defaults | dict(override or {}) | {name: defaults[name] for name in ("data_type", "test")}
     active = selectors.endpoints(
         organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
@@ -204,15 +207,17 @@ def send_test(
         raise wrong_state("no active endpoint subscribes to this type of event")
     with transaction.atomic():
         event = outbox.emit(organisation_id=str(organisation.pk), type=type, data=data)
-        actor.did(
+        actor.record_audit_event(
             "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk
         )
     return event
 
 
-def _due_now(rows: Any) -> int:
+def _reschedule_now(rows: Any) -> int:
     """Make the deliveries due now with a fresh retry schedule, and return their number."""
-    resent: int = rows.update(status=DeliveryStatus.RETRYING, tries=0, next_attempt_at=db_clock.stamp())
+    resent: int = rows.update(
+        status=DeliveryStatus.RETRYING, tries=0, next_attempt_at=db_clock.now_for_write()
+    )
     return resent
 
 
@@ -220,7 +225,7 @@ def _check_events(types: Sequence[str]) -> None:
     if not types:
         raise missing("subscribed_events")
     for position, type in enumerate(types):
-        if type not in ALL:
+        if type not in EVENT_TYPES:
             raise invalid(
                 f"subscribed_events[{position}]", "is not a type of event; list the event definitions"
             )
@@ -228,7 +233,7 @@ def _check_events(types: Sequence[str]) -> None:
         raise invalid("subscribed_events", "names a type twice")
 
 
-def _check_room(organisation_id: Any) -> None:
+def _check_endpoint_limit(organisation_id: Any) -> None:
     active = WebhookEndpoint.objects.filter(organisation_id=organisation_id, status=EndpointStatus.ACTIVE)
     if active.count() >= MAX_ENDPOINTS:
         raise wrong_state(f"an organisation has at most {MAX_ENDPOINTS} active endpoints")
@@ -240,4 +245,6 @@ def _check_active(endpoint: WebhookEndpoint) -> None:
 
 
 def _audit(actor: Actor, act: str, endpoint: WebhookEndpoint, detail: Mapping[str, Any]) -> None:
-    actor.did(f"webhook_endpoint.{act}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id)
+    actor.record_audit_event(
+        f"webhook_endpoint.{act}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id
+    )

@@ -16,16 +16,16 @@ from nacl.signing import SigningKey
 
 from mpc.encoding import tagged_hash
 from quorate.webhooks.models import WebhookEndpoint
-from vaults.api.signatures import sign_answer
+from vaults.api.signatures import sign_response
 
 _TAG = "quorate/webhook-secret/v1"
 _PREFIX = "whsec_"
 _MASK = "[secret]"
-_SECRETS = re.compile(r"wh(sec|sk)_[A-Za-z0-9+/=_-]+")
+_SECRET_PATTERN = re.compile(r"wh(sec|sk)_[A-Za-z0-9+/=_-]+")
 
 
 @dataclass(frozen=True)
-class Secrets:
+class EndpointSecrets:
     """The signing keys of one generation of an endpoint."""
 
     hmac_key: bytes  # 32 bytes.
@@ -48,22 +48,24 @@ class Secrets:
         return f"v1,{v1} v1a,{v1a}"
 
 
-def secrets_of(endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_SIGNING_KEY") -> Secrets:
+def derive_secrets(
+    endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_SIGNING_KEY"
+) -> EndpointSecrets:
     """Derive the secrets of one generation of an endpoint. `key` names the setting that holds the seed."""
     seed: bytes = settings.QUORATE[key]
     root = tagged_hash(_TAG, seed, endpoint.pk.bytes, generation.to_bytes(8, "big"))
-    return Secrets(
+    return EndpointSecrets(
         hmac.digest(root, b"v1", "sha256"),
         SigningKey(hmac.digest(root, b"v1a", "sha256")),
     )
 
 
 @dataclass(frozen=True)
-class Signer:
+class WebhookSigner:
     """A signer for the deliveries to one endpoint, with the secrets that were valid when it was created."""
 
-    site_key: SigningKey
-    secrets: tuple[Secrets, ...]
+    response_key: SigningKey
+    secrets: tuple[EndpointSecrets, ...]
 
     def headers(self, *, event_id: str, body: bytes, now: datetime) -> dict[str, str]:
         """Return the signature headers for one attempt. The id is the event's, but the timestamp is `now`."""
@@ -72,40 +74,40 @@ class Signer:
         message = b".".join((event_id.encode(), seconds.encode(), body))
         return {
             "BIZ-TIMESTAMP": milliseconds,
-            "BIZ-RESP-SIGNATURE": sign_answer(self.site_key, body, milliseconds),
+            "BIZ-RESP-SIGNATURE": sign_response(self.response_key, body, milliseconds),
             "webhook-id": event_id,
             "webhook-timestamp": seconds,
             "webhook-signature": " ".join(generation.sign(message) for generation in self.secrets),
         }
 
-    def masked(self, text: str) -> str:
+    def mask_secrets(self, text: str) -> str:
         """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them (W12)."""
-        text = _SECRETS.sub(_MASK, text)
+        text = _SECRET_PATTERN.sub(_MASK, text)
         for generation in self.secrets:
             text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
         return text
 
 
-def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[Secrets, ...]:
+def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSecrets, ...]:
     """Return the endpoint's current secrets, then the previous ones during their overlap period (W06)."""
     generations = [endpoint.secret_generation]
     if endpoint.previous_secret_until is not None and now < endpoint.previous_secret_until:
         generations.append(endpoint.secret_generation - 1)
-    return tuple(secrets_of(endpoint, generation) for generation in generations)
+    return tuple(derive_secrets(endpoint, generation) for generation in generations)
 
 
-def coming_secrets(endpoint: WebhookEndpoint) -> Secrets | None:
+def upcoming_secrets(endpoint: WebhookEndpoint) -> EndpointSecrets | None:
     """Return the secrets that become current when the coordinator switches to its next response signing key.
 
     Return None if no next key is configured.
     """
     if settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"] is None:
         return None
-    return secrets_of(endpoint, endpoint.secret_generation, "NEXT_RESPONSE_SIGNING_KEY")
+    return derive_secrets(endpoint, endpoint.secret_generation, "NEXT_RESPONSE_SIGNING_KEY")
 
 
-def signer_of(endpoint: WebhookEndpoint, now: datetime) -> Signer:
+def build_signer(endpoint: WebhookEndpoint, now: datetime) -> WebhookSigner:
     """Return a signer with every secret that the receiver may be using: current, previous and upcoming."""
     response_key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
-    upcoming = coming_secrets(endpoint)
-    return Signer(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))
+    upcoming = upcoming_secrets(endpoint)
+    return WebhookSigner(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))

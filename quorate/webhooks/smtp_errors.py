@@ -3,7 +3,7 @@
 import smtplib
 
 
-def trouble(error: OSError) -> str:
+def describe_error(error: OSError) -> str:
     """Describe why an e-mail could not be sent, without personal data.
 
     A mail server's reply may name people, so only its status code is included. An operating system error is

@@ -20,28 +20,28 @@ _NUMERIC = re.compile(r"[0-9]+|0x[0-9a-f]*", re.ASCII)
 _PATH = re.compile(r"[!-~]*", re.ASCII)
 # Ports of services that could interpret an HTTP request as commands, or that serve data without
 # authentication. This list matters only inside WEBHOOK_NETWORKS. Elsewhere only WEBHOOK_PORTS are allowed.
-_NEVER = frozenset({
+_FORBIDDEN_PORTS = frozenset({
     1433, 1521, 2049, 2181, 2375, 2376, 2379, 2380, 3306, 4369, 5432, 5672, 5984, 6379, 6380, 9042, 9092,
     9200, 9300, 10250, 10255, 11211, 15672, 16379, 26379, 27017, 27018, 28017, 50070,
 })  # fmt: skip
 # IPv6 networks that embed an IPv4 address, which a gateway could extract: 6to4, Teredo, NAT64 (two ranges)
 # and IPv4-compatible addresses.
-_CARRIERS = tuple(
+_IPV4_EMBEDDING_NETWORKS = tuple(
     ipaddress.IPv6Network(text)
     for text in ("2002::/16", "2001::/32", "64:ff9b::/96", "64:ff9b:1::/48", "::/96")
 )
 _NEEDS_TLS = "must begin with https:// unless it leads to this machine"
 _LOCAL, _LOOPBACK = "localhost", IPv4Address("127.0.0.1")
 
-Address = IPv4Address | IPv6Address
+IpAddress = IPv4Address | IPv6Address
 
 
-class Refused(Exception):
+class ForbiddenUrlError(Exception):
     """The error for a URL or IP address that must not be contacted. Its message contains no secret."""
 
 
 @dataclass(frozen=True)
-class Target:
+class WebhookTarget:
     """A parsed webhook URL that has passed the syntax checks. `path` includes the query string, as it is
     sent.
     """
@@ -52,103 +52,107 @@ class Target:
     path: str
 
 
-def target_of(url: str) -> Target:
+def parse_target(url: str) -> WebhookTarget:
     """Parse a webhook URL and check its syntax and port. Raises Refused."""
     if len(url) > MAX_URL:
-        raise Refused(f"must have at most {MAX_URL} characters")
+        raise ForbiddenUrlError(f"must have at most {MAX_URL} characters")
     if not _PATH.fullmatch(url) or "\\" in url:
-        raise Refused("must be printable ASCII without spaces and backslashes: write an IDN in its xn-- form")
+        raise ForbiddenUrlError(
+            "must be printable ASCII without spaces and backslashes: write an IDN in its xn-- form"
+        )
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError:
-        raise Refused("is not a URL") from None
+        raise ForbiddenUrlError("is not a URL") from None
     if parts.scheme not in ("https", "http"):
-        raise Refused("must begin with https://")
+        raise ForbiddenUrlError("must begin with https://")
     if "@" in parts.netloc:
-        raise Refused("must not contain a user name or password")
+        raise ForbiddenUrlError("must not contain a user name or password")
     if parts.fragment or "#" in url:
-        raise Refused("must not contain a fragment")
+        raise ForbiddenUrlError("must not contain a fragment")
     if port is None:
         port = 443 if parts.scheme == "https" else 80
-    host = _host(parts.hostname or "")
-    if port not in settings.QUORATE["WEBHOOK_PORTS"] and (port < 1024 or port in _NEVER):
-        raise Refused(f"port {port} is not allowed")
+    host = _validate_host(parts.hostname or "")
+    if port not in settings.QUORATE["WEBHOOK_PORTS"] and (port < 1024 or port in _FORBIDDEN_PORTS):
+        raise ForbiddenUrlError(f"port {port} is not allowed")
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    return Target(parts.scheme, host, port, path)
+    return WebhookTarget(parts.scheme, host, port, path)
 
 
-def check(url: str) -> None:
+def validate_url(url: str) -> None:
     """Validate a URL without using the network: its syntax, and its IP address if it contains one.
 
     A host name that resolves to a forbidden address is refused later, at connection time. Raises Refused.
     """
-    target = target_of(url)
-    literal = _literal(target.host)
+    target = parse_target(url)
+    literal = _parse_ip_literal(target.host)
     if target.host == _LOCAL or target.host.endswith(f".{_LOCAL}"):
         literal = _LOOPBACK
     if literal is not None:
-        _vet(literal, target)
+        _check_address(literal, target)
     elif target.scheme == "http":
-        raise Refused(_NEEDS_TLS)
+        raise ForbiddenUrlError(_NEEDS_TLS)
 
 
-def resolve(target: Target) -> list[Address]:
+def resolve(target: WebhookTarget) -> list[IpAddress]:
     """Resolve the target's host, and return its IP addresses after checking each of them.
 
     Raises Refused if any address is forbidden, or OSError if the name does not resolve.
     """
-    literal = _literal(target.host)
+    literal = _parse_ip_literal(target.host)
     if literal is not None:
         addresses = [literal]
     else:
         records = socket.getaddrinfo(target.host, target.port, type=socket.SOCK_STREAM)
         addresses = list(dict.fromkeys(ipaddress.ip_address(str(entry[4][0])) for entry in records))
     for address in addresses:
-        _vet(address, target)
+        _check_address(address, target)
     return addresses
 
 
-def _host(host: str) -> str:
+def _validate_host(host: str) -> str:
     if not host:
-        raise Refused("must name a host")
-    if _literal(host) is not None:
+        raise ForbiddenUrlError("must name a host")
+    if _parse_ip_literal(host) is not None:
         return host
     labels = host.split(".")
     if len(host) > 253 or not all(_LABEL.fullmatch(label) for label in labels):
-        raise Refused("must name a host by its DNS name, without a dot at the end, or by its IP address")
+        raise ForbiddenUrlError(
+            "must name a host by its DNS name, without a dot at the end, or by its IP address"
+        )
     if _NUMERIC.fullmatch(labels[-1]):
-        raise Refused("must write an IPv4 address as four decimal numbers")
+        raise ForbiddenUrlError("must write an IPv4 address as four decimal numbers")
     return host
 
 
-def _literal(host: str) -> Address | None:
+def _parse_ip_literal(host: str) -> IpAddress | None:
     try:
         return ipaddress.ip_address(host)
     except ValueError:
         return None
 
 
-def _vet(address: Address, target: Target) -> None:
+def _check_address(address: IpAddress, target: WebhookTarget) -> None:
     """Raise Refused unless the target's scheme and port are allowed at this IP address."""
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
     if target.scheme == "http" and not address.is_loopback:
-        raise Refused(_NEEDS_TLS)
+        raise ForbiddenUrlError(_NEEDS_TLS)
     networks = [ipaddress.ip_network(text) for text in settings.QUORATE["WEBHOOK_NETWORKS"]]
     if any(address.version == network.version and address in network for network in networks):
         return
-    if not _public(address):
-        raise Refused("leads to an address that is not public")
+    if not _is_public(address):
+        raise ForbiddenUrlError("leads to an address that is not public")
     if target.port not in settings.QUORATE["WEBHOOK_PORTS"]:
-        raise Refused(f"port {target.port} is not allowed")
+        raise ForbiddenUrlError(f"port {target.port} is not allowed")
 
 
-def _public(address: Address) -> bool:
+def _is_public(address: IpAddress) -> bool:
     """Return whether the address is a public unicast address that embeds no IPv4 address."""
     if not address.is_global or address.is_multicast or address.is_reserved or address.is_unspecified:
         return False
     if isinstance(address, IPv4Address):
         return True
-    embeds_ipv4 = any(address in network for network in _CARRIERS)
+    embeds_ipv4 = any(address in network for network in _IPV4_EMBEDDING_NETWORKS)
     return not (embeds_ipv4 or address.is_site_local)

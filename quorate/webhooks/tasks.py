@@ -19,5 +19,5 @@ def deliver(endpoint_id: str) -> None:
 def sweep() -> None:
     """Enqueue unattended endpoints with due deliveries, and announce nodes that went online or offline."""
     for endpoint_id in selectors.due_endpoints():
-        task_queue.call(DELIVER, str(endpoint_id))
+        task_queue.enqueue(DELIVER, str(endpoint_id))
     node_presence.announce_changes()

@@ -12,19 +12,19 @@ from typing import Any
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
-from signers.backups.file_format import BackupSet, Label
+from signers.backups.file_format import BackupLabel, BackupSet
 from signers.errors import NodeError
-from signers.rooms.key_store import LocalKey
+from signers.rooms.key_store import RoomKey
 from signers.rooms.party import SECRET_SIZE as PARTY_SIZE
 from signers.store.anchors import AnchorRecord
-from signers.store.identity import SECRET_SIZE, Identity
+from signers.store.identity import SECRET_SIZE, NodeIdentity
 from signers.store.pins import Pin
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.holder_card import HolderCard
 
 # The maximum length of text written by an operator, and of lists.
-_TEXT, _MANY = 1 << 16, 1 << 16
+_MAX_TEXT, _MAX_ITEMS = 1 << 16, 1 << 16
 _ROOT_DIGITS = 32
 
 
@@ -40,20 +40,22 @@ class SavedShare:
     group_id: str
     share: KeyShare
     certificate: Certificate
-    key: LocalKey | None = None
+    key: RoomKey | None = None
     party: bytes = field(default=b"", repr=False)
 
     @classmethod
-    def local(cls, key: LocalKey, party: bytes, share: KeyShare, certificate: Certificate) -> "SavedShare":
+    def from_room_key(
+        cls, key: RoomKey, party: bytes, share: KeyShare, certificate: Certificate
+    ) -> "SavedShare":
         """Return the saved share of a key that belongs to no vault.
 
         The domain and root key take the place of the vault and group IDs, because all holders know the key by
         them.
         """
         name = f"{key.domain}:{certificate.statement.curves[0].root_key.hex()[:_ROOT_DIGITS]}"
-        return cls(name, name, share, certificate, LocalKey(**_known(key)), party)
+        return cls(name, name, share, certificate, RoomKey(**_portable_fields(key)), party)
 
-    def described(self) -> BackupSet:
+    def summary(self) -> BackupSet:
         """Return the public description of this share for the backup's label."""
         context = self.certificate.statement.context
         return BackupSet(
@@ -73,12 +75,12 @@ class SavedShare:
             "group_id": self.group_id,
             "certificate_hash": self.certificate.hash().hex(),
             "index": self.share.index,
-            "keys": self._keys(),
-            "certificate": _base64(self.certificate.encode()),
-            "local": {**_known(self.key), "party": self.party.hex()} if self.key else None,
+            "keys": self._recovery_keys(),
+            "certificate": _encode_base64(self.certificate.encode()),
+            "local": {**_portable_fields(self.key), "party": self.party.hex()} if self.key else None,
         }
 
-    def _keys(self) -> list[Json]:
+    def _recovery_keys(self) -> list[Json]:
         """Return all values needed to recover the key, so that recovery need not parse certificates."""
         results = self.certificate.statement.curves
         return [
@@ -93,12 +95,12 @@ class SavedShare:
         ]
 
     @classmethod
-    def read(cls, fields: Fields) -> "SavedShare":
+    def from_fields(cls, fields: FieldReader) -> "SavedShare":
         """Parse a saved share and verify it against its certificate. Raises WireError or MPCError."""
-        certificate = Certificate.parse(_bytes(fields, "certificate"))
+        certificate = Certificate.parse(_decode_base64_field(fields, "certificate"))
         certificate.verify()
         keys = fields.list("keys")
-        secrets = tuple(Fields(entry, fields.path("keys")).hex("secret_share", 32) for entry in keys)
+        secrets = tuple(FieldReader(entry, fields.path("keys")).hex("secret_share", 32) for entry in keys)
         share = KeyShare(fields.integer("index", low=1), certificate.statement, secrets)
         share.verify()
         vault_id, group_id = fields.identifier("vault_id"), fields.identifier("group_id")
@@ -107,14 +109,16 @@ class SavedShare:
         if local is None:
             saved = cls(vault_id, group_id, share, certificate)
         else:
-            saved = cls.local(*_read_local(Fields(local, fields.path("local"))), share, certificate)
-        if (certificate.hash(), saved._keys()) != (certificate_hash, keys):
+            saved = cls.from_room_key(
+                *_parse_room_key(FieldReader(local, fields.path("local"))), share, certificate
+            )
+        if (certificate.hash(), saved._recovery_keys()) != (certificate_hash, keys):
             raise WireError(fields.path("keys"), "are not those of the certificate")
         return saved
 
 
 @dataclass(frozen=True)
-class Contents:
+class BackupContents:
     """Everything that is needed to restore a node.
 
     `identity` holds the node's two private keys, and `policy` is the text of policy.toml. `certificates`
@@ -134,9 +138,9 @@ class Contents:
     certificates: tuple[tuple[str, str, bytes], ...]
     tables: dict[str, Json]
 
-    def label(self) -> Label:
+    def label(self) -> BackupLabel:
         """Return the public summary, which the file stores unencrypted."""
-        return Label(self.card.node_id, self.made_at, tuple(share.described() for share in self.shares))
+        return BackupLabel(self.card.node_id, self.made_at, tuple(share.summary() for share in self.shares))
 
     def encode(self) -> bytes:
         # This is not canonical JSON, because no text that an operator once wrote may prevent a backup.
@@ -152,24 +156,24 @@ class Contents:
                 "shares": [each.to_json() for each in self.shares],
                 "pins": [each.to_json() for each in self.pins],
                 "anchors": [each.to_json() for each in self.anchors],
-                "certificates": [[*place, _base64(encoded)] for *place, encoded in self.certificates],
+                "certificates": [[*place, _encode_base64(encoded)] for *place, encoded in self.certificates],
                 "tables": self.tables,
             }
         ).encode()
 
     @classmethod
-    def parse(cls, data: bytes, name: str) -> "Contents":
+    def parse(cls, data: bytes, name: str) -> "BackupContents":
         """Parse and validate decrypted contents.
 
         `name` identifies the file in error messages. Raises NodeError `not_a_backup`.
         """
         try:
-            return cls._read(Fields(json.loads(data), "contents"))
+            return cls._from_fields(FieldReader(json.loads(data), "contents"))
         except (ValueError, TypeError, MPCError) as error:
             raise NodeError("not_a_backup", f"{name}: its contents are not valid: {error}") from None
 
     @classmethod
-    def _read(cls, fields: Fields) -> "Contents":
+    def _from_fields(cls, fields: FieldReader) -> "BackupContents":
         fields.version()
         contents = cls(
             made_at=fields.integer("made_at"),
@@ -177,32 +181,32 @@ class Contents:
             card=HolderCard.from_json(fields.take("card"), "contents.card"),
             coordinator=fields.text("coordinator", empty=True),
             organisation_id=fields.text("organisation_id", empty=True),
-            policy=fields.text("policy", max_length=_TEXT, empty=True),
-            shares=tuple(map(SavedShare.read, fields.objects("shares", max_length=_MANY))),
-            pins=tuple(map(Pin.from_fields, fields.objects("pins", max_length=_MANY))),
-            anchors=tuple(map(AnchorRecord.from_fields, fields.objects("anchors", max_length=_MANY))),
+            policy=fields.text("policy", max_length=_MAX_TEXT, empty=True),
+            shares=tuple(map(SavedShare.from_fields, fields.objects("shares", max_length=_MAX_ITEMS))),
+            pins=tuple(map(Pin.from_fields, fields.objects("pins", max_length=_MAX_ITEMS))),
+            anchors=tuple(map(AnchorRecord.from_fields, fields.objects("anchors", max_length=_MAX_ITEMS))),
             certificates=tuple(
                 (vault_id, group_id, b64decode(encoded, validate=True))
-                for vault_id, group_id, encoded in fields.list("certificates", max_length=_MANY)
+                for vault_id, group_id, encoded in fields.list("certificates", max_length=_MAX_ITEMS)
             ),
             tables=fields.take("tables"),
         )
         fields.end()
         # This proves that the author had the node's private keys, no matter who encrypted the file.
-        if Identity(contents.identity).node_id != contents.card.node_id:
+        if NodeIdentity(contents.identity).node_id != contents.card.node_id:
             raise WireError("contents.identity", "is not that of the card")
         return contents
 
 
-def _known(key: LocalKey) -> dict[str, Any]:
+def _portable_fields(key: RoomKey) -> dict[str, Any]:
     """Return the fields of a key that remain valid on a restored node."""
     names = ("key_id", "domain", "role", "owner", "party_id", "source", "created_at", "exported")
     return {name: getattr(key, name) for name in names}
 
 
-def _read_local(fields: Fields) -> tuple[LocalKey, bytes]:
+def _parse_room_key(fields: FieldReader) -> tuple[RoomKey, bytes]:
     """Parse the `local` entry of a saved share into the key's metadata and the party's secret."""
-    key = LocalKey(
+    key = RoomKey(
         key_id=fields.identifier("key_id"),
         domain=fields.identifier("domain"),
         role=fields.identifier("role"),
@@ -217,11 +221,11 @@ def _read_local(fields: Fields) -> tuple[LocalKey, bytes]:
     return key, party
 
 
-def _base64(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return b64encode(data).decode()
 
 
-def _bytes(fields: Fields, name: str) -> bytes:
+def _decode_base64_field(fields: FieldReader, name: str) -> bytes:
     try:
         return b64decode(fields.text(name, max_length=1 << 22), validate=True)
     except Base64Error:

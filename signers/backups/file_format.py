@@ -22,18 +22,18 @@ from nacl.exceptions import CryptoError
 from nacl.utils import random
 
 from signers.errors import NodeError
-from signers.input_files import lines_of, read_file
-from signers.store.encryption import KEY_SIZE, PASSWORD, Secret, write_new
+from signers.input_files import read_file, split_lines
+from signers.store.encryption import KEY_SIZE, PASSWORD, UnlockSecret, write_new_private_file
 from wire.canonical_json import CanonicalError, canonical_bytes, parse_canonical
-from wire.fields import Fields, WireError
-from wire.record import HexHash, Id, Positive, Record, Time, several
+from wire.fields import FieldReader, WireError
+from wire.record import HexHash, Id, Positive, Record, Time, list_of
 
-_FIRST = b"quorate-backup/1 "
+_MAGIC = b"quorate-backup/1 "
 _SALT_SIZE = 32
 _NONCE_SIZE = sodium.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 # The base-2 logarithm of scrypt's N. Each password guess takes 2^17 * 8 * 128 bytes = 128 MiB of memory. The
 # value is stored in the file, so that it can be raised later.
-COST = 17
+SCRYPT_COST = 17
 # The backup of a node in 250 groups of 100 holders stays below this size.
 _MAX_FILE = 64 << 20
 
@@ -56,7 +56,7 @@ class BackupSet(Record):
 
 
 @dataclass(frozen=True)
-class Label(Record):
+class BackupLabel(Record):
     """The public part of a backup, which names the node, the time and the share sets.
 
     It is stored in the file's second line, together with the scrypt parameters.
@@ -64,7 +64,7 @@ class Label(Record):
 
     node_id: Id
     made_at: Time
-    sets: Annotated[tuple[BackupSet, ...], several(BackupSet, 1024)]
+    sets: Annotated[tuple[BackupSet, ...], list_of(BackupSet, 1024)]
 
 
 @dataclass(frozen=True)
@@ -72,18 +72,18 @@ class BackupFile:
     """A backup file whose checksum is valid and whose contents are still encrypted."""
 
     name: str
-    label: Label
+    label: BackupLabel
     line: bytes = field(repr=False)
     cost: int
     salt: bytes = field(repr=False)
     sealed: bytes = field(repr=False)
 
-    def open(self, secret: Secret) -> bytes:
+    def decrypt(self, secret: UnlockSecret) -> bytes:
         """Decrypt and return the contents. Raises NodeError `wrong_backup_password`."""
-        _check_kind(secret)
+        _require_password(secret)
         nonce, ciphertext = self.sealed[:_NONCE_SIZE], self.sealed[_NONCE_SIZE:]
         for value in secret.values:
-            key = _derive(value, self.salt, self.cost)
+            key = _derive_key(value, self.salt, self.cost)
             with suppress(CryptoError):
                 return sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(ciphertext, self.line, nonce, key)
         raise NodeError(
@@ -92,15 +92,15 @@ class BackupFile:
         )
 
 
-def encode(label: Label, contents: bytes, secret: Secret, cost: int) -> bytes:
+def encode(label: BackupLabel, contents: bytes, secret: UnlockSecret, cost: int) -> bytes:
     """Encrypt `contents` with the password in `secret`, and return the bytes of the backup file."""
-    _check_kind(secret)
+    _require_password(secret)
     salt, nonce = random(_SALT_SIZE), random(_NONCE_SIZE)
     line = canonical_bytes({"v": 1, "cost": cost, "salt": salt.hex(), **label.to_json()})
-    key = _derive(secret.value, salt, cost)
+    key = _derive_key(secret.value, salt, cost)
     sealed = nonce + sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(contents, line, nonce, key)
     rest = line + b"\n" + b64encode(sealed) + b"\n"
-    return _FIRST + hashlib.sha256(rest).hexdigest().encode() + b"\n" + rest
+    return _MAGIC + hashlib.sha256(rest).hexdigest().encode() + b"\n" + rest
 
 
 def read(path: Path) -> BackupFile:
@@ -109,18 +109,18 @@ def read(path: Path) -> BackupFile:
     Raises NodeError `unreadable`, `bad_encoding`, `not_a_backup` or `backup_damaged`.
     """
     # The third line is long, and e-mail programs may have wrapped it.
-    first, line, *remaining_lines = *lines_of(read_file(path, _MAX_FILE), path.name), b"", b""
+    first, line, *remaining_lines = *split_lines(read_file(path, _MAX_FILE), path.name), b"", b""
     sealed = b"".join(remaining_lines)
-    if not first.startswith(_FIRST):
+    if not first.startswith(_MAGIC):
         raise NodeError("not_a_backup", f"{path.name} is no backup of a node, or its first line is damaged")
     rest = line + b"\n" + sealed + b"\n"
-    if first.removeprefix(_FIRST) != hashlib.sha256(rest).hexdigest().encode():
+    if first.removeprefix(_MAGIC) != hashlib.sha256(rest).hexdigest().encode():
         raise NodeError("backup_damaged", f"{path.name} is not what was written: take another copy")
     try:
-        fields = Fields(parse_canonical(line, max_bytes=_MAX_FILE), "label")
+        fields = FieldReader(parse_canonical(line, max_bytes=_MAX_FILE), "label")
         fields.version()
         cost, salt = fields.integer("cost", low=10, high=20), fields.hex("salt", _SALT_SIZE)
-        label = Label.from_fields(fields)
+        label = BackupLabel.from_fields(fields)
         return BackupFile(path.name, label, line, cost, salt, b64decode(sealed, validate=True))
     except (CanonicalError, WireError, Base64Error) as error:
         raise NodeError("not_a_backup", f"{path.name}: {error}") from None
@@ -134,14 +134,14 @@ def write(path: Path, data: bytes) -> None:
     """
     if path.exists():
         raise NodeError("backup_exists", f"{path.name} is there already: choose another name")
-    write_new(path, data)
+    write_new_private_file(path, data)
 
 
-def _check_kind(secret: Secret) -> None:
+def _require_password(secret: UnlockSecret) -> None:
     if secret.kind != PASSWORD:
         raise NodeError("wrong_secret_kind", "a backup is opened with a password")
 
 
-def _derive(password: bytes, salt: bytes, cost: int) -> bytes:
+def _derive_key(password: bytes, salt: bytes, cost: int) -> bytes:
     memory = 1024 << cost
     return hashlib.scrypt(password, salt=salt, n=1 << cost, r=8, p=1, maxmem=2 * memory, dklen=KEY_SIZE)

@@ -8,30 +8,30 @@ from pathlib import Path
 from signers.backups import backup_restore, file_format, tables
 from signers.backups.file_format import BackupFile
 from signers.errors import NodeError
-from signers.store.encryption import Secret
+from signers.store.encryption import UnlockSecret
 from signers.store.store import clock
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
 _DAY_MS = 24 * 3600 * 1000
 # The clock may have been set back slightly since the last backup.
-_PERHAPS_NOW_MS = 60_000
+_CLOCK_SKEW_MS = 60_000
 
 
 @dataclass(frozen=True)
-class Kept:
+class RotationResult:
     """The result of one rotation.
 
-    `made` is true if `newest` was just written, and false if it was still up to date. `ended` lists the
+    `created` is true if `newest` was just written, and false if it was still up to date. `deleted` lists the
     deleted files. `unreadable` has an error message for each file that the operator should inspect.
     """
 
     newest: Path
-    made: bool
-    ended: tuple[Path, ...]
+    created: bool
+    deleted: tuple[Path, ...]
     unreadable: tuple[str, ...]
 
 
-def keep(node: Node, folder: Path, secret: Secret, days: int) -> Kept:
+def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: int) -> RotationResult:
     """Ensure that the newest backup in `folder` has every current share and opens with `secret`.
 
     An older backup is deleted `days` days after its successor was written. The delay is needed because t
@@ -41,33 +41,33 @@ def keep(node: Node, folder: Path, secret: Secret, days: int) -> Kept:
     if not folder.is_dir():
         # The folder is not created here, because it may be on a disk that is not mounted right now.
         raise NodeError("no_folder", f"{folder} is no folder: is its disk mounted?")
-    backups, unreadable = _own(node, folder)
+    backups, unreadable = _list_backups(node, folder)
     newest = backups[-1] if backups else None
-    created = newest is None or not _is_good(node, newest[1], secret)
+    created = newest is None or not _is_up_to_date(node, newest[1], secret)
     if newest is None or created:
         now = datetime.fromtimestamp(clock() / 1000, UTC)
-        path = folder / f"{_prefix(node)}{now:%Y%m%dT%H%M%SZ}{_SUFFIX}"
-        backup_restore.make(node, path, secret)
+        path = folder / f"{_file_prefix(node)}{now:%Y%m%dT%H%M%SZ}{_SUFFIX}"
+        backup_restore.create_backup(node, path, secret)
         newest = path, file_format.read(path)
         backups.append(newest)
     limit = clock() - days * _DAY_MS
     expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < limit]
     for path in expired:
         path.unlink(missing_ok=True)
-    return Kept(newest[0], created, tuple(expired), tuple(unreadable))
+    return RotationResult(newest[0], created, tuple(expired), tuple(unreadable))
 
 
 _SUFFIX = ".quorate"
 
 
-def _prefix(node: Node) -> str:
+def _file_prefix(node: SignerNode) -> str:
     return f"{node.identity.node_id[:13]}-"
 
 
-def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[str]]:
+def _list_backups(node: SignerNode, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[str]]:
     """Return this node's backups in `folder`, oldest first, and the errors for unreadable files."""
     backups, unreadable = [], []
-    for path in folder.glob(f"{_prefix(node)}*{_SUFFIX}"):
+    for path in folder.glob(f"{_file_prefix(node)}*{_SUFFIX}"):
         try:
             backup = file_format.read(path)
         except NodeError as error:
@@ -76,18 +76,20 @@ def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[
         if backup.label.node_id == node.identity.node_id:
             backups.append((path, backup))
     # A backup dated in the future was written while the clock was wrong. It sorts first, so it is replaced.
-    now = clock() + _PERHAPS_NOW_MS
+    now = clock() + _CLOCK_SKEW_MS
     return sorted(
         backups, key=lambda entry: (made_at := entry[1].label.made_at) <= now and made_at
     ), unreadable
 
 
-def _is_good(node: Node, backup: BackupFile, secret: Secret) -> bool:
+def _is_up_to_date(node: SignerNode, backup: BackupFile, secret: UnlockSecret) -> bool:
     """Return whether `backup` would restore the node with all its current shares and restrictions."""
-    if set(backup.label.sets) != backup_restore.described(node):
+    if set(backup.label.sets) != backup_restore.describe_shares(node):
         return False
     try:
-        contents = backup_restore.check(backup, secret)
+        contents = backup_restore.verify_backup(backup, secret)
     except NodeError:
         return False
-    return tables.restrictions(contents.tables) == tables.restrictions(tables.read(node.store.database))
+    return tables.select_restrictions(contents.tables) == tables.select_restrictions(
+        tables.dump_tables(node.store.database)
+    )

@@ -1,7 +1,7 @@
 """The store tables that a backup copies unchanged. Their rows are not secret and are not authenticated."""
 
 from signers.errors import NodeError
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 from wire.canonical_json import Json
 
@@ -36,7 +36,7 @@ TABLES = {
 _RESTRICTIONS = {"freezes": "lifted = 0", "pending_changes": "TRUE"}
 
 
-def read(database: Database) -> dict[str, Json]:
+def dump_tables(database: NodeDatabase) -> dict[str, Json]:
     """Return the rows to back up, by table name."""
     tables: dict[str, Json] = {}
     for table, columns in TABLES.items():
@@ -48,12 +48,12 @@ def read(database: Database) -> dict[str, Json]:
     return tables
 
 
-def restrictions(tables: dict[str, Json]) -> dict[str, Json]:
+def select_restrictions(tables: dict[str, Json]) -> dict[str, Json]:
     """Return the tables with freezes and pending governance changes."""
     return {table: rows for table, rows in tables.items() if table in _RESTRICTIONS}
 
 
-def write(database: Database, tables: dict[str, Json]) -> None:
+def load_tables(database: NodeDatabase, tables: dict[str, Json]) -> None:
     """Insert a backup's rows into the empty tables of `database`.
 
     Raises NodeError `newer_backup` if the backup has a table that this version does not know.

@@ -7,6 +7,6 @@ text, verifies the signature of every approval, and uses its own clock.
 """
 
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.request_checks import Checks
+from signers.checks.request_checks import RequestChecks
 
-__all__ = ["CheckedRequest", "Checks"]
+__all__ = ["CheckedRequest", "RequestChecks"]

@@ -7,29 +7,29 @@ from collections.abc import Iterable, Mapping
 
 from signers.checks import vote_counting
 from signers.checks.checked_request import CheckedRequest
-from signers.coordinator.responses import Documents
-from signers.errors import Refusal
+from signers.coordinator.responses import RequestDocuments
+from signers.errors import RefusalError
 from signers.store.requests import PEER
-from signers.store.store import Store
-from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
+from signers.store.store import NodeStore
+from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 from wire.holder_card import HolderCard
 from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import complete, holder_cards, verify_passkey
+from wire.vote_checks import complete_voters, holder_cards, verify_passkey
 from wire.webauthn_assertion import PasskeyError
 
 
 def verify_approvers(
-    store: Store, own_id: str, checked: CheckedRequest, documents: Documents
+    store: NodeStore, own_id: str, checked: CheckedRequest, documents: RequestDocuments
 ) -> frozenset[str]:
     """Verify the decisions in `documents`, and return the ids of the holders whose approvals count.
 
-    Raises Refusal if this node has not approved, if a decision is invalid, or if a holder has rejected.
+    Raises RefusalError if this node has not approved, if a decision is invalid, or if a holder has rejected.
     """
     intent, digest = checked.intent, checked.digest
     own = store.requests.own_decision(digest.hex(), own_id)
     # R13: a node takes part only if its own operator or rule approved, whatever the coordinator presents.
     if not checked.voter or own is None:
-        raise Refusal("not_approved_here", "neither the operator nor a rule of this node has approved")
+        raise RefusalError("not_approved_here", "neither the operator nor a rule of this node has approved")
     presented = vote_counting.parse_decisions(documents.decisions)
     cards = holder_cards(checked.manifest, checked.source_manifest)
     record_vetoes(store, own_id, cards, digest, presented.by_node, presented.by_passkey)
@@ -43,20 +43,20 @@ def verify_approvers(
     by_passkey = {each.node_id for each in presented.by_passkey if each.decision == APPROVE}
     # R13: an approval that was once withdrawn never counts again.
     withdrawn = find_objectors(store, digest)
-    return complete(cards, by_node, by_passkey) - withdrawn - store.anchors.revoked(intent.vault_id)
+    return complete_voters(cards, by_node, by_passkey) - withdrawn - store.anchors.revoked(intent.vault_id)
 
 
 def record_vetoes(
-    store: Store,
+    store: NodeStore,
     own_id: str,
     cards: Mapping[str, HolderCard],
     digest: bytes,
-    decisions: Iterable[Approval],
+    decisions: Iterable[NodeApproval],
     passkeys: Iterable[PasskeyApproval],
 ) -> bool:
     """Store the validly signed rejections and withdrawals for ever, and return whether a withdrawal was new.
 
-    `cards` holds the cards of all holders who may vote. Raises Refusal as `check_no_veto` does.
+    `cards` holds the cards of all holders who may vote. Raises RefusalError as `check_no_veto` does.
     """
     is_new = False
     for decision in decisions:
@@ -67,28 +67,28 @@ def record_vetoes(
             is_new = is_new or (added and decision.decision == WITHDRAW)
     for vote in passkeys:
         if vote.decision != APPROVE and _is_valid(vote, digest, cards):
-            is_new = (store.passkeys.keep(vote) and vote.decision == WITHDRAW) or is_new
+            is_new = (store.passkeys.save(vote) and vote.decision == WITHDRAW) or is_new
     check_no_veto(store, own_id, digest)
     return is_new
 
 
-def check_no_veto(store: Store, own_id: str, digest: bytes) -> None:
+def check_no_veto(store: NodeStore, own_id: str, digest: bytes) -> None:
     """Refuse a request that any holder has rejected, or whose approval this node's holder has withdrawn."""
     for stored in stored_decisions(store, digest):
         if stored.decision == REJECT:
-            raise Refusal("rejected", f"{stored.node_id} has rejected this request: {stored.reason}")
+            raise RefusalError("rejected", f"{stored.node_id} has rejected this request: {stored.reason}")
         if stored.decision == WITHDRAW and stored.node_id == own_id:
-            raise Refusal("withdrawn", "the holder of this node has taken its approval back")
+            raise RefusalError("withdrawn", "the holder of this node has taken its approval back")
 
 
-def find_objectors(store: Store, digest: bytes) -> set[str]:
+def find_objectors(store: NodeStore, digest: bytes) -> set[str]:
     """Return the ids of the holders whose rejection or withdrawal of the request this node has stored."""
     return {stored.node_id for stored in stored_decisions(store, digest) if stored.decision != APPROVE}
 
 
-def stored_decisions(store: Store, digest: bytes) -> list[Approval | PasskeyApproval]:
+def stored_decisions(store: NodeStore, digest: bytes) -> list[NodeApproval | PasskeyApproval]:
     """Return all node decisions and accepted passkey votes that this node has stored for the request."""
-    return [*store.requests.decisions(digest.hex()), *store.passkeys.good(digest.hex())]
+    return [*store.requests.decisions(digest.hex()), *store.passkeys.accepted(digest.hex())]
 
 
 def _is_valid(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> bool:

@@ -5,36 +5,38 @@ from collections.abc import Iterable
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.succession import verify_path
-from signers.errors import Refusal
-from signers.store.anchors import AnchorRecord, Anchors, NewestSet, holders_of
+from signers.errors import RefusalError
+from signers.store.anchors import AnchorRecord, AnchorStore, NewestSet, holders_of
 from signers.store.encryption import DataKey
 from signers.store.held_keys import expected_keys
 from wire.intent import GroupReference, Intent
 from wire.manifest import Manifest
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 
-def known_anchor(anchors: Anchors, intent: Intent, data_key: DataKey) -> AnchorRecord:
+def require_anchor(anchors: AnchorStore, intent: Intent, data_key: DataKey) -> AnchorRecord:
     """Return the stored trust anchor of the intent's vault, after checking that the intent agrees with it.
 
-    Raises Refusal: no_anchor, organisation_mismatch, key_mismatch.
+    Raises RefusalError: no_anchor, organisation_mismatch, key_mismatch.
     """
     record = anchors.get(intent.vault_id, data_key)
     if record is None:
-        raise Refusal(
+        raise RefusalError(
             "no_anchor",
             f"this node does not know the key of vault {intent.vault_id}: run `anchor join"
             f" {intent.vault_id}` and compare the twelve words with one of its holders (R6)",
         )
     anchor = record.anchor
     if intent.organisation_id != anchor.organisation_id:
-        raise Refusal("organisation_mismatch", "the anchor of this vault is of another organisation")
+        raise RefusalError("organisation_mismatch", "the anchor of this vault is of another organisation")
     if intent.expected != anchor.root_keys:
-        raise Refusal("key_mismatch", "the request is for other root keys or chain codes than the anchor's")
+        raise RefusalError(
+            "key_mismatch", "the request is for other root keys or chain codes than the anchor's"
+        )
     return record
 
 
-def read_certificates(offered: Iterable[bytes]) -> list[Certificate]:
+def parse_certificates(offered: Iterable[bytes]) -> list[Certificate]:
     """Parse encoded certificates without verifying them, and skip the malformed ones."""
     certificates = []
     for data in offered:
@@ -45,7 +47,7 @@ def read_certificates(offered: Iterable[bytes]) -> list[Certificate]:
     return certificates
 
 
-class Proofs:
+class CertificateVerifier:
     """A verifier of one vault's certificates.
 
     It builds a chain to the trust anchor from the certificates that the node already trusts and from the
@@ -53,31 +55,35 @@ class Proofs:
     """
 
     def __init__(
-        self, anchors: Anchors, data_key: DataKey, anchor: Anchor, offered: Iterable[Certificate] = ()
+        self,
+        anchors: AnchorStore,
+        data_key: DataKey,
+        anchor: TrustAnchor,
+        offered: Iterable[Certificate] = (),
     ) -> None:
         self._anchors = anchors
         self._data_key = data_key
         self._anchor = anchor
         self._offered = {certificate.hash(): certificate for certificate in offered}
 
-    def offer(self, certificate: Certificate) -> None:
+    def add_untrusted(self, certificate: Certificate) -> None:
         """Add an untrusted certificate that may be used as a link in a chain."""
         self._offered[certificate.hash()] = certificate
 
-    def certified(self, certificate_hash: bytes, code: str) -> Certificate:
+    def verify(self, certificate_hash: bytes, code: str) -> Certificate:
         """Return the certificate with this hash, verified back to the trust anchor.
 
-        All certificates on the verified path are stored as trusted. Raises Refusal with `code` if there is no
-        valid path.
+        All certificates on the verified path are stored as trusted. Raises RefusalError with `code` if there
+        is no valid path.
         """
         known = self._anchors.certificate(certificate_hash, self._data_key)
         if known is not None:
             self._check_keys(known, code)  # The trusted certificate could belong to another vault.
             return known
         try:
-            path = verify_path(*self._path(certificate_hash))
+            path = verify_path(*self._collect_path(certificate_hash))
         except MPCError as error:
-            raise Refusal(
+            raise RefusalError(
                 code, f"no proof leads from {certificate_hash.hex()} to this node's anchor: {error}"
             ) from None
         self._check_keys(path[0], code)
@@ -88,9 +94,11 @@ class Proofs:
     def _check_keys(self, certificate: Certificate, code: str) -> None:
         """Refuse a certificate whose root keys or chain codes differ from those of the trust anchor."""
         if expected_keys(certificate.statement) != self._anchor.root_keys:
-            raise Refusal(code, "the certificate is for other root keys or chain codes than the anchor's")
+            raise RefusalError(
+                code, "the certificate is for other root keys or chain codes than the anchor's"
+            )
 
-    def _path(self, tip: bytes) -> tuple[dict[bytes, Certificate], bytes, frozenset[bytes]]:
+    def _collect_path(self, tip: bytes) -> tuple[dict[bytes, Certificate], bytes, frozenset[bytes]]:
         """Collect the certificates from `tip` back to the first trusted one, for `verify_path`."""
         chain: dict[bytes, Certificate] = {}
         next_hash = tip
@@ -111,7 +119,7 @@ def check_source(source: GroupReference, manifest: Manifest, certificate: Certif
     `manifest`.
 
     Source holders need no pin on this node (R5), because the certificate, which was verified back to the
-    trust anchor, contains their keys. Raises Refusal source_mismatch.
+    trust anchor, contains their keys. Raises RefusalError source_mismatch.
     """
     context = certificate.statement.context
     pairs = (
@@ -123,13 +131,15 @@ def check_source(source: GroupReference, manifest: Manifest, certificate: Certif
     )
     for name, named, certified in pairs:
         if named != certified:
-            raise Refusal("source_mismatch", f"{name}: the intent says {named}, the certificate {certified}")
+            raise RefusalError(
+                "source_mismatch", f"{name}: the intent says {named}, the certificate {certified}"
+            )
     if holders_of(certificate) != {card.node_id: card.signing_key for card in manifest.holders}:
-        raise Refusal("source_mismatch", "the roster that was shown is not the certified one")
+        raise RefusalError("source_mismatch", "the roster that was shown is not the certified one")
 
 
 def check_newest(
-    anchors: Anchors,
+    anchors: AnchorStore,
     vault_id: str,
     reference: GroupReference,
     epoch: int,
@@ -141,15 +151,15 @@ def check_newest(
     (test 47).
 
     `epoch` is the epoch of the set that `reference` names, or 0 if it names none. `side` is "source" or
-    "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises Refusal:
+    "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises RefusalError:
     SIDE_superseded, SIDE_retired.
     """
     group_id, named = reference.group_id, NewestSet(epoch, reference.certificate_hash)
     newest = anchors.newest(group_id)
     if newest is not None and newest != named and newest.epoch >= epoch:
-        raise Refusal(
+        raise RefusalError(
             f"{side}_superseded",
             f"this node knows a certified set of group {group_id} of epoch {newest.epoch}",
         )
     if epoch and not retired_too and anchors.is_retired(vault_id, group_id, epoch):
-        raise Refusal(f"{side}_retired", f"the set of group {group_id} was retired, to be erased (R28)")
+        raise RefusalError(f"{side}_retired", f"the set of group {group_id} was retired, to be erased (R28)")

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from mpc.certificate import Certificate
-from signers.checks.local_policy import Rule
+from signers.checks.local_policy import LocalRule
 from signers.store.pending_changes import PendingChange
 from wire.intent import Intent
 from wire.manifest import Manifest
@@ -19,7 +19,7 @@ class CheckedRequest:
     source_manifest: Manifest | None
     policy: VaultPolicy
     # The local rule that allows the request. It is None if this node has no vote.
-    rule: Rule | None
+    rule: LocalRule | None
     # The verified certificate of the share set that deals or decides. It is None for a KeyGen or an Import.
     source: Certificate | None
     # False if this node's holder is only notified of the request and has no vote (R17).

@@ -1,21 +1,21 @@
 """The `delay` of a local rule, which gives holders time to object before this node approves (R17)."""
 
-from signers.checks.local_policy import Rule
-from signers.errors import Refusal, utc
-from signers.store.store import Store
+from signers.checks.local_policy import LocalRule
+from signers.errors import RefusalError, format_utc
+from signers.store.store import NodeStore
 from wire.intent import POLICY_CHANGE, Intent
 
 DELAYED = "delayed"
 
 
-def check_delay_is_over(store: Store, intent: Intent, rule: Rule) -> None:
+def check_delay_is_over(store: NodeStore, intent: Intent, rule: LocalRule) -> None:
     """Refuse a request with the code `DELAYED` until the rule's delay has passed."""
     due = delay_ends_at(store, intent, rule)
     if store.now() < due:
-        raise Refusal(DELAYED, f"the rule here waits until {utc(due)} before it agrees (R17)")
+        raise RefusalError(DELAYED, f"the rule here waits until {format_utc(due)} before it agrees (R17)")
 
 
-def delay_ends_at(store: Store, intent: Intent, rule: Rule) -> int:
+def delay_ends_at(store: NodeStore, intent: Intent, rule: LocalRule) -> int:
     """Return when the rule's delay ends, in Unix milliseconds. It starts when the node stores the request."""
     record = store.requests.get(intent.digest().hex())
     # A request that was stored without valid documents was never shown to the holder, so it does not count.

@@ -1,15 +1,15 @@
 """The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
-from signers.coordinator.responses import Documents
-from signers.store.store import Store
+from signers.coordinator.responses import RequestDocuments
+from signers.store.store import NodeStore
 from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
 from wire.manifest import Manifest
-from wire.summaries.changes import changes
-from wire.summaries.documents import Context, ParsedDocuments, Quorum
+from wire.summaries.changes import list_changes
+from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
 from wire.vault_policy import VaultPolicy
 
 
-def weakens_protection(store: Store, intent: Intent, documents: Documents) -> bool:
+def weakens_protection(store: NodeStore, intent: Intent, documents: RequestDocuments) -> bool:
     """Return whether a request weakens the vault's protection, that is, whether its description has an alarm.
 
     The documents must already have been validated.
@@ -17,10 +17,12 @@ def weakens_protection(store: Store, intent: Intent, documents: Documents) -> bo
     # A Sign changes no protection. It is also the most frequent request, so it is not parsed again.
     if intent.sign is not None:
         return False
-    return any(change.alarm for change in changes(parsed(documents, context_of(store, intent))))
+    return any(
+        change.alarm for change in list_changes(parse_documents(documents, load_context(store, intent)))
+    )
 
 
-def parsed(documents: Documents, context: Context) -> ParsedDocuments:
+def parse_documents(documents: RequestDocuments, context: VaultContext) -> ParsedDocuments:
     """Parse the JSON texts of a request, and check them against the hashes in the intent.
 
     Raises CanonicalError or WireError.
@@ -38,22 +40,22 @@ def parsed(documents: Documents, context: Context) -> ParsedDocuments:
     return parsed_documents
 
 
-def context_of(store: Store, intent: Intent) -> Context:
+def load_context(store: NodeStore, intent: Intent) -> VaultContext:
     """Return what only the store can tell about a request: a freeze that it lifts, or the old Main quorum."""
     if intent.type == POLICY_CHANGE:
-        freezes = store.freezes.standing(intent.vault_id)
-        return Context(lifts_freeze=any(freeze.time < intent.not_before for freeze in freezes))
+        freezes = store.freezes.active(intent.vault_id)
+        return VaultContext(lifts_freeze=any(freeze.time < intent.not_before for freeze in freezes))
     if intent.type == RECOVERY and intent.retires:
-        return Context(old_main=_quorum(store, intent.retires[0].group_id))
+        return VaultContext(old_main=_load_quorum(store, intent.retires[0].group_id))
     if intent.type == ROLE_CHANGE:
         anchor = store.anchors.unauthenticated(intent.vault_id)
-        return Context(old_main=_quorum(store, anchor.main_group_id) if anchor else None)
-    return Context()
+        return VaultContext(old_main=_load_quorum(store, anchor.main_group_id) if anchor else None)
+    return VaultContext()
 
 
-def _quorum(store: Store, group_id: str) -> Quorum | None:
+def _load_quorum(store: NodeStore, group_id: str) -> GroupQuorum | None:
     """Return the threshold and size of a group's newest known share set, or None if no set is known."""
     certificate = store.anchors.newest_certificate(group_id)
     if certificate is None:
         return None
-    return Quorum(certificate.statement.context.threshold, certificate.statement.context.receivers)
+    return GroupQuorum(certificate.statement.context.threshold, certificate.statement.context.receivers)

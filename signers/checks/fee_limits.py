@@ -6,10 +6,10 @@ A fee goes to whoever builds the block, who can be the attacker, so a list of re
 from collections.abc import Iterable, Mapping
 
 from chains.amounts import Amounts
-from chains.decoders.effects import NETWORK, Effect, Pay
-from wire.address_book import Book
-from wire.fields import Fields
-from wire.spending import amounts, total
+from chains.decoders.effects import NETWORK, Effect, PaymentEffect
+from wire.address_book import AddressBook
+from wire.fields import FieldReader
+from wire.spending import amounts_codec, total_spent
 
 # Wallets offer up to three times the base fee. At a base fee of 50 gwei, 0.03 ETH then buys almost 200,000
 # gas, which is three times a usual token transfer. docs/holder.md lists these values.
@@ -25,9 +25,11 @@ _DEFAULTS: Mapping[str, str] = {
     "BTC": "0.001",
     "test BTC": "0.01",
 }
-DEFAULT_FEES: Amounts = amounts(one_form=True).read(Fields({"fee": _DEFAULTS}, "defaults"), "fee")
+DEFAULT_FEES: Amounts = amounts_codec(canonical=True).read(FieldReader({"fee": _DEFAULTS}, "defaults"), "fee")
 
 
-def maximum_fee(effects: Iterable[Effect], book: Book) -> Amounts | None:
+def maximum_fee(effects: Iterable[Effect], book: AddressBook) -> Amounts | None:
     """Return the largest fee of one transaction, or None if the address book does not name its coin."""
-    return total((each for each in effects if isinstance(each, Pay) and each.to == NETWORK), book)
+    return total_spent(
+        (each for each in effects if isinstance(each, PaymentEffect) and each.to == NETWORK), book
+    )

@@ -7,18 +7,18 @@ not use the old Main group's share until the coordinator shows the RoleChange th
 
 from collections.abc import Iterable
 
-from signers.checks.certificate_chain import Proofs
-from signers.checks.governance_changes import past_main_changes
-from signers.checks.roster import Peers
-from signers.coordinator.responses import DecreeDocuments
-from signers.errors import Refusal
-from signers.store.anchors import Anchors
-from signers.store.store import Store
+from signers.checks.certificate_chain import CertificateVerifier
+from signers.checks.governance_changes import verify_past_main_changes
+from signers.checks.roster import TrustedPeers
+from signers.coordinator.responses import HistoryDocuments
+from signers.errors import RefusalError
+from signers.store.anchors import AnchorStore
+from signers.store.store import NodeStore
 from wire.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 
-def record_from_history(store: Store) -> None:
+def record_from_history(store: NodeStore) -> None:
     """Record what the RoleChanges in the node's history did to each old Main group."""
     if not store.history.intents(ROLE_CHANGE):
         return
@@ -27,42 +27,42 @@ def record_from_history(store: Store) -> None:
         for anchor in (each.anchor for each in store.anchors.all()):
             own = (each for each in changes if each.vault_id == anchor.vault_id)
             first = store.anchors.group_of(anchor.certificate_hash)
-            for group_id, outcome in _outcomes(anchor, own, first).items():
-                store.anchors.note_former_main(anchor.vault_id, group_id, outcome)
+            for group_id, outcome in _replay_outcomes(anchor, own, first).items():
+                store.anchors.record_former_main(anchor.vault_id, group_id, outcome)
 
 
-def check_kept(
-    anchors: Anchors,
-    peers: Peers,
-    proofs: Proofs,
-    anchor: Anchor,
+def check_kept_for_signing(
+    anchors: AnchorStore,
+    peers: TrustedPeers,
+    proofs: CertificateVerifier,
+    anchor: TrustAnchor,
     source: GroupReference,
-    shown: Iterable[DecreeDocuments],
+    shown: Iterable[HistoryDocuments],
 ) -> None:
     """Refuse a share set of a former Main group unless a verified RoleChange kept the group for signing.
 
-    Raises Refusal: source_retired, or source_not_main, to which a coordinator responds with the vault's whole
-    history.
+    Raises RefusalError: source_retired, or source_not_main, to which a coordinator responds with the vault's
+    whole history.
     """
     group_id = source.group_id
-    if source.role != "main" or group_id == anchor.main_group_id or anchors.was_kept(group_id):
+    if source.role != "main" or group_id == anchor.main_group_id or anchors.was_kept_for_signing(group_id):
         return
-    changes = past_main_changes(peers, proofs, anchor, shown)
+    changes = verify_past_main_changes(peers, proofs, anchor, shown)
     # A node that joined the group later has never seen the roster of the vault's first share set.
     first = anchors.group_of(anchor.certificate_hash) or group_id
-    outcome = _outcomes(anchor, changes, first).get(group_id)
+    outcome = _replay_outcomes(anchor, changes, first).get(group_id)
     if outcome is None:
-        raise Refusal(
+        raise RefusalError(
             "source_not_main",
             f"group {group_id} is no longer the Main group, and this node has seen no RoleChange that keeps"
             " it as a Signing group: use another group",
         )
-    anchors.note_former_main(anchor.vault_id, group_id, outcome)
+    anchors.record_former_main(anchor.vault_id, group_id, outcome)
     if outcome != CONVERTED:
-        raise Refusal("source_retired", f"a RoleChange retired group {group_id}: use another group")
+        raise RefusalError("source_retired", f"a RoleChange retired group {group_id}: use another group")
 
 
-def _outcomes(anchor: Anchor, changes: Iterable[Intent], first: str) -> dict[str, str]:
+def _replay_outcomes(anchor: TrustAnchor, changes: Iterable[Intent], first: str) -> dict[str, str]:
     """Replay the changes of the Main group, and return RETIRED or CONVERTED for each former Main group's id.
 
     `first` is the id of the vault's first Main group, or "" if it is unknown.

@@ -12,40 +12,40 @@ from dataclasses import replace
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
-from signers.checks.certificate_chain import Proofs, check_newest, check_source
-from signers.checks.intent_checks import check_new_policy, check_policy
-from signers.checks.roster import Peers
-from signers.checks.type_rules import check_change, check_eligible
-from signers.checks.vote_counting import approvals, check_votes, readable_decisions
-from signers.coordinator.responses import DecreeDocuments
-from signers.errors import Refusal
-from signers.store.anchors import Anchors, is_later, moves_main
-from wire.approval import APPROVE, Approval
+from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
+from signers.checks.intent_checks import check_new_policy, check_vault_policy
+from signers.checks.roster import TrustedPeers
+from signers.checks.type_rules import check_eligible, check_type_rules
+from signers.checks.vote_counting import check_votes, find_valid_approvers, parse_decisions_leniently
+from signers.coordinator.responses import HistoryDocuments
+from signers.errors import RefusalError
+from signers.store.anchors import AnchorStore, is_later, moves_main
+from wire.approval import APPROVE, NodeApproval
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.passkey_approval import PasskeyApproval
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 from wire.vote_checks import holder_cards
 
-Known = Callable[[bytes], Collection[Approval | PasskeyApproval]]
+DecisionLoader = Callable[[bytes], Collection[NodeApproval | PasskeyApproval]]
 
 
-def apply_decrees(
-    anchors: Anchors,
-    load_decisions: Known,
-    peers: Peers,
-    proofs: Proofs,
+def apply_governance_changes(
+    anchors: AnchorStore,
+    load_decisions: DecisionLoader,
+    peers: TrustedPeers,
+    proofs: CertificateVerifier,
     vault_id: str,
-    changes: Iterable[DecreeDocuments],
-    save: Callable[[DecreeDocuments], None],
+    changes: Iterable[HistoryDocuments],
+    save: Callable[[HistoryDocuments], None],
 ) -> None:
     """Verify the governance changes that are new to this node, oldest first, and apply them to the trust
     anchor.
 
     `proofs` verifies the certificates of this vault. `load_decisions` returns the node decisions and passkey
     votes that this node has stored for a digest. `save` is called with each change before it is applied.
-    Raises Refusal: bad_decree, anchor_tampered.
+    Raises RefusalError: bad_decree, anchor_tampered.
     """
     for documents in changes:
         record = anchors.get(vault_id, peers.data_key)
@@ -54,13 +54,13 @@ def apply_decrees(
         try:
             _apply(anchors, load_decisions, peers, proofs, record.anchor, documents, save)
         except (CanonicalError, WireError, MPCError) as error:
-            raise Refusal("bad_decree", str(error)) from None
-        except Refusal as error:
-            raise Refusal("bad_decree", f"{error.code}: {error.message}") from None
+            raise RefusalError("bad_decree", str(error)) from None
+        except RefusalError as error:
+            raise RefusalError("bad_decree", f"{error.code}: {error.message}") from None
 
 
-def past_main_changes(
-    peers: Peers, proofs: Proofs, anchor: Anchor, changes: Iterable[DecreeDocuments]
+def verify_past_main_changes(
+    peers: TrustedPeers, proofs: CertificateVerifier, anchor: TrustAnchor, changes: Iterable[HistoryDocuments]
 ) -> list[Intent]:
     """Return the intents of the valid changes of the Main group that the trust anchor already reflects."""
     intents = []
@@ -72,33 +72,33 @@ def past_main_changes(
             if intent.type == ROLE_CHANGE:
                 # The anchor does not record which group was Main at that time.
                 earlier = replace(anchor, main_group_id=intent.source.group_id)
-                _check_decided(peers, proofs, earlier, intent, intent.source, documents, ())
+                _check_approved(peers, proofs, earlier, intent, intent.source, documents, ())
                 intents.append(intent)
             elif intent.type == RECOVERY:
-                _check_recovered(peers, proofs, intent, documents)
+                _verify_recovery(peers, proofs, intent, documents)
                 intents.append(intent)
-        except (CanonicalError, WireError, MPCError, Refusal):
+        except (CanonicalError, WireError, MPCError, RefusalError):
             continue
     return intents
 
 
 def _apply(
-    anchors: Anchors,
-    load_decisions: Known,
-    peers: Peers,
-    proofs: Proofs,
-    anchor: Anchor,
-    documents: DecreeDocuments,
-    save: Callable[[DecreeDocuments], None],
+    anchors: AnchorStore,
+    load_decisions: DecisionLoader,
+    peers: TrustedPeers,
+    proofs: CertificateVerifier,
+    anchor: TrustAnchor,
+    documents: HistoryDocuments,
+    save: Callable[[HistoryDocuments], None],
 ) -> None:
     """Verify one governance change and apply it, or skip it if it does not start from the anchor's state."""
     intent = Intent.parse(documents.intent.encode())
     if (intent.vault_id, intent.organisation_id) != (anchor.vault_id, anchor.organisation_id):
-        raise Refusal("vault_mismatch", "the decree is of another vault")
-    if intent.source is None or not _follows(intent, intent.source, anchor):
+        raise RefusalError("vault_mismatch", "the decree is of another vault")
+    if intent.source is None or not _starts_from_anchor(intent, intent.source, anchor):
         return
     if moves_main(intent, anchor):
-        certificate = _check_recovered(peers, proofs, intent, documents)
+        certificate = _verify_recovery(peers, proofs, intent, documents)
         anchors.trust(certificate, anchor.vault_id, peers.data_key, group_id=intent.target.group_id)
         anchors.retire(anchor.vault_id, intent.retires)
     else:
@@ -107,7 +107,7 @@ def _apply(
         withdrawn = {
             each.node_id for each in load_decisions(intent.digest()) if each.decision != APPROVE
         }  # R13
-        _check_decided(peers, proofs, anchor, intent, intent.source, documents, withdrawn)
+        _check_approved(peers, proofs, anchor, intent, intent.source, documents, withdrawn)
     # The change is saved before the anchor is updated, so that the node can always prove the state that it
     # enforces.
     save(documents)
@@ -117,7 +117,7 @@ def _apply(
         anchors.move_main(intent, peers.data_key)
 
 
-def _follows(intent: Intent, source: GroupReference, anchor: Anchor) -> bool:
+def _starts_from_anchor(intent: Intent, source: GroupReference, anchor: TrustAnchor) -> bool:
     """Return whether the governance change starts from the state in the node's trust anchor."""
     if intent.type == POLICY_CHANGE:
         return intent.policy_hash == anchor.policy_hash
@@ -130,42 +130,46 @@ def _follows(intent: Intent, source: GroupReference, anchor: Anchor) -> bool:
     return moves_main(intent, anchor) and anchor.main_group_id in {each.group_id for each in intent.retires}
 
 
-def _check_decided(
-    peers: Peers,
-    proofs: Proofs,
-    anchor: Anchor,
+def _check_approved(
+    peers: TrustedPeers,
+    proofs: CertificateVerifier,
+    anchor: TrustAnchor,
     intent: Intent,
     source: GroupReference,
-    documents: DecreeDocuments,
+    documents: HistoryDocuments,
     withdrawn: Collection[str],
 ) -> None:
     """Check that a PolicyChange or a RoleChange is valid and has enough approvals.
 
     `withdrawn` holds the ids of the holders whose approvals no longer count.
     """
-    certificate = proofs.certified(source.certificate_hash, "source_not_certified")
-    source_manifest = peers.manifest(documents.source_manifest, intent, source)
+    certificate = proofs.verify(source.certificate_hash, "source_not_certified")
+    source_manifest = peers.verify_manifest(documents.source_manifest, intent, source)
     check_source(source, source_manifest, certificate)
-    manifest = peers.manifest(documents.manifest, intent, intent.target)
-    held = proofs.certified(intent.target.certificate_hash, "target_not_certified")
-    check_change(intent, source, held, anchor, manifest)
-    policy = check_policy(documents.policy, intent)
+    manifest = peers.verify_manifest(documents.manifest, intent, intent.target)
+    held = proofs.verify(intent.target.certificate_hash, "target_not_certified")
+    check_type_rules(intent, source, held, anchor, manifest)
+    policy = check_vault_policy(documents.policy, intent)
     check_new_policy(documents.new_policy, intent)
     check_eligible(intent, source_manifest, policy.required_approvals)
     cards = holder_cards(manifest, source_manifest)
-    approved = approvals(readable_decisions(documents.decisions), intent, intent.digest(), cards)
+    approved = find_valid_approvers(
+        parse_decisions_leniently(documents.decisions), intent, intent.digest(), cards
+    )
     check_votes(intent, manifest, policy, approved.difference(withdrawn))
 
 
-def _check_recovered(peers: Peers, proofs: Proofs, intent: Intent, documents: DecreeDocuments) -> Certificate:
+def _verify_recovery(
+    peers: TrustedPeers, proofs: CertificateVerifier, intent: Intent, documents: HistoryDocuments
+) -> Certificate:
     """Verify a Recovery into another group, and return its final certificate.
 
     The certificate proves that all participants took part, so no approvals are needed.
     """
     certificate = Certificate.parse(documents.certificate)
-    manifest = peers.manifest(documents.manifest, intent, intent.target)
+    manifest = peers.verify_manifest(documents.manifest, intent, intent.target)
     context = certificate.statement.context
     if (context.digest, context.manifest_hash) != (intent.digest(), manifest.hash()):
-        raise Refusal("foreign_certificate", "the certificate is not of this Recovery")
-    proofs.offer(certificate)
-    return proofs.certified(certificate.hash(), "target_not_certified")
+        raise RefusalError("foreign_certificate", "the certificate is not of this Recovery")
+    proofs.add_untrusted(certificate)
+    return proofs.verify(certificate.hash(), "target_not_certified")

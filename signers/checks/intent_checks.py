@@ -4,13 +4,13 @@ from collections.abc import Collection
 
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from signers import __version__
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from wire.canonical_json import CanonicalError
-from wire.ceremony_context import protocols_of
+from wire.ceremony_context import allowed_protocols
 from wire.fields import WireError
 from wire.intent import CURVES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.payloads import check_networks
-from wire.software_version import version_of
+from wire.software_version import parse_version
 from wire.vault_policy import VaultPolicy
 
 # A request's not-before time may be this far in the future, in case the node's clock is slow. Expiry has no
@@ -18,17 +18,17 @@ from wire.vault_policy import VaultPolicy
 CLOCK_SKEW_MS = 60_000
 # Every node of this version or later runs SIGN_ECDSA.
 _ECDSA_2_SINCE = "0.2.0"
-_MEMBERS = {"admin", "operator", "approver"}
+_MEMBER_ROLES = {"admin", "operator", "approver"}
 
 
 def parse_intent(text: str) -> Intent:
-    """Parse an intent strictly (R8). Raises Refusal: bad_intent, unknown_field, unknown_version,
+    """Parse an intent strictly (R8). Raises RefusalError: bad_intent, unknown_field, unknown_version,
     unknown_type.
     """
     try:
         return Intent.parse(text.encode())
     except CanonicalError as error:
-        raise Refusal("bad_intent", str(error)) from None
+        raise RefusalError("bad_intent", str(error)) from None
     except WireError as error:
         code = "bad_intent"
         if error.message == "unknown field":
@@ -37,16 +37,16 @@ def parse_intent(text: str) -> Intent:
             code = "unknown_version"
         elif error.field == "intent.type":
             code = "unknown_type"
-        raise Refusal(code, str(error)) from None
+        raise RefusalError(code, str(error)) from None
 
 
 def check_software(intent: Intent) -> None:
     """Refuse a request that needs a newer version of the node software."""
-    needed = version_of(intent.min_software)
+    needed = parse_version(intent.min_software)
     if not needed:
-        raise Refusal("bad_intent", "intent.min_software: is not a version like 1.2.3")
-    if needed > version_of(__version__):
-        raise Refusal(
+        raise RefusalError("bad_intent", "intent.min_software: is not a version like 1.2.3")
+    if needed > parse_version(__version__):
+        raise RefusalError(
             "software_too_old", f"the request needs {intent.min_software}, this node is {__version__}"
         )
 
@@ -55,29 +55,31 @@ def check_protocol(intent: Intent) -> None:
     """Refuse a request whose protocol this node does not run for its type, or whose list of curves is
     invalid.
     """
-    if intent.protocol not in protocols_of(intent.type, intent.sign):
-        raise Refusal("unknown_protocol", f"this node does not run {intent.protocol} for a {intent.type}")
+    if intent.protocol not in allowed_protocols(intent.type, intent.sign):
+        raise RefusalError(
+            "unknown_protocol", f"this node does not run {intent.protocol} for a {intent.type}"
+        )
     if not intent.curves or intent.curves != tuple(curve for curve in CURVES if curve in intent.curves):
-        raise Refusal("bad_curves", f"curves must be some of {', '.join(CURVES)} in that order")
+        raise RefusalError("bad_curves", f"curves must be some of {', '.join(CURVES)} in that order")
 
 
 def check_payloads(intent: Intent) -> None:
     """Refuse a PSBT that mixes test and main paths, whatever the node's rules allow (R34)."""
     try:
-        check_networks(intent.readings)
+        check_networks(intent.decoded_payloads)
     except WireError as error:
-        raise Refusal("mixed_networks", str(error)) from None
+        raise RefusalError("mixed_networks", str(error)) from None
 
 
 def check_no_downgrade(intent: Intent, have_run_version_2: Collection[str]) -> None:
     """Refuse the first ECDSA protocol, which has a smaller security margin, unless a signer may need it."""
-    if version_of(intent.min_software) >= version_of(_ECDSA_2_SINCE):
+    if parse_version(intent.min_software) >= parse_version(_ECDSA_2_SINCE):
         reason = f"the request requires nodes of version {intent.min_software}"
     elif all(node_id in have_run_version_2 for node_id in intent.eligible):
         reason = "every eligible signer has already run the newer protocol"
     else:
         return
-    raise Refusal("protocol_downgrade", f"{SIGN_ECDSA_1} is refused, because {reason}: use {SIGN_ECDSA}")
+    raise RefusalError("protocol_downgrade", f"{SIGN_ECDSA_1} is refused, because {reason}: use {SIGN_ECDSA}")
 
 
 def check_time(intent: Intent, now: int) -> None:
@@ -86,37 +88,39 @@ def check_time(intent: Intent, now: int) -> None:
     `now` is the node's own clock in Unix milliseconds.
     """
     if not 0 < intent.expires - intent.not_before <= MAX_LIFETIME_MS:
-        raise Refusal("lifetime_too_long", "expiry is not within 7 days after not-before")
+        raise RefusalError("lifetime_too_long", "expiry is not within 7 days after not-before")
     if now >= intent.expires:
-        raise Refusal("expired", "the request has expired by this node's clock")
+        raise RefusalError("expired", "the request has expired by this node's clock")
     if now + CLOCK_SKEW_MS < intent.not_before:
-        raise Refusal("not_yet_valid", "the request's not-before lies in the future of this node's clock")
+        raise RefusalError(
+            "not_yet_valid", "the request's not-before lies in the future of this node's clock"
+        )
 
 
-def check_policy(text: str, intent: Intent) -> VaultPolicy:
+def check_vault_policy(text: str, intent: Intent) -> VaultPolicy:
     """Parse the vault policy, check that the intent names it and obeys it, and return it (R12).
 
     The caller must also check against the trust anchor that this is the current policy.
     """
     policy = _parse_policy(text, intent)
     if policy.hash() != intent.policy_hash:
-        raise Refusal("policy_hash_mismatch", "the vault policy is not the one that the intent names")
-    check_allowed(policy, intent)
+        raise RefusalError("policy_hash_mismatch", "the vault policy is not the one that the intent names")
+    check_policy_allows(policy, intent)
     if intent.expires - intent.not_before > policy.request_lifetime:
-        raise Refusal("lifetime_above_policy", "the request lives longer than the vault policy allows")
+        raise RefusalError("lifetime_above_policy", "the request lives longer than the vault policy allows")
     return policy
 
 
-def check_allowed(policy: VaultPolicy, intent: Intent) -> None:
+def check_policy_allows(policy: VaultPolicy, intent: Intent) -> None:
     """Check that the vault policy lets this kind of requester create this type of request."""
     if intent.type not in policy.request_types:
-        raise Refusal("type_not_in_policy", f"the vault policy does not allow {intent.type}")
+        raise RefusalError("type_not_in_policy", f"the vault policy does not allow {intent.type}")
     is_service_account = intent.requester.kind == "robot"
     # Only the coordinator knows a member's role. The node can check only that the policy admits some member
     # role, or service accounts (`robot`).
-    if not ({"robot"} if is_service_account else _MEMBERS) & set(policy.creators[intent.type]):
+    if not ({"robot"} if is_service_account else _MEMBER_ROLES) & set(policy.creators[intent.type]):
         requester_kind = intent.requester.kind
-        raise Refusal(
+        raise RefusalError(
             "requester_not_in_policy", f"the vault policy lets no {requester_kind} ask for {intent.type}"
         )
 
@@ -127,20 +131,20 @@ def check_new_policy(text: str, intent: Intent) -> None:
     """
     if intent.type != POLICY_CHANGE:
         if text:
-            raise Refusal("unexpected_document", f"a {intent.type} changes no policy")
+            raise RefusalError("unexpected_document", f"a {intent.type} changes no policy")
         return
     policy = _parse_policy(text, intent)
     if policy.hash() != intent.new_policy_hash:
-        raise Refusal("policy_hash_mismatch", "the new policy is not the one that the intent names")
+        raise RefusalError("policy_hash_mismatch", "the new policy is not the one that the intent names")
     if policy.predecessor != intent.policy_hash:
-        raise Refusal("policy_not_successor", "the new policy does not follow the current one")
+        raise RefusalError("policy_not_successor", "the new policy does not follow the current one")
 
 
 def _parse_policy(text: str, intent: Intent) -> VaultPolicy:
     try:
         policy = VaultPolicy.parse(text.encode())
     except (CanonicalError, WireError) as error:
-        raise Refusal("bad_vault_policy", str(error)) from None
+        raise RefusalError("bad_vault_policy", str(error)) from None
     if policy.vault_id != intent.vault_id:
-        raise Refusal("policy_vault_mismatch", "the vault policy belongs to another vault")
+        raise RefusalError("policy_vault_mismatch", "the vault policy belongs to another vault")
     return policy

@@ -8,15 +8,15 @@ Together they could give the key away in any case. An introduction is signed for
 from collections.abc import Collection, Iterable
 
 from wire.holder_card import HolderCard
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
 
 
-def need_no_pin(
+def find_vouched_nodes(
     manifest: Manifest,
     source: Manifest,
     digest: bytes,
-    introductions: Iterable[Introduction],
+    introductions: Iterable[SignedIntroduction],
     revoked: Collection[str],
 ) -> set[str]:
     """Return the ids of the nodes in `manifest` that need no pin: source holders, and nodes that t of them
@@ -26,15 +26,21 @@ def need_no_pin(
     fingerprints, and this node's operator has compared the anchor (R6). `revoked` holds the ids of the nodes
     that were replaced in the vault.
     """
-    valid = [introduction for introduction in introductions if counts(introduction, digest, source, revoked)]
+    valid = [
+        introduction
+        for introduction in introductions
+        if is_valid_introduction(introduction, digest, source, revoked)
+    ]
     return {
         card.node_id
         for card in manifest.holders
-        if _is_holder(card, source) or len(introducers(card, valid)) >= source.threshold
+        if _is_holder(card, source) or len(find_introducers(card, valid)) >= source.threshold
     }
 
 
-def counts(introduction: Introduction, digest: bytes, source: Manifest, revoked: Collection[str]) -> bool:
+def is_valid_introduction(
+    introduction: SignedIntroduction, digest: bytes, source: Manifest, revoked: Collection[str]
+) -> bool:
     """Return whether the introduction was signed for this request by a holder of the source share set.
 
     Revoked nodes do not count. Neither do service signers: no person compares fingerprints there, and the
@@ -50,9 +56,9 @@ def counts(introduction: Introduction, digest: bytes, source: Manifest, revoked:
     )
 
 
-def introducers(card: HolderCard, introductions: Iterable[Introduction]) -> set[str]:
+def find_introducers(card: HolderCard, introductions: Iterable[SignedIntroduction]) -> set[str]:
     """Return the ids of the distinct holders whose introductions name exactly the node of `card`."""
-    return {introduction.introducer for introduction in introductions if introduction.names(card)}
+    return {introduction.introducer for introduction in introductions if introduction.matches_card(card)}
 
 
 def _is_holder(card: HolderCard, source: Manifest) -> bool:

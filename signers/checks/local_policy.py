@@ -38,15 +38,15 @@ from pathlib import Path
 from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
-from chains.decoders.effects import Unknown
+from chains.decoders.effects import UnknownEffect
 from signers.checks.fee_limits import DEFAULT_FEES
-from signers.checks.signing_conditions import Signing
-from signers.checks.spending_limits import ANYBODY, Limits, Wanted, refusal
-from signers.checks.toml_file import Table, ids, parse, read_toml, tables, texts
+from signers.checks.signing_conditions import SigningConditions
+from signers.checks.spending_limits import ANYBODY, RuleInput, SpendingLimits, explain_refusal
+from signers.checks.toml_file import TomlTable, id_list, parse_toml_document, read_toml, table_list, text_list
 from signers.coordinator.transport import is_loopback
-from signers.errors import NodeError, Refusal
-from wire.fields import Fields, WireError
-from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, SIGN, TYPES, Intent
+from signers.errors import NodeError, RefusalError
+from wire.fields import FieldReader, WireError
+from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
 from wire.record import integer, text
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
@@ -57,29 +57,29 @@ MAY_BE_AUTO = (REFRESH, SIGN)
 # R10, R11: these types must be approved on the node. The coordinator's page could show a Refresh and have an
 # Export signed, after which nothing is left to protect. An Erase cannot be undone either.
 ON_NODE_ONLY = (EXPORT, ERASE)
-_BY_PASSKEY = tuple(type for type in TYPES if type not in ON_NODE_ONLY)
+_PASSKEY_TYPES = tuple(type for type in REQUEST_TYPES if type not in ON_NODE_ONLY)
 MAX_DELAY_S = MAX_LIFETIME_MS // 1000
 
 
 @dataclass(frozen=True, kw_only=True)
-class Rule(Signing, Limits):
+class LocalRule(SigningConditions, SpendingLimits):
     """One `[[rule]]` of policy.toml: which requests the node takes part in, and how they are approved."""
 
-    types: Annotated[tuple[str, ...], texts(TYPES)]
-    vaults: Annotated[tuple[str, ...], ids()]
-    organisations: Annotated[tuple[str, ...], ids()] = ("*",)
+    types: Annotated[tuple[str, ...], text_list(REQUEST_TYPES)]
+    vaults: Annotated[tuple[str, ...], id_list()]
+    organisations: Annotated[tuple[str, ...], id_list()] = ("*",)
     minimum_threshold: Annotated[int, integer(low=2)] = 2
     delay: Annotated[int, integer(high=MAX_DELAY_S)] = 0
     action: Annotated[str, text(choices=(ASK, AUTO, ON_NODE, BY_PASSKEY))]
 
-    def concerns(self, intent: Intent) -> bool:
+    def applies_to(self, intent: Intent) -> bool:
         """Return whether the rule matches the intent, without regard to its spending limits."""
         return (
             intent.type in self.types
             and ("*" in self.vaults or intent.vault_id in self.vaults)
             and ("*" in self.organisations or intent.organisation_id in self.organisations)
             and (intent.sign is None or self.allows(intent.sign))
-            and (self.bare_digests or not _forbidden(intent))
+            and (self.bare_digests or not _explain_forbidden(intent))
         )
 
     @property
@@ -96,17 +96,17 @@ class Rule(Signing, Limits):
             return DEFAULT_FEES
         return super().fee_limit
 
-    def fits(self, request: Wanted) -> bool:
+    def limits_allow(self, request: RuleInput) -> bool:
         """Return whether all spending limits of the rule allow the request now."""
         return (
-            self.pays(request)
+            self.allows_effects(request)
             and self.accepts_requester(request)
-            and self.affords(request)
-            and self.affords_fees(request)
-            and self.opens_at(request) <= request.now
+            and self.allows_amounts(request)
+            and self.allows_all_fees(request)
+            and self.earliest_time(request) <= request.now
         )
 
-    def takes(self, other: "Rule", type: str, vault: str, organisation: str) -> bool:
+    def shadows(self, other: "LocalRule", type: str, vault: str, organisation: str) -> bool:
         """Return whether this rule matches every request of this type, vault and organisation that `other`
         matches.
         """
@@ -117,16 +117,18 @@ class Rule(Signing, Limits):
             and (type != SIGN or self._signs_all_of(other))
         )
 
-    def _signs_all_of(self, other: "Rule") -> bool:
+    def _signs_all_of(self, other: "LocalRule") -> bool:
         """Return whether this rule matches every Sign request that `other` matches."""
         # Automatic rules skip payloads that cannot be decoded, so these still reach the other rule.
         skips_undecoded = self.action == AUTO and other.action != AUTO and not other.for_payments
-        return self.allows_all_of(other) and self.leaves_nothing_of(other) and not skips_undecoded
+        return self.allows_all_of(other) and self.covers(other) and not skips_undecoded
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         """Validate the combination of the rule's entries after parsing. Raises WireError."""
-        limits = [each.name for each in members(Signing) if getattr(self, each.name) != each.default]
-        limits += self.limits
+        limits = [
+            each.name for each in members(SigningConditions) if getattr(self, each.name) != each.default
+        ]
+        limits += self.names_of_set_limits
         if limits and SIGN not in self.types:
             raise WireError(fields.path(limits[0]), "unknown entry, but for Sign")
         if self.action == BY_PASSKEY and (self.types != (SIGN,) or self.to is None or self.most is None):
@@ -139,7 +141,7 @@ class Rule(Signing, Limits):
             if (coin := coins.get(symbol.lower(), symbol)) != symbol:
                 raise WireError(f"{fields.path('fee')}.{symbol}", f"must be written {coin}")
 
-    def gaps(self) -> dict[str, str]:
+    def find_missing_safeguards(self) -> dict[str, str]:
         """Return the entries of this rule that version 3 does not accept, each with the reason and its
         remedy.
         """
@@ -164,19 +166,19 @@ class Rule(Signing, Limits):
 
 
 @dataclass(frozen=True)
-class Policy(Table):
+class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
     LATEST = 3
 
     version: Annotated[int, integer(low=1, high=3)] = 1
     demo: bool = False
-    passkey_alone: Annotated[tuple[str, ...], texts(_BY_PASSKEY)] = ()
-    introductions: Annotated[tuple[str, ...], ids()] = ()
-    rules: Annotated[tuple[Rule, ...], tables(Rule, "rule")] = ()
+    passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
+    introductions: Annotated[tuple[str, ...], id_list()] = ()
+    rules: Annotated[tuple[LocalRule, ...], table_list(LocalRule, "rule")] = ()
 
     @classmethod
-    def from_fields(cls, fields: Fields) -> Self:
+    def from_fields(cls, fields: FieldReader) -> Self:
         policy = super().from_fields(fields)
         if policy.version < 3:
             return policy
@@ -187,11 +189,11 @@ class Policy(Table):
         )
         return replace(policy, rules=tuple(rules))
 
-    def lets_introduce(self, vault_id: str) -> bool:
+    def allows_introductions(self, vault_id: str) -> bool:
         """Return whether other holders may introduce nodes in this vault."""
         return bool({"*", vault_id} & {*self.introductions})
 
-    def idle(self, own_organisation: str) -> dict[int, str]:
+    def find_unreachable_rules(self, own_organisation: str) -> dict[int, str]:
         """Return the position of each rule that can never match a request, with the reason.
 
         `own_organisation` is the node's organisation id, or "" if the node is not enrolled yet.
@@ -206,46 +208,46 @@ class Policy(Table):
             elif own_organisation and not {"*", own_organisation} & {*rule.organisations}:
                 reasons[position] = f"this node is of organisation {own_organisation}"
             elif all(
-                any(earlier.takes(rule, *kind) for earlier in self.rules[:position])
+                any(earlier.shadows(rule, *kind) for earlier in self.rules[:position])
                 for kind in product(*lists.values())
             ):
                 reasons[position] = "all that it fits is decided by rules before it: move it up"
         return reasons
 
-    def rule_for(self, request: Wanted) -> Rule:
+    def rule_for(self, request: RuleInput) -> LocalRule:
         """Return the first rule that matches the request.
 
-        Raises Refusal: no_rule, bare_digest, gives_account_away, threshold_below_floor, or `NOT_NOW` if a
-        rule will match later.
+        Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor, or `NOT_NOW` if
+        a rule will match later.
         """
         intent = request.intent
-        applicable = [rule for rule in self.rules if rule.concerns(intent)]
-        candidates = [rule for rule in applicable if self._reads(rule, request)]
-        rule = next((rule for rule in candidates if intent.sign is None or rule.fits(request)), None)
+        applicable = [rule for rule in self.rules if rule.applies_to(intent)]
+        candidates = [rule for rule in applicable if self._decodes_enough(rule, request)]
+        rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
         if rule is None and candidates:
-            raise refusal(candidates, request)
+            raise explain_refusal(candidates, request)
         if rule is None and applicable and request.changes_owners:
-            raise Refusal(
+            raise RefusalError(
                 "no_rule",
                 'no automatic rule changes who controls a Safe: add a rule with action = "ask" (R34)',
             )
         if rule is None and applicable:
-            raise Refusal(
+            raise RefusalError(
                 "no_rule",
                 "no automatic rule signs what this node cannot read, and no rule asks its operator (R34)",
             )
-        if rule is None and (reason := _forbidden(intent)):
-            raise Refusal(
+        if rule is None and (reason := _explain_forbidden(intent)):
+            raise RefusalError(
                 "gives_account_away", f"{reason}; no rule in policy.toml has `bare_digests = true` (R34)"
             )
-        if rule is None and intent.sign is not None and intent.sign.opaque:
-            raise Refusal(
+        if rule is None and intent.sign is not None and intent.sign.blind_signing_reasons:
+            raise RefusalError(
                 "bare_digest",
-                f"a message is {intent.sign.opaque[0]}: nobody here sees what it stands for, and no rule in"
-                " policy.toml has `bare_digests = true` (R18)",
+                f"a message is {intent.sign.blind_signing_reasons[0]}: nobody here sees what it stands for,"
+                " and no rule in policy.toml has `bare_digests = true` (R18)",
             )
         if rule is None:
-            raise Refusal(
+            raise RefusalError(
                 "no_rule",
                 f"no rule in policy.toml allows {intent.type} in vault {intent.vault_id}: default deny",
             )
@@ -253,13 +255,13 @@ class Policy(Table):
         # group from being erased.
         threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
         if threshold < rule.minimum_threshold:
-            raise Refusal(
+            raise RefusalError(
                 "threshold_below_floor",
                 f"{threshold} holders would do, the rule here wants {rule.minimum_threshold}",
             )
         return rule
 
-    def _reads(self, rule: Rule, request: Wanted) -> bool:
+    def _decodes_enough(self, rule: LocalRule, request: RuleInput) -> bool:
         """Return whether the request is decoded well enough for this rule to decide it (R34).
 
         Only automatic rules are restricted. They never change a Safe's owners.
@@ -272,40 +274,40 @@ class Policy(Table):
         if self.version == 1:
             # Version 1 is older than payloads, so its rules were never meant to cover them.
             return rule.bare_digests or not batch.payloads
-        return request.is_read
+        return request.is_fully_decoded
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         """Validate the rules against the file's version after parsing. Raises WireError."""
         for position, rule in enumerate(self.rules):
-            if self.version == 1 and rule.limits:
-                raise WireError(f"rule[{position}].{rule.limits[0]}", "needs version = 2 or 3")
-            if self.version >= 3 and (gap := next(iter(rule.gaps().items()), None)):
+            if self.version == 1 and rule.names_of_set_limits:
+                raise WireError(f"rule[{position}].{rule.names_of_set_limits[0]}", "needs version = 2 or 3")
+            if self.version >= 3 and (gap := next(iter(rule.find_missing_safeguards().items()), None)):
                 raise WireError(f"rule[{position}].{gap[0]}", gap[1])
 
 
-def _forbidden(intent: Intent) -> str:
+def _explain_forbidden(intent: Intent) -> str:
     """Return why a payload is too dangerous for a rule without `bare_digests`, or "" if none is."""
-    effects = (effect for each in intent.readings for effect in each.effects)
-    return next((each.why for each in effects if isinstance(each, Unknown) and each.forbidden), "")
+    effects = (effect for each in intent.decoded_payloads for effect in each.effects)
+    return next((each.why for each in effects if isinstance(each, UnknownEffect) and each.forbidden), "")
 
 
-EMPTY = Policy()
+DENY_ALL = LocalPolicy()
 
 
-def load_policy(path: Path, coordinator_url: str) -> Policy:
+def load_policy(path: Path, coordinator_url: str) -> LocalPolicy:
     """Read and validate policy.toml. A missing file gives the empty policy, which refuses everything.
 
     Raises NodeError: bad_policy (which names the entry), auto_not_allowed (R11), demo_needs_loopback.
     """
-    return _checked(read_toml(path, Policy) or EMPTY, coordinator_url)
+    return _check_automatic_rules(read_toml(path, LocalPolicy) or DENY_ALL, coordinator_url)
 
 
-def parse_policy(document: dict[str, Any], coordinator_url: str) -> Policy:
+def parse_policy(document: dict[str, Any], coordinator_url: str) -> LocalPolicy:
     """Validate an already parsed TOML document as a policy. It raises the same errors as `load_policy`."""
-    return _checked(parse(document, Policy), coordinator_url)
+    return _check_automatic_rules(parse_toml_document(document, LocalPolicy), coordinator_url)
 
 
-def _checked(policy: Policy, coordinator_url: str) -> Policy:
+def _check_automatic_rules(policy: LocalPolicy, coordinator_url: str) -> LocalPolicy:
     """Return the policy after checking that it approves automatically only what R11 or demo mode allows."""
     if policy.demo and not is_loopback(coordinator_url):
         raise NodeError(

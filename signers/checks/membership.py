@@ -3,20 +3,20 @@
 from collections.abc import Collection
 
 from signers.checks import roster
-from signers.checks.introduced_nodes import need_no_pin
-from signers.checks.local_policy import Policy
-from signers.checks.roster import Peers
-from signers.errors import Refusal
+from signers.checks.introduced_nodes import find_vouched_nodes
+from signers.checks.local_policy import LocalPolicy
+from signers.checks.roster import TrustedPeers
+from signers.errors import RefusalError
 from signers.store.anchors import holders_of
 from signers.store.encryption import DataKey
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from wire.intent import ERASE, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, ROLE_CHANGE, Intent
 from wire.manifest import Manifest
 from wire.vault_policy import VaultPolicy
 
 
 def check_is_affected(
-    store: Store, peers: Peers, intent: Intent, manifest: Manifest, source: Manifest | None
+    store: NodeStore, peers: TrustedPeers, intent: Intent, manifest: Manifest, source: Manifest | None
 ) -> None:
     """Refuse a request in which this node has no vote, unless its holder must be notified of it (R17).
 
@@ -31,7 +31,7 @@ def check_is_affected(
     elif intent.type == ERASE:
         affected = manifest.node_ids
     if peers.own.node_id not in affected:
-        raise Refusal(
+        raise RefusalError(
             "not_a_member",
             "this node has no part in this request. If it should hold a share again, a Recovery or a"
             " change of members has to name it",
@@ -39,20 +39,22 @@ def check_is_affected(
 
 
 def find_introduced(
-    store: Store, intent: Intent, manifest: Manifest, source: Manifest | None, policy: Policy
+    store: NodeStore, intent: Intent, manifest: Manifest, source: Manifest | None, policy: LocalPolicy
 ) -> Collection[str]:
     """Return the ids of the roster's nodes that other holders vouch for, if policy.toml allows that (R5)."""
-    if source is None or not intent.makes_shares or not policy.lets_introduce(intent.vault_id):
+    if source is None or not intent.makes_shares or not policy.allows_introductions(intent.vault_id):
         return ()
     digest = intent.digest()
     # A node that this request replaces may be stolen, so its introductions do not count either.
     revoked = store.anchors.revoked(intent.vault_id) | {replaced.old for replaced in intent.replaces}
-    return need_no_pin(manifest, source, digest, store.introductions.of(digest.hex()), revoked)
+    return find_vouched_nodes(
+        manifest, source, digest, store.introductions.for_request(digest.hex()), revoked
+    )
 
 
 def check_share_receivers(
-    store: Store,
-    peers: Peers,
+    store: NodeStore,
+    peers: TrustedPeers,
     intent: Intent,
     manifest: Manifest,
     source: Manifest | None,
@@ -61,13 +63,13 @@ def check_share_receivers(
 ) -> None:
     """Run all roster checks on the holders who would receive shares, and store their cards.
 
-    `introduced` holds the ids of the nodes that need no pin. Raises Refusal.
+    `introduced` holds the ids of the nodes that need no pin. Raises RefusalError.
     """
     if not intent.makes_shares:
         return  # Nobody receives a share, and the certificate chain determines who votes.
     roster.check_not_revoked(manifest, store.anchors.revoked(intent.vault_id))
     peers.check_all_pinned(manifest, introduced)
-    peers.check_current(manifest)
+    peers.check_cards_are_current(manifest)
     roster.check_thresholds(manifest)
     roster.check_operators(intent, manifest, source)
     if intent.type in (KEY_GEN_FROM_KEY_GROUP, RESHARE):
@@ -75,10 +77,10 @@ def check_share_receivers(
     if intent.source is not None:
         own_groups = {share.group_id for share in store.shares.final() if share.vault_id == intent.vault_id}
         roster.check_shared_nodes(intent, policy, manifest, source, peers.own.node_id, own_groups)
-    peers.keep_cards(manifest)
+    peers.remember_cards(manifest)
 
 
-def _main_holders(store: Store, data_key: DataKey, intent: Intent) -> set[str]:
+def _main_holders(store: NodeStore, data_key: DataKey, intent: Intent) -> set[str]:
     """Return the node ids of the Main group's holders, or an empty set if this node does not know them."""
     record = store.anchors.get(intent.vault_id, data_key)
     newest = store.anchors.newest(record.anchor.main_group_id) if record else None

@@ -9,45 +9,47 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
-from signers.checks.intent_checks import check_allowed
-from signers.checks.local_policy import Policy, Rule
-from signers.checks.spending_limits import Wanted
+from signers.checks.intent_checks import check_policy_allows
+from signers.checks.local_policy import LocalPolicy, LocalRule
+from signers.checks.spending_limits import RuleInput
 from signers.checks.vote_counting import check_votes
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from signers.store.pending_changes import PendingChange
-from signers.store.store import Store
-from wire.freeze import STOPPED
+from signers.store.store import NodeStore
+from wire.freeze import FROZEN_TYPES
 from wire.intent import RETIRED, SIGN, Intent
 from wire.manifest import Manifest
 from wire.vault_policy import VaultPolicy
 
 
-def changes_for(store: Store, intent: Intent) -> list[PendingChange]:
+def find_restricting_changes(store: NodeStore, intent: Intent) -> list[PendingChange]:
     """Return the pending changes that restrict this request."""
-    return store.pending_changes.of_vault(intent.vault_id) if intent.type in STOPPED else []
+    return store.pending_changes.of_vault(intent.vault_id) if intent.type in FROZEN_TYPES else []
 
 
 @contextmanager
-def _under(change: PendingChange) -> Iterator[None]:
+def _blame_pending_change(change: PendingChange) -> Iterator[None]:
     """Report a refusal in this block as the consequence of the pending change, and name the way out."""
     try:
         yield
-    except Refusal as refusal:
-        raise Refusal(
+    except RefusalError as refusal:
+        raise RefusalError(
             "pending_change",
             f"this node approved request {change.request_id} and has not verified its outcome (if it failed,"
             f" run `changes lift {change.request_id}` on this node). After that change: {refusal.message}",
         ) from None
 
 
-def rules_after(changes: Iterable[PendingChange], policy: Policy, request: Wanted) -> list[Rule]:
+def rules_after_changes(
+    changes: Iterable[PendingChange], policy: LocalPolicy, request: RuleInput
+) -> list[LocalRule]:
     """Return the local rule that would decide the request under each pending vault policy.
 
-    Raises Refusal pending_change if a change would forbid the request.
+    Raises RefusalError pending_change if a change would forbid the request.
     """
     rules = []
     for change in changes:
-        with _under(change):
+        with _blame_pending_change(change):
             if new_policy := _check_change(change, request.intent, request.now):
                 rules.append(policy.rule_for(replace(request, book=new_policy.book)))
     return rules
@@ -56,28 +58,28 @@ def rules_after(changes: Iterable[PendingChange], policy: Policy, request: Wante
 def check_votes_after(
     changes: Iterable[PendingChange], intent: Intent, manifest: Manifest, approved: Collection[str]
 ) -> None:
-    """Check that the approvals would be enough under each pending vault policy. Raises Refusal."""
+    """Check that the approvals would be enough under each pending vault policy. Raises RefusalError."""
     for change in changes:
         if change.new_policy:
-            with _under(change):
+            with _blame_pending_change(change):
                 check_votes(intent, manifest, VaultPolicy.parse(change.new_policy.encode()), approved)
 
 
 def _check_change(change: PendingChange, intent: Intent, now: int) -> VaultPolicy | None:
     """Check that the request would be allowed after the change, and return the new policy, if there is one.
 
-    `now` is in Unix milliseconds. Raises Refusal.
+    `now` is in Unix milliseconds. Raises RefusalError.
     """
     if change.new_policy:
         policy = VaultPolicy.parse(change.new_policy.encode())
-        check_allowed(policy, intent)
+        check_policy_allows(policy, intent)
         # The coordinator sets every expiry by the old policy, so only the request's age can be compared.
         if now >= intent.not_before + policy.request_lifetime:
-            raise Refusal("expired", "the request has expired")
+            raise RefusalError("expired", "the request has expired")
         return policy
     uses_old_main = intent.source is not None and intent.source.group_id == change.main_group_id
     if uses_old_main and change.parsed_intent.original_main == RETIRED:
-        raise Refusal("source_retired", f"group {change.main_group_id} is retired")
+        raise RefusalError("source_retired", f"group {change.main_group_id} is retired")
     if uses_old_main and intent.type != SIGN:
-        raise Refusal("source_not_main", f"group {change.main_group_id} is no longer the Main group")
+        raise RefusalError("source_not_main", f"group {change.main_group_id} is no longer the Main group")
     return None

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from wire.manifest import Manifest
-from wire.policy_statement import PolicyStatement
-from wire.summaries.documents import short
+from wire.policy_statement import SignedPolicyStatement
+from wire.summaries.documents import short_id
 
 
 class KnownSet(NamedTuple):
@@ -25,11 +25,11 @@ class KnownSet(NamedTuple):
     node_ids: frozenset[str]
 
 
-def gaps(
-    own: PolicyStatement,
+def find_enforcement_gaps(
+    own: SignedPolicyStatement,
     known: Iterable[KnownSet],
     rosters: Sequence[Manifest],
-    offered: Iterable[PolicyStatement],
+    offered: Iterable[SignedPolicyStatement],
 ) -> list[str]:
     """Return the reasons why the policy in the statement `own` is not in force yet. The list is empty if it
     is.
@@ -54,14 +54,16 @@ def gaps(
         for group in statement.groups
         if group.epoch > newest.get(group.group_id, 0)
     }
-    names = (f"group {short(each)}" if each else "an earlier group" for each in sorted(hidden))
+    names = (f"group {short_id(each)}" if each else "an earlier group" for each in sorted(hidden))
     reasons = [f"the coordinator has not shown all holders of {name}" for name in names]
     for roster in rosters:
         needed = roster.participants - roster.threshold + 1
-        count = sum(_binds(statements.get(node_id), own, roster) for node_id in roster.node_ids)
+        count = sum(
+            _cannot_bypass_policy(statements.get(node_id), own, roster) for node_id in roster.node_ids
+        )
         if count < needed:
             former = f" in its former epoch {roster.epoch}" * (roster.epoch < newest.get(roster.group_id, 0))
-            group = f"group {short(roster.group_id)}{former}"
+            group = f"group {short_id(roster.group_id)}{former}"
             reasons.append(f"{count} of the {needed} required nodes of {group} have confirmed it")
     return reasons
 
@@ -72,7 +74,9 @@ def _covers(roster: Manifest, known: KnownSet) -> bool:
     return same_holders and roster.epoch >= known.epoch and known.group_id in ("", roster.group_id)
 
 
-def _binds(statement: PolicyStatement | None, own: PolicyStatement, roster: Manifest) -> bool:
+def _cannot_bypass_policy(
+    statement: SignedPolicyStatement | None, own: SignedPolicyStatement, roster: Manifest
+) -> bool:
     """Return whether the statement's node enforces the same state, or no longer uses the roster's set."""
     if statement is None or statement.open_ceremony:
         return False

@@ -3,26 +3,29 @@
 Such a node may receive a new share if its operator approves that on the node. It may not deal or sign.
 """
 
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from signers.store.requests import OPERATOR
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from wire.intent import Intent
 from wire.manifest import Manifest
 
 
-def check_may_vote(store: Store, own_id: str, intent: Intent, manifest: Manifest) -> bool:
-    """Return whether this node is quarantined. Raises Refusal if it is, and is not in the target roster."""
+def check_may_vote(store: NodeStore, own_id: str, intent: Intent, manifest: Manifest) -> bool:
+    """Return whether this node is quarantined.
+
+    Raises RefusalError if it is, and is not in the target roster.
+    """
     record = store.shares.quarantine(intent.vault_id)
     if record is not None and own_id not in manifest.node_ids:
-        raise Refusal("quarantined", record.message)
+        raise RefusalError("quarantined", record.message)
     return record is not None
 
 
-def check_may_start(store: Store, own_id: str, intent: Intent, dealers: tuple[str, ...]) -> None:
+def check_may_start(store: NodeStore, own_id: str, intent: Intent, dealers: tuple[str, ...]) -> None:
     """Refuse a ceremony on a quarantined node if the node would deal, or if its operator did not approve."""
     record = store.shares.quarantine(intent.vault_id)
     if record is None:
         return
-    by_person = store.requests.decided_by(intent.digest().hex(), own_id) == OPERATOR
+    by_person = store.requests.decision_origin(intent.digest().hex(), own_id) == OPERATOR
     if own_id in dealers or not by_person:
-        raise Refusal("quarantined", record.message)
+        raise RefusalError("quarantined", record.message)

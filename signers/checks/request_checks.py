@@ -1,7 +1,7 @@
 """All checks that a node runs on a request, in the order in which it runs them.
 
-Start reading at `Checks.request` (before the node approves) and `Checks.start` (before its first protocol
-message). The other modules of this package contain the single checks.
+Start reading at `RequestChecks.check_request` (before the node approves) and `RequestChecks.check_start`
+(before its first protocol message). The other modules of this package contain the single checks.
 """
 
 from collections.abc import Iterable
@@ -28,38 +28,38 @@ from signers.checks import (
     vote_counting,
 )
 from signers.checks import intent_checks as intents
-from signers.checks.certificate_chain import Proofs
+from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import weakens_protection
 from signers.checks.freeze_checks import check_not_frozen
-from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, ON_NODE_ONLY, Policy
-from signers.checks.spending_limits import NOT_NOW, Wanted, refusal
-from signers.coordinator.responses import DecreeDocuments, Documents, ShownErasure, Start
-from signers.errors import Refusal, contained
-from signers.store.cache import Kept
+from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, ON_NODE_ONLY, LocalPolicy
+from signers.checks.spending_limits import NOT_NOW, RuleInput, explain_refusal
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure, StartOrder
+from signers.errors import RefusalError, refuse_on_error
+from signers.store.cache import RevisionCache
 from signers.store.encryption import DataKey
 from signers.store.requests import CODE, RULE, SUCCEEDED, RequestRecord
 from signers.store.requests import PASSKEY as PASSKEY_VOTE
-from signers.store.store import Store
-from wire.approval import Approval
+from signers.store.store import NodeStore
+from wire.approval import NodeApproval
 from wire.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
-from wire.conflict_keys import slots
+from wire.conflict_keys import conflict_keys
 from wire.fields import WireError
 from wire.holder_card import BOTH, PASSKEY, HolderCard
 from wire.intent import Intent
 from wire.manifest import Manifest
 from wire.passkey_approval import PasskeyApproval
-from wire.required_approvals import voters
-from wire.required_approvals import votes as votes_of
-from wire.trust_anchor import Anchor
+from wire.required_approvals import all_voters
+from wire.required_approvals import required_votes as votes_of
+from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import VaultPolicy
 from wire.vote_checks import holder_cards
 
 NOT_AUTOMATIC = "not_automatic"
 # The coordinator has reported that the request is closed and cannot be retried.
-ENDED = "already_ended"
+ALREADY_ENDED = "already_ended"
 # These refusals are temporary: they can end although nobody changes a rule.
-WAITING = (delay.DELAYED, NOT_NOW, NOT_AUTOMATIC)
+TEMPORARY_REFUSALS = (delay.DELAYED, NOT_NOW, NOT_AUTOMATIC)
 _BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 
 
@@ -79,24 +79,24 @@ class _VerifiedGroups:
     quarantined: bool = False
 
 
-class Checks:
-    """The request checks of one unlocked node. Every check that fails raises Refusal."""
+class RequestChecks:
+    """The request checks of one unlocked node. Every check that fails raises RefusalError."""
 
-    def __init__(self, store: Store, data_key: DataKey) -> None:
+    def __init__(self, store: NodeStore, data_key: DataKey) -> None:
         self._store = store
-        self._groups_cache = Kept[_VerifiedGroups](store.database)
+        self._groups_cache = RevisionCache[_VerifiedGroups](store.database)
         self._data_key = data_key
         self._own_id = store.card().node_id
         former_main.record_from_history(store)
 
     # Checks before the node approves
 
-    @contained()
-    def request(self, documents: Documents, policy: Policy) -> CheckedRequest:
+    @refuse_on_error()
+    def check_request(self, documents: RequestDocuments, policy: LocalPolicy) -> CheckedRequest:
         """Run every check that is possible before a decision, and work out how the request may be approved.
 
         `policy` holds the local rules from policy.toml. Certificates and governance changes that are
-        verified on the way are stored. Raises Refusal.
+        verified on the way are stored. Raises RefusalError.
         """
         intent = intents.parse_intent(documents.intent)
         requesters.check_signed_request(self._store, intent, documents.signed_request)
@@ -113,9 +113,9 @@ class Checks:
         if not groups.voter:
             return checked(None, groups.source, voter=False)
         rule_input = self._rule_input(intent, groups.policy)
-        changes = pending_restrictions.changes_for(self._store, intent)
+        changes = pending_restrictions.find_restricting_changes(self._store, intent)
         rule = policy.rule_for(rule_input)
-        rules = [rule, *pending_restrictions.rules_after(changes, policy, rule_input)]
+        rules = [rule, *pending_restrictions.rules_after_changes(changes, policy, rule_input)]
         for each in rules:
             delay.check_delay_is_over(self._store, intent, each)
         action = max((each.action for each in rules), key=_BY_STRICTNESS.index)
@@ -134,7 +134,9 @@ class Checks:
             pending=tuple(changes),
         )
 
-    def _verify_groups_cached(self, intent: Intent, documents: Documents, policy: Policy) -> _VerifiedGroups:
+    def _verify_groups_cached(
+        self, intent: Intent, documents: RequestDocuments, policy: LocalPolicy
+    ) -> _VerifiedGroups:
         """Call `_verify_groups`, through the cache if the request is a Sign that brings no new proofs."""
         if intent.sign is None or documents.certificates or documents.decrees:
             return self._verify_groups(intent, documents, policy)
@@ -153,21 +155,26 @@ class Checks:
             (generic, *texts), lambda: self._verify_groups(generic, documents, policy)
         )
 
-    def _verify_groups(self, intent: Intent, documents: Documents, policy: Policy) -> _VerifiedGroups:
-        """Check a request's rosters, vault policy and share sets, and this node's role. Raises Refusal."""
+    def _verify_groups(
+        self, intent: Intent, documents: RequestDocuments, policy: LocalPolicy
+    ) -> _VerifiedGroups:
+        """Check a request's rosters, vault policy and share sets, and this node's role.
+
+        Raises RefusalError.
+        """
         store, peers = self._store, self._peers
-        manifest = peers.manifest(documents.manifest, intent, intent.target)
-        vault_policy = intents.check_policy(documents.policy, intent)
+        manifest = peers.verify_manifest(documents.manifest, intent, intent.target)
+        vault_policy = intents.check_vault_policy(documents.policy, intent)
         intents.check_new_policy(documents.new_policy, intent)
         if intent.source is None:
             if documents.source_manifest:
-                raise Refusal("unexpected_document", f"a {intent.type} has no source group")
+                raise RefusalError("unexpected_document", f"a {intent.type} has no source group")
             source_and_target.check_no_key_yet(store, self._data_key, intent)
-            type_rules.check_first(intent, manifest)
+            type_rules.check_first_share_set(intent, manifest)
             source_and_target.check_importer_has_keys(store, self._own_id, intent)
             source_manifest = certificate = None
         else:
-            source_manifest = peers.manifest(documents.source_manifest, intent, intent.source)
+            source_manifest = peers.verify_manifest(documents.source_manifest, intent, intent.source)
             certificate = source_and_target.verify_share_sets(
                 store, peers, intent, intent.source, documents, manifest, source_manifest
             )
@@ -176,9 +183,9 @@ class Checks:
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):
-                raise Refusal("revoked_node", "the recipient was replaced in this vault (R6)")
+                raise RefusalError("revoked_node", "the recipient was replaced in this vault (R6)")
         groups = _VerifiedGroups(manifest, source_manifest, vault_policy, certificate, peers.own)
-        if self._own_id not in voters(votes_of(intent, manifest, vault_policy)):
+        if self._own_id not in all_voters(votes_of(intent, manifest, vault_policy)):
             membership.check_is_affected(store, peers, intent, manifest, source_manifest)
             return groups
         introduced = membership.find_introduced(store, intent, manifest, source_manifest, policy)
@@ -193,12 +200,14 @@ class Checks:
         if state := self._store.request_ids.final_state(digest):
             # A veto is the more precise reason.
             approvals.check_no_veto(self._store, self._own_id, bytes.fromhex(digest))
-            raise Refusal(ENDED, f"this request has ended ({state}) and never runs again: make a new one")
+            raise RefusalError(
+                ALREADY_ENDED, f"this request has ended ({state}) and never runs again: make a new one"
+            )
 
     def _check_organisation(self, intent: Intent) -> None:
         own = self._store.setting("organisation_id")
         if own and intent.organisation_id != own:
-            raise Refusal("other_organisation", f"this node is enrolled with organisation {own}")
+            raise RefusalError("other_organisation", f"this node is enrolled with organisation {own}")
 
     def check_time(self, intent: Intent) -> None:
         """Refuse a request that has expired or is not valid yet by this node's own clock (R15).
@@ -207,33 +216,39 @@ class Checks:
         """
         intents.check_time(intent, self._store.now())
 
-    def is_due(self, record: RequestRecord, policy: Policy) -> bool:
-        """Return whether a request that was refused with a code in `WAITING` should be checked again now."""
+    def is_due(self, record: RequestRecord, policy: LocalPolicy) -> bool:
+        """Return whether a request that was refused with a code in `TEMPORARY_REFUSALS` should be checked
+        again now.
+        """
         intent = Intent.parse(record.intent.encode())
         try:
-            with contained():
+            with refuse_on_error():
                 rule = policy.rule_for(self._rule_input(intent, VaultPolicy.parse(record.policy.encode())))
-        except Refusal as refusal:
+        except RefusalError as refusal:
             return refusal.code != NOT_NOW
         return self._store.now() >= delay.delay_ends_at(self._store, intent, rule)
 
     # Checks before the node's first protocol message
 
-    def start(self, record: RequestRecord | None, start: Start, policy: Policy) -> CheckedRequest:
+    def check_start(
+        self, record: RequestRecord | None, start: StartOrder, policy: LocalPolicy
+    ) -> CheckedRequest:
         """Check the request again, with its approvals, dealers and attempt number, before a ceremony starts.
 
         `record` is the request as this node stored it when it decided, and `start` is what the coordinator
-        presents now. Raises Refusal.
+        presents now. Raises RefusalError.
         """
         attempt = start.attempt
         if record is None:
-            raise Refusal("not_approved_here", "this node has never been asked about this request")
+            raise RefusalError("not_approved_here", "this node has never been asked about this request")
         if record.result == SUCCEEDED:
-            raise Refusal("already_succeeded", "this request has succeeded and is never run again")  # R20
-        checked = self.request(start.documents, policy)
+            raise RefusalError(
+                "already_succeeded", "this request has succeeded and is never run again"
+            )  # R20
+        checked = self.check_request(start.documents, policy)
         intent = checked.intent
         if not intent.runs_ceremony:
-            raise Refusal("no_ceremony", f"a {intent.type} runs no protocol")
+            raise RefusalError("no_ceremony", f"a {intent.type} runs no protocol")
         self._check_approval_still_fits_rule(checked, policy)
         approved = approvals.verify_approvers(self._store, self._own_id, checked, start.documents)
         vote_counting.check_votes(intent, checked.manifest, checked.policy, approved)
@@ -242,15 +257,15 @@ class Checks:
         quarantine.check_may_start(self._store, self._own_id, intent, start.dealers)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
         if not (EARLY if intent.sign else 1) <= attempt <= MAX_ATTEMPTS:
-            raise Refusal("too_many_attempts", f"attempt {attempt} is not between 1 and {MAX_ATTEMPTS}")
+            raise RefusalError("too_many_attempts", f"attempt {attempt} is not between 1 and {MAX_ATTEMPTS}")
         if max(attempt, 1) <= record.attempt:
             hint = "; a signing session does not outlive a restart (R23)" if intent.sign else ""
-            raise Refusal(
+            raise RefusalError(
                 "stale_attempt", f"this node already entered attempt {record.attempt} of this request{hint}"
             )
         return checked
 
-    def _check_approval_still_fits_rule(self, checked: CheckedRequest, policy: Policy) -> None:
+    def _check_approval_still_fits_rule(self, checked: CheckedRequest, policy: LocalPolicy) -> None:
         """Refuse this node's approval if the rule that matches now requires a stricter way to approve (R35).
 
         Several approvals can be collected while `per_day` has room for each of them, and be started after
@@ -258,61 +273,61 @@ class Checks:
         """
         digest = checked.digest.hex()
         accepted = {RULE: False, PASSKEY_VOTE: checked.by_passkey, CODE: checked.by_code}
-        origin = self._store.requests.decided_by(digest, self._own_id)
+        origin = self._store.requests.decision_origin(digest, self._own_id)
         if policy.version > 1 and not checked.automatic and not accepted.get(origin, True):
             self._store.requests.return_to_holder(digest, self._own_id)
-            raise Refusal(
+            raise RefusalError(
                 NOT_AUTOMATIC, "the rule that approved this does not fit any more, so the operator decides"
             )
 
-    def session_context(self, checked: CheckedRequest, start: Start) -> SessionContext:
+    def session_context(self, checked: CheckedRequest, start: StartOrder) -> SessionContext:
         """Return the MPC context for an attempt at a ceremony that creates shares.
 
-        Raises Refusal: vault_busy, bad_session, not_a_participant.
+        Raises RefusalError: vault_busy, bad_session, not_a_participant.
         """
         intent = checked.intent
         running = self._store.sessions.running_in_vault(intent.vault_id)
         if running is not None and running.digest != start.documents.digest:
-            raise Refusal("vault_busy", "another ceremony of this vault is running on this node")  # R24
+            raise RefusalError("vault_busy", "another ceremony of this vault is running on this node")  # R24
         try:
             context = session_context(
                 intent, checked.manifest, checked.source_manifest, start.attempt, start.dealers
             )
         except (InvalidParameters, WireError) as error:
-            raise Refusal("bad_session", str(error)) from None
+            raise RefusalError("bad_session", str(error)) from None
         self._check_takes_part(context)
         return context
 
-    def signing_context(self, checked: CheckedRequest, start: Start) -> SigningContext:
+    def signing_context(self, checked: CheckedRequest, start: StartOrder) -> SigningContext:
         """Return the MPC context for an attempt to sign. The node hashes the messages itself (R18).
 
-        Raises Refusal: bad_session, not_a_participant.
+        Raises RefusalError: bad_session, not_a_participant.
         """
         roster = checked.source_manifest or checked.manifest
         try:
             context = signing_context(checked.intent, roster, start.attempt, start.dealers)
         except (InvalidParameters, WireError) as error:
-            raise Refusal("bad_session", str(error)) from None
+            raise RefusalError("bad_session", str(error)) from None
         self._check_takes_part(context)
         return context
 
     def _check_takes_part(self, context: SessionContext | SigningContext) -> None:
         if all(participant.node_id != self._own_id for participant in context.participants):
-            raise Refusal("not_a_participant", "this node has no place in this attempt")
+            raise RefusalError("not_a_participant", "this node has no place in this attempt")
 
     # Checks during a ceremony
 
-    def keep_rejections(
+    def record_vetoes(
         self,
         manifest: Manifest,
         source_manifest: Manifest | None,
         digest: bytes,
-        decisions: Iterable[Approval] = (),
+        decisions: Iterable[NodeApproval] = (),
         passkeys: Iterable[PasskeyApproval] = (),
     ) -> bool:
         """Store holders' rejections and withdrawals for ever, and return whether a withdrawal was new (R13).
 
-        Raises Refusal: `rejected`, or `withdrawn` if this node's own holder has withdrawn.
+        Raises RefusalError: `rejected`, or `withdrawn` if this node's own holder has withdrawn.
         """
         cards = holder_cards(manifest, source_manifest)
         return approvals.record_vetoes(self._store, self._own_id, cards, digest, decisions, passkeys)
@@ -320,35 +335,39 @@ class Checks:
     def check_still_valid(self, checked: CheckedRequest) -> None:
         """Refuse the next round of a signature if this node has learned something against it since the start.
 
-        The coordinator can hold a round back for ten minutes. Raises Refusal.
+        The coordinator can hold a round back for ten minutes. Raises RefusalError.
         """
         intent, anchors = checked.intent, self._store.anchors
         self.check_not_ended(checked.digest.hex())
-        source_and_target.check_policy_is_current(intent, self.anchor(intent))
+        source_and_target.check_policy_is_current(intent, self.load_anchor(intent))
         group_id = (intent.source or intent.target).group_id
         if anchors.is_out_of_use(intent.vault_id, group_id):
-            raise Refusal("source_retired", f"group {group_id} was retired during the signature")
-        if not set(pending_restrictions.changes_for(self._store, intent)) <= set(checked.pending):
-            raise Refusal("pending_change", "this node has approved a governance change during the signature")
+            raise RefusalError("source_retired", f"group {group_id} was retired during the signature")
+        if not set(pending_restrictions.find_restricting_changes(self._store, intent)) <= set(
+            checked.pending
+        ):
+            raise RefusalError(
+                "pending_change", "this node has approved a governance change during the signature"
+            )
 
-    def count(self, checked: CheckedRequest) -> None:
+    def record_spending(self, checked: CheckedRequest) -> None:
         """Check the spending limits once more and record the request's payments, under one lock (R35).
 
-        This must be called before the first signature share leaves the node. Raises Refusal `NOT_NOW` if
+        This must be called before the first signature share leaves the node. Raises RefusalError `NOT_NOW` if
         another request has used up the daily limit in the meantime.
         """
         rule_input = self._rule_input(checked.intent, checked.policy)
-        with self._store.database.alone():
-            if checked.rule is not None and not checked.rule.fits(rule_input):
-                raise refusal([checked.rule], rule_input)
+        with self._store.database.exclusive_transaction():
+            if checked.rule is not None and not checked.rule.limits_allow(rule_input):
+                raise explain_refusal([checked.rule], rule_input)
             self._store.payments.add(checked.digest.hex(), checked.intent.vault_id, rule_input.payments)
             requesters.bind_external_id(self._store, checked.intent)
-            self._store.slots.take(slots(checked.intent), checked.digest.hex())
+            self._store.signed_nonces.record(conflict_keys(checked.intent), checked.digest.hex())
 
     # Checks of requests that other nodes have completed
 
-    def erasure(self, shown: ShownErasure) -> CheckedRequest:
-        """Verify a completed Erase on a node of the erased group. Raises Refusal.
+    def check_erasure(self, shown: ShownErasure) -> CheckedRequest:
+        """Verify a completed Erase on a node of the erased group. Raises RefusalError.
 
         The node has no vote and its rules do not apply: the Main group's approvals and proof decide.
         """
@@ -358,41 +377,45 @@ class Checks:
         intents.check_protocol(intent)
         erase_checks.check_proof(intent, shown.proof, store.now())
         assert intent.source is not None  # noqa: S101 - an Erase without a source does not parse
-        manifest = peers.manifest(documents.manifest, intent, intent.target)
-        main = peers.manifest(documents.source_manifest, intent, intent.source)
-        policy = intents.check_policy(documents.policy, intent)
+        manifest = peers.verify_manifest(documents.manifest, intent, intent.target)
+        main = peers.verify_manifest(documents.source_manifest, intent, intent.source)
+        policy = intents.check_vault_policy(documents.policy, intent)
         certificate = source_and_target.verify_share_sets(
             store, peers, intent, intent.source, documents, manifest, main
         )
         type_rules.check_eligible(intent, main, policy.required_approvals)
         check_not_frozen(store, intent)
-        presented, digest = vote_counting.readable_decisions(documents.decisions), intent.digest()
-        approved = vote_counting.approvals(presented, intent, digest, holder_cards(manifest, main))
+        presented, digest = vote_counting.parse_decisions_leniently(documents.decisions), intent.digest()
+        approved = vote_counting.find_valid_approvers(presented, intent, digest, holder_cards(manifest, main))
         withdrawn = approvals.find_objectors(store, digest)
         revoked = store.anchors.revoked(intent.vault_id)
         vote_counting.check_votes(intent, manifest, policy, approved - withdrawn - revoked)
         return CheckedRequest(intent, manifest, main, policy, None, certificate, voter=False)
 
-    def apply_changes(self, vault_id: str, proofs: Proofs, changes: Iterable[DecreeDocuments]) -> None:
-        """Verify and apply the governance changes that are new to this node. Raises Refusal."""
+    def apply_changes(
+        self, vault_id: str, proofs: CertificateVerifier, changes: Iterable[HistoryDocuments]
+    ) -> None:
+        """Verify and apply the governance changes that are new to this node. Raises RefusalError."""
         source_and_target.apply_new_changes(self._store, self._peers, vault_id, proofs, changes)
 
     # Inputs of the checks
 
-    def anchor(self, intent: Intent) -> Anchor:
-        """Return the trust anchor of the request's vault. Raises Refusal if it is missing or differs."""
-        return certificate_chain.known_anchor(self._store.anchors, intent, self._data_key).anchor
+    def load_anchor(self, intent: Intent) -> TrustAnchor:
+        """Return the trust anchor of the request's vault. Raises RefusalError if it is missing or differs."""
+        return certificate_chain.require_anchor(self._store.anchors, intent, self._data_key).anchor
 
     @property
-    def _peers(self) -> roster.Peers:
+    def _peers(self) -> roster.TrustedPeers:
         # The node's own card is read each time, because a CLI command may have changed it.
         store = self._store
-        return roster.Peers(store.card(), store.pins, store.cards, self._data_key)
+        return roster.TrustedPeers(store.card(), store.pins, store.cards, self._data_key)
 
-    def _rule_input(self, intent: Intent, policy: VaultPolicy) -> Wanted:
+    def _rule_input(self, intent: Intent, policy: VaultPolicy) -> RuleInput:
         """Collect the facts about a request that the local rules are matched against."""
         digest = intent.digest().hex()
         own, now = self._store.requests.own_decision(digest, self._own_id), self._store.now()
-        load_recent_payments = partial(self._store.payments.of_the_day, intent.vault_id, now, digest)
-        load_requester = partial(requesters.requester_of, self._store, digest)
-        return Wanted(intent, policy.book, now, own.time if own else 0, load_recent_payments, load_requester)
+        load_recent_payments = partial(self._store.payments.last_24_hours, intent.vault_id, now, digest)
+        load_requester = partial(requesters.load_requester, self._store, digest)
+        return RuleInput(
+            intent, policy.book, now, own.time if own else 0, load_recent_payments, load_requester
+        )

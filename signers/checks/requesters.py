@@ -7,14 +7,14 @@ left that out. It then has no verified requester, and matches only rules for any
 import re
 from dataclasses import dataclass
 
-from signers.checks.toml_file import texts
-from signers.errors import plain
+from signers.checks.toml_file import text_list
+from signers.errors import sanitize
 from signers.store.signed_requests import SignedRequestRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from wire.approval import APPROVE
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.intent import MAX_LIFETIME_MS, Intent
-from wire.record import Form
+from wire.record import Codec
 from wire.signed_request import MAX_CREATION_DELAY_MS, verify
 
 _API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
@@ -22,7 +22,7 @@ _MAX_PROBLEM = 300
 
 
 @dataclass(frozen=True)
-class Requester:
+class VerifiedRequester:
     """The API public key (hex) and external id of a verified requester, or the reason why there is none."""
 
     api_key: str = ""
@@ -35,11 +35,11 @@ class Requester:
         return f"no requester: {self.problem}"
 
 
-def api_keys() -> Form:
+def api_keys_codec() -> Codec:
     """Return the codec for a list of API public keys in any letter case. "*" means any requester."""
 
-    def read(fields: Fields, name: str) -> tuple[str, ...]:
-        keys = tuple(each.strip().lower().removeprefix("0x") for each in texts().read(fields, name))
+    def read(fields: FieldReader, name: str) -> tuple[str, ...]:
+        keys = tuple(each.strip().lower().removeprefix("0x") for each in text_list().read(fields, name))
         for position, key in enumerate(keys):
             if key != "*" and not _API_KEY.fullmatch(key):
                 # The value is not repeated: it could be a secret key that was pasted by mistake.
@@ -49,10 +49,10 @@ def api_keys() -> Form:
                 )
         return keys
 
-    return Form(read, list)
+    return Codec(read, list)
 
 
-def check_signed_request(store: Store, intent: Intent, text: str) -> None:
+def check_signed_request(store: NodeStore, intent: Intent, text: str) -> None:
     """Verify the API client's signed request that came with an intent, and store the result.
 
     An invalid signed request raises nothing. The first valid result for an intent is never replaced.
@@ -66,7 +66,7 @@ def check_signed_request(store: Store, intent: Intent, text: str) -> None:
     try:
         verified = verify(text, intent)
     except WireError as error:
-        problem = plain(f"the signed request is not valid for this intent: {error}", _MAX_PROBLEM)
+        problem = sanitize(f"the signed request is not valid for this intent: {error}", _MAX_PROBLEM)
     else:
         record = SignedRequestRecord(
             digest=digest,
@@ -87,37 +87,39 @@ def check_signed_request(store: Store, intent: Intent, text: str) -> None:
         store.signed_requests.add(SignedRequestRecord(digest, digest, now + MAX_LIFETIME_MS, problem), now)
 
 
-def requester_of(store: Store, digest: str) -> Requester:
+def load_requester(store: NodeStore, digest: str) -> VerifiedRequester:
     """Return the verified requester, unless this node has signed other payments for the same external id."""
     record = store.signed_requests.get(digest)
     if record is None:
-        return Requester()
+        return VerifiedRequester()
     if record.problem:
-        return Requester(problem=record.problem)
+        return VerifiedRequester(problem=record.problem)
     bound = store.signed_requests.binding(record)
     if bound is None and record.first_expired:
-        return Requester(problem="it replaces a request that has expired, and that this node did not sign")
+        return VerifiedRequester(
+            problem="it replaces a request that has expired, and that this node did not sign"
+        )
     # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
-    if bound is None and any(_is_vetoed(store, each) for each in store.signed_requests.repeats(record)):
-        return Requester(
+    if bound is None and any(_is_vetoed(store, each) for each in store.signed_requests.find_repeats(record)):
+        return VerifiedRequester(
             problem="a holder rejected or withdrew the same payments under the same `external_id`; if they"
             " are meant, ask with a new `external_id`"
         )
     if bound is not None and bound.payments_hash != record.payments_hash:
-        return Requester(
+        return VerifiedRequester(
             problem=f"this node already signed other payments or nonces for the same `external_id`, in"
             f" request {bound.request_id}; check on the chain whether that request was paid"
         )
-    return Requester(record.requester, record.external_id, "")
+    return VerifiedRequester(record.requester, record.external_id, "")
 
 
-def _is_vetoed(store: Store, digest: str) -> bool:
+def _is_vetoed(store: NodeStore, digest: str) -> bool:
     """Return whether this node has stored a holder's rejection or withdrawal of the request."""
     by_node = any(each.decision != APPROVE for each in store.requests.decisions(digest))
-    return by_node or any(each.decision != APPROVE for each in store.passkeys.good(digest))
+    return by_node or any(each.decision != APPROVE for each in store.passkeys.accepted(digest))
 
 
-def bind_external_id(store: Store, intent: Intent) -> None:
+def bind_external_id(store: NodeStore, intent: Intent) -> None:
     """Bind the request's external id to its payments, before the first signature share leaves the node."""
     record = store.signed_requests.get(intent.digest().hex())
     if record is not None and not record.problem:

@@ -3,16 +3,16 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from signers.store.cards import SeenCards
 from signers.store.encryption import DataKey
 from signers.store.identity import Fingerprint
-from signers.store.pins import Pin, Pins
+from signers.store.pins import Pin, PinStore
 from wire.canonical_json import CanonicalError, Json, parse_canonical
 from wire.fields import WireError
 from wire.holder_card import HolderCard, identity_hash
 from wire.intent import GroupReference, Intent
-from wire.key_import_export import Recipient
+from wire.key_import_export import ExportRecipient
 from wire.manifest import Manifest
 from wire.vault_policy import VaultPolicy
 
@@ -20,20 +20,21 @@ UNPINNED = "unpinned_node"
 
 
 @dataclass(frozen=True)
-class Peers:
+class TrustedPeers:
     """The keys that a node trusts directly, which are its own card and its operator's pins, and the checks
     against them.
     """
 
     own: HolderCard
-    pins: Pins
+    pins: PinStore
     cards: SeenCards
     data_key: DataKey
 
-    def manifest(self, text: str, intent: Intent, reference: GroupReference) -> Manifest:
+    def verify_manifest(self, text: str, intent: Intent, reference: GroupReference) -> Manifest:
         """Parse a roster, check it against the intent's `reference` and this node's pins, and return it.
 
-        Raises Refusal: pin_mismatch, own_card_mismatch, bad_manifest, manifest_hash_mismatch, NAME_mismatch.
+        Raises RefusalError: pin_mismatch, own_card_mismatch, bad_manifest, manifest_hash_mismatch,
+        NAME_mismatch.
         """
         data = text.encode()
         try:
@@ -43,11 +44,11 @@ class Peers:
             # node id (N01), which deserves its own refusal.
             if isinstance(error, WireError):
                 self._check_swapped_keys(parse_canonical(data))
-            raise Refusal("bad_manifest", str(error)) from None
+            raise RefusalError("bad_manifest", str(error)) from None
         if manifest.hash() != reference.manifest_hash:
-            raise Refusal("manifest_hash_mismatch", "the manifest is not the one that the intent names")
-        _check_fits(intent, reference, manifest)
-        self._check_pinned_ones(manifest)
+            raise RefusalError("manifest_hash_mismatch", "the manifest is not the one that the intent names")
+        _check_matches_intent(intent, reference, manifest)
+        self._check_matches_pins(manifest)
         return manifest
 
     def check_all_pinned(self, manifest: Manifest, introduced: Collection[str]) -> None:
@@ -60,61 +61,68 @@ class Peers:
         unpinned = [
             card
             for card in manifest.holders
-            if self._known(card.node_id) is None and card.node_id not in vouched_for
+            if self._find_trusted(card.node_id) is None and card.node_id not in vouched_for
         ]
         if unpinned:
-            raise Refusal(UNPINNED, "not pinned on this node: " + "; ".join(map(_fingerprint, unpinned)))
+            raise RefusalError(
+                UNPINNED, "not pinned on this node: " + "; ".join(map(_describe_card, unpinned))
+            )
 
-    def check_recipient(self, recipient: Recipient, vault_id: str) -> None:
+    def check_recipient(self, recipient: ExportRecipient, vault_id: str) -> None:
         """Check that an Export goes to a pinned node, and to a key that the recipient has signed (N20).
 
-        Raises Refusal: unpinned_node, service_has_key, forged_recipient.
+        Raises RefusalError: unpinned_node, service_has_key, forged_recipient.
         """
-        trusted = self._known(recipient.node_id)
+        trusted = self._find_trusted(recipient.node_id)
         if trusted is None:
-            fingerprint = Fingerprint.of(recipient.signing_key, recipient.encryption_key)
-            raise Refusal(
+            fingerprint = Fingerprint.from_keys(recipient.signing_key, recipient.encryption_key)
+            raise RefusalError(
                 UNPINNED,
-                f"the private keys would go to a node that is not pinned on this node: {_words(fingerprint)}",
+                "the private keys would go to a node that is not pinned on this node:"
+                f" {_describe_fingerprint(fingerprint)}",
             )
         if trusted.kind == "service":
-            raise Refusal("service_has_key", "the private keys would go to a node of the service itself (R1)")
+            raise RefusalError(
+                "service_has_key", "the private keys would go to a node of the service itself (R1)"
+            )
         if not recipient.verify(vault_id):
-            raise Refusal("forged_recipient", "the recipient has not made the key that would open it")
+            raise RefusalError("forged_recipient", "the recipient has not made the key that would open it")
 
-    def check_current(self, manifest: Manifest) -> None:
+    def check_cards_are_current(self, manifest: Manifest) -> None:
         """Check that the roster has no older card of a holder than the newest one that this node knows (R7).
 
-        Raises Refusal: own_card_mismatch, card_rolled_back, card_conflict.
+        Raises RefusalError: own_card_mismatch, card_rolled_back, card_conflict.
         """
         for card in manifest.holders:
             if card.node_id != self.own.node_id:
                 self.cards.check(card)
             elif card != self.own:
-                raise Refusal(
+                raise RefusalError(
                     "own_card_mismatch",
                     f"the roster has version {card.version} of this node's card, which is at version"
                     f" {self.own.version}: the request has to be made anew",
                 )
 
-    def keep_cards(self, manifest: Manifest) -> None:
+    def remember_cards(self, manifest: Manifest) -> None:
         """Store the other holders' cards from a roster that has passed the pin checks."""
         for card in manifest.holders:
             if card.node_id != self.own.node_id:
-                self.cards.saw(card)
+                self.cards.remember(card)
 
-    def _known(self, node_id: str) -> HolderCard | Pin | None:
+    def _find_trusted(self, node_id: str) -> HolderCard | Pin | None:
         """Return this node's own card or the authenticated pin for a node id, or None if it is not pinned."""
         return self.own if node_id == self.own.node_id else self.pins.get(node_id, self.data_key)
 
     def _check_swapped_keys(self, manifest: Json) -> None:
-        """Raise Refusal pin_mismatch if the JSON of an invalid roster has other keys for a pinned node."""
+        """Raise RefusalError pin_mismatch if the JSON of an invalid roster has other keys for a pinned
+        node.
+        """
         holders = manifest.get("holders", []) if isinstance(manifest, dict) else []
         for holder in holders if isinstance(holders, list) else []:
             card = holder.get("card") if isinstance(holder, dict) else None
             if not isinstance(card, dict) or not isinstance(card.get("node_id"), str):
                 continue
-            pinned = self._known(card["node_id"])
+            pinned = self._find_trusted(card["node_id"])
             if pinned is None or not pinned.signing_key:
                 continue
             try:
@@ -125,25 +133,25 @@ class Peers:
             except (TypeError, ValueError):
                 continue
             if shown != (pinned.signing_key, pinned.encryption_key):
-                raise Refusal(
+                raise RefusalError(
                     "pin_mismatch",
                     f"the coordinator shows other keys for {card['node_id']} than those pinned here: "
                     f"shown {identity_hash(*shown).hex()}, "
                     f"pinned {identity_hash(pinned.signing_key, pinned.encryption_key).hex()}",
                 )
 
-    def _check_pinned_ones(self, manifest: Manifest) -> None:
+    def _check_matches_pins(self, manifest: Manifest) -> None:
         """Check that the cards of this node and of pinned nodes match what this node knows. Others are
         skipped.
         """
         for card in manifest.holders:
-            pinned = self._known(card.node_id)
+            pinned = self._find_trusted(card.node_id)
             if isinstance(pinned, HolderCard) and not _is_version_of(card, pinned):
-                raise Refusal(
+                raise RefusalError(
                     "own_card_mismatch", "the manifest shows another card for this node than its own"
                 )
             if isinstance(pinned, Pin) and not pinned.matches(card):
-                raise Refusal(
+                raise RefusalError(
                     "pin_mismatch",
                     f"{card.node_id} has other keys than those pinned here, or is shown as {card.kind} and"
                     f" pinned as {pinned.kind} (R1)",
@@ -162,13 +170,13 @@ def _is_version_of(card: HolderCard, own: HolderCard) -> bool:
 def check_thresholds(manifest: Manifest) -> None:
     """Refuse a roster in which one holder alone, or the service signers alone, reach the threshold."""
     if manifest.threshold < 2:
-        raise Refusal("threshold_too_low", "one holder alone would have the key")
+        raise RefusalError("threshold_too_low", "one holder alone would have the key")
     # R1: the service signers and the coordinator count as one party that holds all their shares.
-    if manifest.service_members() >= manifest.threshold:
-        raise Refusal(
+    if manifest.count_service_signers() >= manifest.threshold:
+        raise RefusalError(
             "service_has_threshold",
-            f"{manifest.service_members()} members are nodes of the service itself and {manifest.threshold}"
-            " are enough: the service alone would have the key",
+            f"{manifest.count_service_signers()} members are nodes of the service itself and"
+            f" {manifest.threshold} are enough: the service alone would have the key",
         )
 
 
@@ -180,11 +188,11 @@ def check_operators(intent: Intent, manifest: Manifest, source: Manifest | None)
     """
     rosters = [manifest]
     # A source group that is not retired can still use the key.
-    if source is not None and source.group_id not in {manifest.group_id, *_retired(intent)}:
+    if source is not None and source.group_id not in {manifest.group_id, *_retired_group_ids(intent)}:
         rosters.append(source)
-    at_most = min(each.threshold - max(0, each.service_members() - 1) for each in rosters)
+    at_most = min(each.threshold - max(0, each.count_service_signers() - 1) for each in rosters)
     if intent.operators_needed > at_most:
-        raise Refusal(
+        raise RefusalError(
             "operators_overstated",
             f"the request says that {intent.operators_needed} operators are needed afterwards, but {at_most}"
             " are enough",
@@ -199,7 +207,7 @@ def check_overlap(intent: Intent, manifest: Manifest, main: Collection[str]) -> 
     """
     others = [node_id for node_id in manifest.node_ids if node_id not in main]
     if manifest.role == "recovery" and main and len(others) <= 1 and not intent.overlap_accepted:
-        raise Refusal(
+        raise RefusalError(
             "overlap_not_accepted",
             f"{manifest.participants - len(others)} of {manifest.participants} Recovery holders are Main"
             " holders, and the requester has not accepted that",
@@ -220,7 +228,7 @@ def check_shared_nodes(
     """
     if policy.shared_nodes:
         return
-    exempt_groups = {manifest.group_id, *_retired(intent)}
+    exempt_groups = {manifest.group_id, *_retired_group_ids(intent)}
     in_other_groups = (
         set(source.node_ids) if source is not None and source.group_id not in exempt_groups else set()
     )
@@ -228,23 +236,23 @@ def check_shared_nodes(
         in_other_groups.add(own_id)
     shared = sorted(in_other_groups & set(manifest.node_ids))
     if shared:
-        raise Refusal("node_shared", f"{shared[0]} holds a share of another group of the vault already")
+        raise RefusalError("node_shared", f"{shared[0]} holds a share of another group of the vault already")
 
 
 def check_not_revoked(manifest: Manifest, revoked: Collection[str]) -> None:
     """Refuse a roster that contains a node that was replaced in this vault (R6)."""
     revoked_members = [node_id for node_id in manifest.node_ids if node_id in revoked]
     if revoked_members:
-        raise Refusal(
+        raise RefusalError(
             "revoked_node", f"{revoked_members[0]} was replaced in this vault and gets no share again"
         )
 
 
-def _retired(intent: Intent) -> set[str]:
+def _retired_group_ids(intent: Intent) -> set[str]:
     return {each.group_id for each in intent.retires}
 
 
-def _check_fits(intent: Intent, reference: GroupReference, manifest: Manifest) -> None:
+def _check_matches_intent(intent: Intent, reference: GroupReference, manifest: Manifest) -> None:
     """Check that the roster agrees with the intent on organisation, vault, group, role, epoch, threshold and
     size.
     """
@@ -259,14 +267,14 @@ def _check_fits(intent: Intent, reference: GroupReference, manifest: Manifest) -
     )
     for name, named, listed in pairs:
         if named != listed:
-            raise Refusal(
+            raise RefusalError(
                 f"{name}_mismatch", f"intent and manifest disagree about the {name}: {named} and {listed}"
             )
 
 
-def _fingerprint(card: HolderCard) -> str:
-    return _words(Fingerprint.of(card.signing_key, card.encryption_key))
+def _describe_card(card: HolderCard) -> str:
+    return _describe_fingerprint(Fingerprint.from_keys(card.signing_key, card.encryption_key))
 
 
-def _words(fingerprint: Fingerprint) -> str:
+def _describe_fingerprint(fingerprint: Fingerprint) -> str:
     return f"{fingerprint.node_id} (fingerprint {fingerprint.hex}, words: {fingerprint.words})"

@@ -6,38 +6,38 @@ from functools import partial
 from mpc.certificate import Certificate
 from signers.checks import certificate_chain, erase_checks, former_main, type_rules
 from signers.checks.approvals import stored_decisions
-from signers.checks.certificate_chain import Proofs
-from signers.checks.governance_changes import apply_decrees
-from signers.checks.roster import Peers
-from signers.coordinator.responses import DecreeDocuments, Documents
-from signers.errors import Refusal
-from signers.store.anchors import Anchors, NewestSet
+from signers.checks.certificate_chain import CertificateVerifier
+from signers.checks.governance_changes import apply_governance_changes
+from signers.checks.roster import TrustedPeers
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments
+from signers.errors import RefusalError
+from signers.store.anchors import AnchorStore, NewestSet
 from signers.store.encryption import DataKey
 from signers.store.shares import ACTIVATED, FINAL
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.store.waiting_keys import import_name
 from wire.intent import ERASE, GroupReference, Intent, RetiredSets
 from wire.manifest import Manifest
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 
-def check_no_key_yet(store: Store, data_key: DataKey, intent: Intent) -> None:
+def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
     """Refuse a KeyGen or an Import if this node already knows a key of the group or of the vault (R26)."""
     for share in store.shares.of_group(intent.target.group_id):
         if share.state in (ACTIVATED, FINAL):
-            raise Refusal(
+            raise RefusalError(
                 "group_has_key", "this node already activated shares of this group: make a new group"
             )
     if store.anchors.get(intent.vault_id, data_key) is not None:
-        raise Refusal("vault_has_key", "this node already knows a root key of this vault")
+        raise RefusalError("vault_has_key", "this node already knows a root key of this vault")
 
 
-def check_importer_has_keys(store: Store, own_id: str, intent: Intent) -> None:
+def check_importer_has_keys(store: NodeStore, own_id: str, intent: Intent) -> None:
     """Refuse an Import with this node as importer unless its operator loaded exactly these keys (N21)."""
     if intent.importer is None or intent.importer.node_id != own_id:
         return
     if store.private_keys.get(import_name(intent.vault_id, intent.expected)) is None:
-        raise Refusal(
+        raise RefusalError(
             "no_private_key",
             "this node is to bring private keys that it does not have: run `import bring`, and let the"
             " request name what that prints",
@@ -45,43 +45,43 @@ def check_importer_has_keys(store: Store, own_id: str, intent: Intent) -> None:
 
 
 def verify_share_sets(
-    store: Store,
-    peers: Peers,
+    store: NodeStore,
+    peers: TrustedPeers,
     intent: Intent,
     source: GroupReference,
-    documents: Documents,
+    documents: RequestDocuments,
     manifest: Manifest,
     source_manifest: Manifest,
 ) -> Certificate:
     """Verify the source and target share sets back to the trust anchor, and return the source's certificate.
 
     Both sets must be the newest of their groups, and the request's type must allow this source and this
-    target. Governance changes and certificates that are verified on the way are stored. Raises Refusal.
+    target. Governance changes and certificates that are verified on the way are stored. Raises RefusalError.
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
-    record = certificate_chain.known_anchor(anchors, intent, data_key)
-    offered = certificate_chain.read_certificates(documents.certificates)
-    proofs = Proofs(anchors, data_key, record.anchor, offered)
+    record = certificate_chain.require_anchor(anchors, intent, data_key)
+    offered = certificate_chain.parse_certificates(documents.certificates)
+    proofs = CertificateVerifier(anchors, data_key, record.anchor, offered)
     apply_new_changes(store, peers, vault_id, proofs, documents.decrees)
     # The governance changes may have updated the anchor.
-    anchor = certificate_chain.known_anchor(anchors, intent, data_key).anchor
+    anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
     check_policy_is_current(intent, anchor)
-    certificate = proofs.certified(source.certificate_hash, "source_not_certified")
+    certificate = proofs.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
     anchors.trust(certificate, vault_id, data_key, group_id=source.group_id)
     target, held = intent.target, None
     if target.certificate_hash:
-        held = proofs.certified(target.certificate_hash, "target_not_certified")
+        held = proofs.verify(target.certificate_hash, "target_not_certified")
         if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
-            raise Refusal("target_mismatch", "the target's set is another group's")
+            raise RefusalError("target_mismatch", "the target's set is another group's")
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
-        former_main.check_kept(anchors, peers, proofs, anchor, source, documents.decrees)
+        former_main.check_kept_for_signing(anchors, peers, proofs, anchor, source, documents.decrees)
     held_epoch = held.statement.context.epoch if held else 0
     certificate_chain.check_newest(
         anchors, vault_id, target, held_epoch, "target", retired_too=intent.type == ERASE
     )
-    type_rules.check_change(intent, source, held, anchor, manifest)
+    type_rules.check_type_rules(intent, source, held, anchor, manifest)
     if intent.type == ERASE:
         erase_checks.check_not_promoted(store, intent, anchor)
         erase_checks.check_remaining_recovery(store, intent, proofs)
@@ -91,25 +91,29 @@ def verify_share_sets(
 
 
 def apply_new_changes(
-    store: Store, peers: Peers, vault_id: str, proofs: Proofs, changes: Iterable[DecreeDocuments]
+    store: NodeStore,
+    peers: TrustedPeers,
+    vault_id: str,
+    proofs: CertificateVerifier,
+    changes: Iterable[HistoryDocuments],
 ) -> None:
-    """Verify and apply the governance changes that are new to this node. Raises Refusal."""
-    save_to_history = partial(store.history.keep, proved=True)
+    """Verify and apply the governance changes that are new to this node. Raises RefusalError."""
+    save_to_history = partial(store.history.save, proved=True)
     usable = (documents for documents in changes if not erase_checks.promotes_erased_group(store, documents))
     load_decisions = partial(stored_decisions, store)
-    apply_decrees(store.anchors, load_decisions, peers, proofs, vault_id, usable, save_to_history)
+    apply_governance_changes(store.anchors, load_decisions, peers, proofs, vault_id, usable, save_to_history)
 
 
-def check_policy_is_current(intent: Intent, anchor: Anchor) -> None:
+def check_policy_is_current(intent: Intent, anchor: TrustAnchor) -> None:
     """Refuse a request that names a vault policy other than the one in the trust anchor (R12)."""
     if intent.policy_hash != anchor.policy_hash:
-        raise Refusal(
+        raise RefusalError(
             "unknown_policy",
             "the request names another vault policy than the one that the holders approved last (R12)",
         )
 
 
-def _check_retired_is_newest(anchors: Anchors, retired: RetiredSets, proofs: Proofs) -> None:
+def _check_retired_is_newest(anchors: AnchorStore, retired: RetiredSets, proofs: CertificateVerifier) -> None:
     """Check that a request retires the newest share set of a group, as far as this node can tell (R26).
 
     A node that knows no share set of the group has nothing to erase, so it accepts any.
@@ -117,7 +121,7 @@ def _check_retired_is_newest(anchors: Anchors, retired: RetiredSets, proofs: Pro
     newest = anchors.newest(retired.group_id)
     if newest is None or newest == NewestSet(retired.epoch, retired.certificate_hash):
         return
-    context = proofs.certified(retired.certificate_hash, "bad_retires").statement.context
+    context = proofs.verify(retired.certificate_hash, "bad_retires").statement.context
     known = anchors.group_of(retired.certificate_hash)
     if newest.epoch >= retired.epoch or context.epoch != retired.epoch or known not in ("", retired.group_id):
-        raise Refusal("bad_retires", f"group {retired.group_id} uses epoch {newest.epoch}")
+        raise RefusalError("bad_retires", f"group {retired.group_id} uses epoch {newest.epoch}")

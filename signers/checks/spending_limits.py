@@ -12,20 +12,28 @@ from dataclasses import fields as members
 from functools import cached_property
 from typing import Annotated
 
-from chains.amounts import Amounts, spoken, within
-from chains.decoders.effects import NETWORK, UNLIMITED, Allow, Effect, OwnerChange, Pay, Text
+from chains.amounts import Amounts, format_amounts, is_within
+from chains.decoders.effects import (
+    NETWORK,
+    UNLIMITED,
+    AllowanceEffect,
+    Effect,
+    OwnerChangeEffect,
+    PaymentEffect,
+    TextEffect,
+)
 from signers.checks.fee_limits import DEFAULT_FEES, maximum_fee
-from signers.checks.requesters import Requester, api_keys
-from signers.checks.toml_file import Table, texts
-from signers.errors import Refusal, utc
-from signers.store.spending import DAY_MS, Payment
-from wire.address_book import EMPTY, Book, Payee
-from wire.conflict_keys import slots_of
-from wire.fields import Fields, WireError
+from signers.checks.requesters import VerifiedRequester, api_keys_codec
+from signers.checks.toml_file import TomlTable, text_list
+from signers.errors import RefusalError, format_utc
+from signers.store.spending import DAY_MS, SignedPayment
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
+from wire.conflict_keys import payload_conflict_keys
+from wire.fields import FieldReader, WireError
 from wire.intent import Intent
-from wire.record import Form
-from wire.spending import amounts, total
-from wire.summaries.effects import is_clear
+from wire.record import Codec
+from wire.spending import amounts_codec, total_spent
+from wire.summaries.effects import is_fully_decoded
 
 ANYBODY = "*"
 # The code of a temporary refusal: the rule will allow the request later.
@@ -37,7 +45,7 @@ _HOURS = re.compile(rf"{_TIME}-(?:{_TIME}|24:00)")
 
 
 @dataclass(frozen=True)
-class Hours:
+class DailyHours:
     """A daily time window, in milliseconds from midnight UTC. It spans midnight if `end` is not after
     `start`.
     """
@@ -53,7 +61,7 @@ class Hours:
             is_inside = of_day >= self.start or of_day < self.end
         return now if is_inside else now + (self.start - of_day) % DAY_MS
 
-    def contains(self, other: "Hours") -> bool:
+    def contains(self, other: "DailyHours") -> bool:
         """Return whether the window `other` lies completely inside this window."""
         length, inner = (
             (self.end - self.start) % DAY_MS or DAY_MS,
@@ -68,41 +76,41 @@ class Hours:
         return "-".join(times)
 
 
-def _hours(fields: Fields, name: str) -> Hours:
+def _parse_hours(fields: FieldReader, name: str) -> DailyHours:
     match = _HOURS.fullmatch(fields.text(name))
     if not match:
         raise WireError(fields.path(name), 'must be as "08:00-18:00", in UTC')
     start, start_minute, end, end_minute = (int(each or 0) for each in match.groups())
     end = end if match[3] else 24
-    return Hours(start * _HOUR_MS + start_minute * _MINUTE_MS, end * _HOUR_MS + end_minute * _MINUTE_MS)
+    return DailyHours(start * _HOUR_MS + start_minute * _MINUTE_MS, end * _HOUR_MS + end_minute * _MINUTE_MS)
 
 
 @dataclass(frozen=True)
-class Wanted:
+class RuleInput:
     """The facts about a request that the local rules are matched against.
 
-    `book` is the vault's address book, and `now` is in Unix milliseconds. `decided` is the time at which this
-    node approved the request, or 0 if it has not. `day` is a function that returns the payments that this
-    node signed for the vault in the last 24 hours, except those of this request. `requester` is a function
-    that returns the API client whose signature this node has verified.
+    `book` is the vault's address book, and `now` is in Unix milliseconds. `approved_at` is the time at which
+    this node approved the request, or 0 if it has not. `load_recent_payments` is a function that returns the
+    payments that this node signed for the vault in the last 24 hours, except those of this request.
+    `requester` is a function that returns the API client whose signature this node has verified.
     """
 
     intent: Intent
-    book: Book = EMPTY
+    book: AddressBook = EMPTY_ADDRESS_BOOK
     now: int = 0
-    decided: int = 0
-    day: Callable[[], Sequence[Payment]] = tuple
-    requester: Callable[[], Requester] = Requester
+    approved_at: int = 0
+    load_recent_payments: Callable[[], Sequence[SignedPayment]] = tuple
+    requester: Callable[[], VerifiedRequester] = VerifiedRequester
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """Return the decoded effects of all payloads in the request."""
-        return tuple(effect for each in self.intent.readings for effect in each.effects)
+        return tuple(effect for each in self.intent.decoded_payloads for effect in each.effects)
 
     @property
-    def is_read(self) -> bool:
+    def is_fully_decoded(self) -> bool:
         """Return whether every effect was decoded completely, so that nothing would be signed blindly."""
-        return all(map(is_clear, self.effects))
+        return all(map(is_fully_decoded, self.effects))
 
     @cached_property
     def paid(self) -> Amounts | None:
@@ -110,56 +118,65 @@ class Wanted:
 
         Return None if the request does anything other than pay assets that the address book names.
         """
-        return total(self.effects, self.book) if all(isinstance(each, Pay) for each in self.effects) else None
+        return (
+            total_spent(self.effects, self.book)
+            if all(isinstance(each, PaymentEffect) for each in self.effects)
+            else None
+        )
 
     @cached_property
-    def payees(self) -> Mapping[tuple[str, str, str], Payee | None]:
+    def recipients(self) -> Mapping[tuple[str, str, str], NamedRecipient | None]:
         """Return the address book entry of each recipient, or None for an unlisted one, by chain, address and
         token.
 
         The chain is part of the key because the same address can have different owners on different chains.
         """
-        payments = (each for each in self.effects if isinstance(each, Pay) and each.to != NETWORK)
+        payments = (each for each in self.effects if isinstance(each, PaymentEffect) and each.to != NETWORK)
         places = ((each.asset.chain, each.to, each.asset.contract) for each in payments)
-        return {place: self.book.payee(*place) for place in places}
+        return {place: self.book.find_recipient(*place) for place in places}
 
     @cached_property
     def fees(self) -> tuple[Amounts | None, ...]:
         """Return the maximum fee of each transaction; None for a coin that the address book does not name."""
-        return tuple(maximum_fee(each.effects, self.book) for each in self.intent.readings)
+        return tuple(maximum_fee(each.effects, self.book) for each in self.intent.decoded_payloads)
 
     @property
     def unknown_safes(self) -> tuple[str, ...]:
         """Return the paying Safes that the address book does not list: any contract can pose as a Safe."""
         safes = (
-            (each.asset.chain, safe) for each in self.effects if isinstance(each, Pay) for safe in each.via
+            (each.asset.chain, safe)
+            for each in self.effects
+            if isinstance(each, PaymentEffect)
+            for safe in each.via
         )
-        return tuple(safe for chain, safe in dict.fromkeys(safes) if self.book.payee(chain, safe) is None)
+        return tuple(
+            safe for chain, safe in dict.fromkeys(safes) if self.book.find_recipient(chain, safe) is None
+        )
 
     @property
     def changes_owners(self) -> bool:
         """Return whether the request changes who controls a Safe."""
-        return any(isinstance(each, OwnerChange) for each in self.effects)
+        return any(isinstance(each, OwnerChangeEffect) for each in self.effects)
 
     @property
-    def payments(self) -> tuple[Payment, ...]:
+    def payments(self) -> tuple[SignedPayment, ...]:
         """Return what counts towards `per_day`: payments, fees and allowances."""
         return tuple(
-            Payment(
+            SignedPayment(
                 self.now,
-                frozenset(slots_of(self.intent, each)),
+                frozenset(payload_conflict_keys(self.intent, each)),
                 tuple(
                     (effect.asset, UNLIMITED if effect.amount is None else effect.amount)
                     for effect in each.effects
-                    if isinstance(effect, Pay | Allow)
+                    if isinstance(effect, PaymentEffect | AllowanceEffect)
                 ),
             )
-            for each in self.intent.readings
+            for each in self.intent.decoded_payloads
         )
 
 
 @dataclass(frozen=True, kw_only=True)
-class Limits(Table):
+class SpendingLimits(TomlTable):
     """The spending limits of one rule. A limit that is None does not apply.
 
     `to` lists names of recipients in the vault's address book. `most` is the maximum of one request, and
@@ -169,18 +186,20 @@ class Limits(Table):
     text messages.
     """
 
-    to: Annotated[tuple[str, ...] | None, texts()] = None
-    most: Annotated[Amounts | None, amounts(one_form=False)] = None
-    per_day: Annotated[Amounts | None, amounts(one_form=False)] = None
-    fee: Annotated[Amounts | None, amounts(one_form=False)] = None
-    hours: Annotated[Hours | None, Form(_hours, str)] = None
-    requesters: Annotated[tuple[str, ...] | None, api_keys()] = None
+    to: Annotated[tuple[str, ...] | None, text_list()] = None
+    most: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+    per_day: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+    fee: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+    hours: Annotated[DailyHours | None, Codec(_parse_hours, str)] = None
+    requesters: Annotated[tuple[str, ...] | None, api_keys_codec()] = None
     texts_only: bool = False
 
     @property
-    def limits(self) -> tuple[str, ...]:
+    def names_of_set_limits(self) -> tuple[str, ...]:
         """Return the names of the limits that this rule sets."""
-        return tuple(each.name for each in members(Limits) if getattr(self, each.name) != each.default)
+        return tuple(
+            each.name for each in members(SpendingLimits) if getattr(self, each.name) != each.default
+        )
 
     @property
     def for_payments(self) -> bool:
@@ -191,7 +210,7 @@ class Limits(Table):
     def for_any_requester(self) -> bool:
         return self.requesters is None or ANYBODY in self.requesters
 
-    def accepts_requester(self, request: Wanted) -> bool:
+    def accepts_requester(self, request: RuleInput) -> bool:
         """Return whether the rule accepts the API client that is verified to have signed the request."""
         return self.for_any_requester or request.requester().api_key in (self.requesters or ())
 
@@ -211,10 +230,10 @@ class Limits(Table):
             # Only the address book names some coins, so they have no default. Rules that were written before
             # `fee` existed keep paying them, as long as another limit bounds the amount.
             limit = {**(self.per_day or {}), **(self.most or {}), **limit}
-        return fee is not None and within(fee, limit)
+        return fee is not None and is_within(fee, limit)
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """Return a description of the limits for the holder."""
         parts = ["only plain texts"] if self.texts_only else []
         if self.requesters is not None:
@@ -223,34 +242,34 @@ class Limits(Table):
         if self.to is not None:
             parts.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
         if self.most is not None:
-            parts.append(f"at most {spoken(self.most)} in a request")
+            parts.append(f"at most {format_amounts(self.most)} in a request")
         if self.per_day is not None:
-            parts.append(f"{spoken(self.per_day)} in 24 hours")
+            parts.append(f"{format_amounts(self.per_day)} in 24 hours")
         if (fees := self.fee_limit) is not None:
             coins = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
             shown = {symbol: fees[symbol] for symbol in fees if symbol in coins} or fees
-            parts.append(f"a fee of at most {spoken(shown, 'or')} in a transaction")
+            parts.append(f"a fee of at most {format_amounts(shown, 'or')} in a transaction")
         if self.hours is not None:
             parts.append(f"{self.hours} UTC")
         return "; ".join(parts)
 
-    def unknown_in(self, books: Collection[Book]) -> str:
+    def explain_never_matches(self, books: Collection[AddressBook]) -> str:
         """Return why no payment can meet these limits with these address books, or "" if one can."""
         names = {ANYBODY, *(each.name for book in books for each in book.payees)}
         if self.to is not None and not names & {*self.to}:
             return f"the vault's book has no payee called {' or '.join(self.to)}"
         for name in ("most", "per_day"):
             limit = getattr(self, name)
-            if limit is not None and not any(book.coins(limit) for book in books):
+            if limit is not None and not any(book.fee_symbols(limit) for book in books):
                 return f"`{name}` names no coin in which fees are paid, as ETH"
         return ""
 
-    def pays(self, request: Wanted) -> bool:
+    def allows_effects(self, request: RuleInput) -> bool:
         """Return whether the rule allows the request's kinds of effect and its recipients, regardless of
         amounts.
         """
         if self.texts_only:
-            return all(isinstance(each, Text) for each in request.effects)
+            return all(isinstance(each, TextEffect) for each in request.effects)
         if not self.for_payments:
             return True
         names = self.to if self.to is not None else (ANYBODY,)
@@ -258,23 +277,23 @@ class Limits(Table):
             ANYBODY in names
             or (
                 not request.unknown_safes
-                and all(each is not None and each.name in names for each in request.payees.values())
+                and all(each is not None and each.name in names for each in request.recipients.values())
             )
         )
 
-    def affords(self, request: Wanted) -> bool:
+    def allows_amounts(self, request: RuleInput) -> bool:
         """Return whether the request's amounts are within `most` and `per_day`, ignoring earlier payments."""
-        return all(most is None or within(request.paid or {}, most) for most in (self.most, self.per_day))
+        return all(most is None or is_within(request.paid or {}, most) for most in (self.most, self.per_day))
 
-    def affords_fees(self, request: Wanted) -> bool:
+    def allows_all_fees(self, request: RuleInput) -> bool:
         """Return whether every transaction of the request is within the fee limit."""
         return all(map(self.allows_fee, request.fees))
 
-    def most_of(self, symbol: str) -> int:
+    def max_amount(self, symbol: str) -> int:
         """Return the largest amount of an asset that one request may pay. `most` or `per_day` must be set."""
         return min(most.get(symbol, 0) for most in (self.most, self.per_day) if most is not None)
 
-    def opens_at(self, request: Wanted) -> int:
+    def earliest_time(self, request: RuleInput) -> int:
         """Return the earliest time, in Unix milliseconds, at which `per_day` and `hours` allow the request.
 
         The result is not after the current time if they allow it now.
@@ -283,10 +302,10 @@ class Limits(Table):
         if self.hours is None:
             return due
         # A request that this node approved within the hours is signed whenever the other holders approve it.
-        in_time = request.decided and self.hours.opens_at(request.decided) == request.decided
+        in_time = request.approved_at and self.hours.opens_at(request.approved_at) == request.approved_at
         return due if in_time else self.hours.opens_at(due)
 
-    def leaves_nothing_of(self, other: "Limits") -> bool:
+    def covers(self, other: "SpendingLimits") -> bool:
         """Return whether these limits allow, at any time, every request that `other` allows."""
         if self.per_day is not None:
             return False  # A daily limit may be used up.
@@ -302,11 +321,11 @@ class Limits(Table):
             return False
         return (
             (self.to is None or ANYBODY in self.to or (other.to is not None and {*self.to} >= {*other.to}))
-            and (self.most is None or (other.most is not None and within(other.most, self.most)))
+            and (self.most is None or (other.most is not None and is_within(other.most, self.most)))
             and (self.hours is None or (other.hours is not None and self.hours.contains(other.hours)))
         )
 
-    def _allows_fees_of(self, other: "Limits") -> bool:
+    def _allows_fees_of(self, other: "SpendingLimits") -> bool:
         """Return whether this rule's fee limit allows the highest fee that `other` allows in each coin."""
         limits = [each for each in (other.most, other.per_day, other.fee_limit) if each is not None]
         if not limits:
@@ -316,22 +335,22 @@ class Limits(Table):
         return self.allows_fee({coin: min(each.get(coin, 0) for each in limits) for coin in coins})
 
 
-def _has_room_at(per_day: Amounts, request: Wanted) -> int:
+def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     """Return the time at which enough earlier payments are 24 hours old for the request to fit into
     `per_day`.
     """
-    signed = request.day()
+    signed = request.load_recent_payments()
 
     def has_room(expired_count: int) -> bool:
-        sums = _sum((*signed[expired_count:], *request.payments), request.book)
+        sums = _total_spent((*signed[expired_count:], *request.payments), request.book)
         # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
-        return within({symbol: sums.get(symbol, 0) for symbol in request.paid or ()}, per_day)
+        return is_within({symbol: sums.get(symbol, 0) for symbol in request.paid or ()}, per_day)
 
     expired_count = bisect_left(range(len(signed)), True, key=has_room)
     return signed[expired_count - 1].time + DAY_MS if expired_count else request.now
 
 
-def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
+def _total_spent(payments: Iterable[SignedPayment], book: AddressBook) -> Amounts:
     """Return the total of the payments in each asset.
 
     Of transactions that share a conflict key, such as a nonce, only one can be executed, so only the largest
@@ -341,7 +360,15 @@ def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
     by_conflict_key: dict[str, int] = {}
     for payment in payments:
         paid = (
-            total((Pay(asset, amount, "") for asset, amount in payment.paid if book.money(asset)), book) or {}
+            total_spent(
+                (
+                    PaymentEffect(asset, amount, "")
+                    for asset, amount in payment.paid
+                    if book.symbol_and_decimals(asset)
+                ),
+                book,
+            )
+            or {}
         )
         common = payment.slots
         candidates = {by_conflict_key[name] for name in payment.slots if name in by_conflict_key}
@@ -360,68 +387,68 @@ def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
     return sums
 
 
-def refusal(rules: Sequence[Limits], request: Wanted) -> Refusal:
+def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> RefusalError:
     """Return the Refusal that explains why none of `rules` allows the request.
 
     Its code is `NOT_NOW` if one of the rules will allow the request later.
     """
     paid, for_texts = request.paid, all(each.texts_only for each in rules)
-    rules = [each for each in rules if each.pays(request)]
+    rules = [each for each in rules if each.allows_effects(request)]
     if not rules and for_texts:
         return _no_rule("anything but plain texts")
     if rules and not any(each.accepts_requester(request) for each in rules):
         return _no_rule(f"this request from its requester; this node has verified {request.requester()}")
     rules = [each for each in rules if each.accepts_requester(request)]
-    recipients = _listed(
-        [f"{each.name} ({to})" if each else to for (_, to, _), each in request.payees.items()]
+    recipients = _join_names(
+        [f"{each.name} ({to})" if each else to for (_, to, _), each in request.recipients.items()]
     )
     if not rules and paid is None:
         return _no_rule("what is not only payments of money that the vault's book names")
     if not rules and request.unknown_safes:
-        safes = _listed(request.unknown_safes)
+        safes = _join_names(request.unknown_safes)
         return _no_rule(
             f"payments to {recipients} through Safe {safes}, which is not in the vault's address book"
         )
     if not rules:
         return _no_rule(f"payments to {recipients}")
-    within_amounts = [each for each in rules if each.affords(request)]
+    within_amounts = [each for each in rules if each.allows_amounts(request)]
     if not within_amounts and paid is not None:
-        largest = {symbol: max(each.most_of(symbol) for each in rules) for symbol in paid}
+        largest = {symbol: max(each.max_amount(symbol) for each in rules) for symbol in paid}
         # If no single amount is above its largest limit, then different rules allow different assets. All
         # amounts are named.
         above = {symbol: amount for symbol, amount in paid.items() if amount > largest[symbol]} or paid
-        most = spoken({symbol: largest[symbol] for symbol in above})
-        fees = ", with all fees" if request.book.coins(above) else ""
-        return _no_rule(f"{spoken(above)} to {recipients}{fees}: the largest is {most}")
-    if not any(each.affords_fees(request) for each in within_amounts):
+        most = format_amounts({symbol: largest[symbol] for symbol in above})
+        fees = ", with all fees" if request.book.fee_symbols(above) else ""
+        return _no_rule(f"{format_amounts(above)} to {recipients}{fees}: the largest is {most}")
+    if not any(each.allows_all_fees(request) for each in within_amounts):
         return _fee_refusal(within_amounts[0], request)
-    within_amounts = [each for each in within_amounts if each.affords_fees(request)]
-    rule = min(within_amounts, key=lambda each: each.opens_at(request))
+    within_amounts = [each for each in within_amounts if each.allows_all_fees(request)]
+    rule = min(within_amounts, key=lambda each: each.earliest_time(request))
     conditions = f" between {rule.hours} UTC" if rule.hours else ""
-    conditions += f" up to {spoken(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
-    until = utc(rule.opens_at(request))
-    return Refusal(
+    conditions += f" up to {format_amounts(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
+    until = format_utc(rule.earliest_time(request))
+    return RefusalError(
         NOT_NOW, f"the rule here allows this{conditions}: this node looks again at {until} by itself"
     )
 
 
-def _fee_refusal(rule: Limits, request: Wanted) -> Refusal:
+def _fee_refusal(rule: SpendingLimits, request: RuleInput) -> RefusalError:
     """Return the Refusal for the first transaction whose fee is above the rule's limit."""
     fee = next(each for each in request.fees if not rule.allows_fee(each))
     if fee is None:
         return _no_rule("a fee in a coin that the vault's address book does not name: add the coin to it")
     limit = {symbol: (rule.fee_limit or {}).get(symbol, 0) for symbol in fee}
     return _no_rule(
-        f"a fee of up to {spoken(fee)} in one transaction: the limit is {spoken(limit)}."
+        f"a fee of up to {format_amounts(fee)} in one transaction: the limit is {format_amounts(limit)}."
         " Ask again with a lower fee, or raise `fee` in the rule"
     )
 
 
-def _no_rule(what: str) -> Refusal:
-    return Refusal("no_rule", f"no rule in policy.toml allows {what}")
+def _no_rule(what: str) -> RefusalError:
+    return RefusalError("no_rule", f"no rule in policy.toml allows {what}")
 
 
-def _listed(names: Sequence[str]) -> str:
+def _join_names(names: Sequence[str]) -> str:
     """Join the first few names with commas, and say how many more there are."""
     more = f" and {len(names) - _MAX_NAMED} others" if len(names) > _MAX_NAMED else ""
     return ", ".join(names[:_MAX_NAMED]) + more

@@ -10,27 +10,27 @@ from pathlib import Path
 from typing import Annotated, Any, ClassVar, Self, TypeVar
 
 from signers.errors import NodeError
-from signers.input_files import read_file, text_of
+from signers.input_files import decode_text, read_file
 from wire import record
-from wire.fields import Fields, WireError
-from wire.record import Form, Record
-from wire.user_input import TypedError, read_id
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Record
+from wire.user_input import UserInputError, normalize_id
 
 MAX_FILE_BYTES = 1 << 16
 
 
-class Table(Record):
+class TomlTable(Record):
     """The base class for a table of such a file, or for the whole file.
 
     `LATEST` is the newest known version of the file. If it is 2 or more, the class has a field `version`.
     """
 
-    DEFAULTS: ClassVar[bool] = True
+    ALLOW_DEFAULTS: ClassVar[bool] = True
     LATEST: ClassVar[int] = 1
 
     @classmethod
     @lru_cache(maxsize=8)
-    def of_text(cls, text: str, name: str) -> Self:
+    def from_toml(cls, text: str, name: str) -> Self:
         """Parse the text of a whole file. `name` is the file's name for error messages.
 
         The result is cached, because a running node reads its file before and after each sync. Raises
@@ -40,52 +40,54 @@ class Table(Record):
             document = tomllib.loads(text)
         except tomllib.TOMLDecodeError as error:
             raise NodeError("bad_policy", f"{name} is not valid TOML: {error}") from None
-        return parse(document, cls)
+        return parse_toml_document(document, cls)
 
 
-T = TypeVar("T", bound=Table)
+T = TypeVar("T", bound=TomlTable)
 
 
-def texts(choices: tuple[str, ...] | None = None) -> Form:
+def text_list(choices: tuple[str, ...] | None = None) -> Codec:
     """Return the codec for a list of strings, which must be among `choices` if these are given."""
     return record.texts(choices=choices, max_length=MAX_FILE_BYTES, repeated=True)
 
 
-def ids() -> Form:
+def id_list() -> Codec:
     """Return the codec for a list of vault or organisation ids, which it normalises. "*" means all."""
 
-    def read(fields: Fields, name: str) -> tuple[str, ...]:
-        path, entries = fields.path(name), texts().read(fields, name)
+    def read(fields: FieldReader, name: str) -> tuple[str, ...]:
+        path, entries = fields.path(name), text_list().read(fields, name)
         return tuple(
-            "*" if text.strip() == "*" else _id(text, f"{path}[{position}]")
+            "*" if text.strip() == "*" else _parse_id(text, f"{path}[{position}]")
             for position, text in enumerate(entries)
         )
 
-    return Form(read, list)
+    return Codec(read, list)
 
 
-def _id(text: str, path: str) -> str:
+def _parse_id(text: str, path: str) -> str:
     try:
-        return read_id(text)
-    except TypedError as error:
+        return normalize_id(text)
+    except UserInputError as error:
         raise WireError(path, f"{text} {error}") from None
 
 
-Id = Annotated[str, Form(lambda fields, name: _id(Fields.text(fields, name), fields.path(name)))]
+TomlId = Annotated[
+    str, Codec(lambda fields, name: _parse_id(FieldReader.text(fields, name), fields.path(name)))
+]
 
 
-def tables(of: type[Record], name: str) -> Form:
+def table_list(of: type[Record], name: str) -> Codec:
     """Return the codec for an array of TOML tables, `[[name]]`, each of which is parsed as the record class
     `of`.
     """
 
-    def read(fields: Fields, name: str) -> tuple[Record, ...]:
+    def read(fields: FieldReader, name: str) -> tuple[Record, ...]:
         path, entries = fields.path(name), fields.take(name)
         if not isinstance(entries, list) or not all(isinstance(entry, Mapping) for entry in entries):
             raise WireError(path, f"must be a list of [[{name}]] tables")
         return tuple(of.from_json(entry, f"{path}[{position}]") for position, entry in enumerate(entries))
 
-    return Form(read, name=name)
+    return Codec(read, name=name)
 
 
 def read_toml(path: Path, of: type[T]) -> T | None:
@@ -99,13 +101,13 @@ def read_toml(path: Path, of: type[T]) -> T | None:
         data = read_file(path, MAX_FILE_BYTES)
         if len(data) > MAX_FILE_BYTES:
             raise NodeError("too_large", f"{path.name} is larger than {MAX_FILE_BYTES} bytes")
-        text = text_of(data, path.name)
+        text = decode_text(data, path.name)
     except NodeError as error:
         raise NodeError("bad_policy", error.message) from None
-    return of.of_text(text, path.name)
+    return of.from_toml(text, path.name)
 
 
-def parse(document: Mapping[str, Any], of: type[T]) -> T:
+def parse_toml_document(document: Mapping[str, Any], of: type[T]) -> T:
     """Check the `version` of a parsed TOML document and convert it to the class `of`. Raises NodeError
     bad_policy.
     """

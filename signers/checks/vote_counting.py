@@ -3,39 +3,41 @@
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from signers.errors import Refusal
-from wire.approval import APPROVE, Approval
+from signers.errors import RefusalError
+from wire.approval import APPROVE, NodeApproval
 from wire.canonical_json import Json
 from wire.fields import WireError
 from wire.holder_card import HolderCard
 from wire.intent import Intent
 from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey
-from wire.required_approvals import votes
+from wire.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.required_approvals import required_votes
 from wire.vault_policy import VaultPolicy
-from wire.vote_checks import check_passkey, complete
+from wire.vote_checks import complete_voters, verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
 
 @dataclass(frozen=True)
-class Presented:
+class PresentedDecisions:
     """The decisions that the coordinator presents, parsed but not verified: those of nodes, and passkey
     votes.
     """
 
-    by_node: tuple[Approval, ...] = ()
+    by_node: tuple[NodeApproval, ...] = ()
     by_passkey: tuple[PasskeyApproval, ...] = ()
 
 
-def parse_decisions(presented: Iterable[Json]) -> Presented:
-    """Parse the decisions that the coordinator presents. Raises Refusal bad_approval if one is malformed."""
+def parse_decisions(presented: Iterable[Json]) -> PresentedDecisions:
+    """Parse the decisions that the coordinator presents. Raises RefusalError bad_approval if one is
+    malformed.
+    """
     try:
         return _parse(list(presented))
     except WireError as error:
-        raise Refusal("bad_approval", str(error)) from None
+        raise RefusalError("bad_approval", str(error)) from None
 
 
-def readable_decisions(presented: Iterable[Json]) -> Presented:
+def parse_decisions_leniently(presented: Iterable[Json]) -> PresentedDecisions:
     """Parse the decisions that the coordinator presents, and skip the malformed ones."""
     well_formed = []
     for item in presented:
@@ -48,7 +50,7 @@ def readable_decisions(presented: Iterable[Json]) -> Presented:
 
 
 def check_approval(
-    decision: Approval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
+    decision: NodeApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> None:
     """Check that a node's decision is for this request and validly signed, and that an approval was given in
     time.
@@ -57,21 +59,21 @@ def check_approval(
     equal the pinned keys (R5), and those of source holders equal the certified keys. A key from a database
     row is never used.
 
-    Raises Refusal: approval_of_other_request, unknown_approver, forged_approval, approval_out_of_time.
+    Raises RefusalError: approval_of_other_request, unknown_approver, forged_approval, approval_out_of_time.
     """
     if decision.digest != digest:
-        raise Refusal(
+        raise RefusalError(
             "approval_of_other_request", f"the approval of {decision.node_id} is for another digest"
         )
     if decision.node_id not in cards:
-        raise Refusal("unknown_approver", f"{decision.node_id} is no holder of source or target group")
+        raise RefusalError("unknown_approver", f"{decision.node_id} is no holder of source or target group")
     if not decision.verify(cards[decision.node_id].signing_key):
-        raise Refusal(
+        raise RefusalError(
             "forged_approval",
             f"the approval of {decision.node_id} is not signed by its pinned or certified key",
         )
     if decision.decision == APPROVE and not intent.not_before <= decision.time <= intent.expires:
-        raise Refusal(
+        raise RefusalError(
             "approval_out_of_time", f"the approval of {decision.node_id} lies outside the request's life"
         )
 
@@ -86,19 +88,21 @@ def check_passkey_vote(
     """Verify a passkey vote, and refuse it if the holder has removed that passkey from its card since.
 
     `newest` is the holder's latest card that this node knows, which may be newer than the card in the roster.
-    Raises Refusal: former_credential, and the codes of `wire.vote_checks.check_passkey`.
+    Raises RefusalError: former_credential, and the codes of `wire.vote_checks.verify_passkey_for_intent`.
     """
     try:
-        check_passkey(vote, intent, digest, cards)
+        verify_passkey_for_intent(vote, intent, digest, cards)
     except PasskeyError as error:
-        raise Refusal(error.code, error.message) from None
+        raise RefusalError(error.code, error.message) from None
     later = newest is not None and newest.version > cards[vote.node_id].version
-    if later and newest is not None and newest.credential(vote.credential_id) is None:
-        raise Refusal("former_credential", f"{vote.node_id} has taken the passkey that voted off its card")
+    if later and newest is not None and newest.find_credential(vote.credential_id) is None:
+        raise RefusalError(
+            "former_credential", f"{vote.node_id} has taken the passkey that voted off its card"
+        )
 
 
-def approvals(
-    presented: Presented, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
+def find_valid_approvers(
+    presented: PresentedDecisions, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> frozenset[str]:
     """Return the ids of the holders who have approved with every signature that their card requires.
 
@@ -108,39 +112,43 @@ def approvals(
     for decision in presented.by_node:
         try:
             check_approval(decision, intent, digest, cards)
-        except Refusal:
+        except RefusalError:
             continue
         if decision.decision == APPROVE:
             by_node.add(decision.node_id)
     for vote in presented.by_passkey:
         try:
-            check_passkey(vote, intent, digest, cards)
+            verify_passkey_for_intent(vote, intent, digest, cards)
         except PasskeyError:
             continue
         if vote.decision == APPROVE:
             by_passkey.add(vote.node_id)
-    return complete(cards, by_node, by_passkey)
+    return complete_voters(cards, by_node, by_passkey)
 
 
-def _parse(items: list[Json]) -> Presented:
+def _parse(items: list[Json]) -> PresentedDecisions:
     named = [(f"decisions[{position}]", item) for position, item in enumerate(items)]
-    return Presented(
-        by_node=tuple(Approval.from_json(item, name) for name, item in named if not is_passkey(item)),
-        by_passkey=tuple(PasskeyApproval.from_json(item, name) for name, item in named if is_passkey(item)),
+    return PresentedDecisions(
+        by_node=tuple(
+            NodeApproval.from_json(item, name) for name, item in named if not is_passkey_approval(item)
+        ),
+        by_passkey=tuple(
+            PasskeyApproval.from_json(item, name) for name, item in named if is_passkey_approval(item)
+        ),
     )
 
 
 def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approved: Collection[str]) -> None:
-    """Check that the holders in `approved` win every vote that the request needs. Raises Refusal
+    """Check that the holders in `approved` win every vote that the request needs. Raises RefusalError
     missing_approval.
     """
-    for vote in votes(intent, manifest, policy):
-        if not vote.won(approved):
+    for vote in required_votes(intent, manifest, policy):
+        if not vote.is_won(approved):
             missing = [node_id for node_id in vote.node_ids if node_id not in approved]
             detail = f"no approval of {', '.join(missing)} was presented" if missing else "there are no more"
-            raise Refusal(
+            raise RefusalError(
                 "missing_approval",
-                f"{vote.needed} {vote.side} holders must approve, {len(vote.counted(approved))} did;"
+                f"{vote.needed} {vote.side} holders must approve, {len(vote.approvers(approved))} did;"
                 f" {detail}",
             )
 
@@ -148,14 +156,14 @@ def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approve
 def check_dealers(intent: Intent, dealers: tuple[str, ...], approved: Collection[str]) -> None:
     """Check that the dealers or signers are exactly t eligible source holders who have all approved (R21).
 
-    `approved` must not contain replaced nodes (R6). Raises Refusal bad_dealers.
+    `approved` must not contain replaced nodes (R6). Raises RefusalError bad_dealers.
     """
     if intent.source is None:
         if dealers:
-            raise Refusal("bad_dealers", "in a KeyGen every holder deals")
+            raise RefusalError("bad_dealers", "in a KeyGen every holder deals")
         return
     if len(dealers) != intent.source.threshold or len(set(dealers)) != len(dealers):
-        raise Refusal("bad_dealers", f"exactly {intent.source.threshold} different source holders deal")
+        raise RefusalError("bad_dealers", f"exactly {intent.source.threshold} different source holders deal")
     for node_id in dealers:
         if node_id not in intent.eligible or node_id not in approved:
-            raise Refusal("bad_dealers", f"{node_id} is not eligible or has not approved")
+            raise RefusalError("bad_dealers", f"{node_id} is not eligible or has not approved")

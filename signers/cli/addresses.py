@@ -5,18 +5,18 @@ from base64 import b64encode
 
 import click
 
-from chains.address_types import COSMOS_PREFIX, KINDS
+from chains.address_types import ADDRESS_TYPES, COSMOS_PREFIX
 from signers.cli.arguments import vault_argument
-from signers.cli.context import Context, pass_context
-from signers.errors import NodeError, utc
-from signers.store.store import Store
-from wire.address_list import DEFAULT_COUNT, MAX_COUNT, Wanted, address_list
+from signers.cli.context import CliContext, pass_context
+from signers.errors import NodeError, format_utc
+from signers.store.store import NodeStore
+from wire.address_list import DEFAULT_COUNT, MAX_COUNT, AddressQuery, list_addresses
 from wire.fields import WireError
 
 
 @click.command()
 @vault_argument
-@click.option("--chain", required=True, type=click.Choice(list(KINDS)))
+@click.option("--chain", required=True, type=click.Choice(list(ADDRESS_TYPES)))
 @click.option(
     "--type", default="", help="Of btc: p2wpkh (default), p2tr, p2sh-p2wpkh, p2pkh; of sol: ed25519-cobo."
 )
@@ -28,7 +28,7 @@ from wire.fields import WireError
 @click.option("--attest", is_flag=True, help="For payers: also what all holders' nodes signed. As JSON.")
 @pass_context
 def addresses(
-    context: Context,
+    context: CliContext,
     vault: str,
     chain: str,
     type: str,
@@ -43,20 +43,22 @@ def addresses(
 
     They are derived from the root keys in this node's own store.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         anchor_record = node.store.anchors.get(vault, node.data_key)
         exported_at = node.store.anchors.exported().get(vault)
-        attested = {"attested": _attestation(node.store, vault)} if attest else {}
+        attested = {"attested": _build_attestation(node.store, vault)} if attest else {}
     if anchor_record is None:
         raise NodeError("no_anchor", f"this node does not know vault {vault}")
     roots = [key.extended() for key in anchor_record.anchor.root_keys]
     try:
-        query = Wanted(chain=chain, type=type, path=path, prefix=prefix, first=first, count=count)
-        listing = address_list(roots, query)
+        query = AddressQuery(chain=chain, type=type, path=path, prefix=prefix, first=first, count=count)
+        listing = list_addresses(roots, query)
     except WireError as error:
         raise click.BadParameter(error.message, param_hint=f"--{error.field}") from None
     if exported_at:
-        click.echo(f"EXPORTED {utc(exported_at)}: somebody can sign alone, fund none of them (R19)", err=True)
+        click.echo(
+            f"EXPORTED {format_utc(exported_at)}: somebody can sign alone, fund none of them (R19)", err=True
+        )
     if as_json or attest:
         click.echo(json.dumps(listing | attested))
         return
@@ -66,7 +68,7 @@ def addresses(
         click.echo(descriptor)
 
 
-def _attestation(store: Store, vault: str) -> dict[str, str]:
+def _build_attestation(store: NodeStore, vault: str) -> dict[str, str]:
     """Return the certificate of this node's shares of `vault`, and the manifest that lists its signers.
 
     Raises NodeError `no_share`.

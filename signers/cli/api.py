@@ -6,10 +6,10 @@ from typing import BinaryIO
 
 import click
 
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
-from signers.input_files import read_file, text_of
+from signers.input_files import decode_text, read_file
 from signers.store.database import open_database
 from signers.vertex_api.server import serve
 from signers.vertex_api.service import VertexService
@@ -33,7 +33,7 @@ def api() -> None:
     help="Its first line is what the relay asks for when a room is made.",
 )
 @pass_context
-def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> None:
+def enable(context: CliContext, relay: str, relay_token_file: BinaryIO | None) -> None:
     """Enable the API with the relay at RELAY.
 
     Writes api.toml and prints the admin key, which is shown only once.
@@ -42,13 +42,13 @@ def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> N
     if path.exists():
         raise NodeError("api_enabled", f"{path} is there: edit it, or delete it first")
     lines = ["version = 1", f'relay = "{check_url(relay)}"']
-    token_text = text_of(relay_token_file.read(), relay_token_file.name) if relay_token_file else ""
+    token_text = decode_text(relay_token_file.read(), relay_token_file.name) if relay_token_file else ""
     relay_token = next(iter(token_text.splitlines()), "").strip()
     if relay_token:
         if not (relay_token.isascii() and relay_token.isprintable()) or set(relay_token) & {'"', "\\"}:
             raise NodeError("bad_token", "the relay's token has characters that no token has")
         lines.append(f'relay_token = "{relay_token}"')
-    with context.node() as node:
+    with context.unlock_node() as node:
         key = VertexUserStore(node.store.database, node.data_key).rotate_admin_key()
         path.write_text("\n".join(lines) + "\n")
         path.chmod(0o600)
@@ -57,12 +57,12 @@ def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> N
 
 @api.command("admin-key")
 @pass_context
-def admin_key(context: Context) -> None:
+def admin_key(context: CliContext) -> None:
     """Replace the admin key and print the new one.
 
     The new key is shown only once, and the previous key stops working.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         click.echo(f"admin key: {VertexUserStore(node.store.database, node.data_key).rotate_admin_key()}")
 
 
@@ -73,31 +73,31 @@ def admin_key(context: Context) -> None:
 @click.option("--tls-key", type=click.Path(path_type=Path, exists=True, dir_okay=False))
 @pass_context
 def serve_command(
-    context: Context, host: str, port: int, tls_certificate: Path | None, tls_key: Path | None
+    context: CliContext, host: str, port: int, tls_certificate: Path | None, tls_key: Path | None
 ) -> None:
     """Serve the API until stopped."""
     if (tls_certificate is None) != (tls_key is None):
         raise click.UsageError("--tls-certificate and --tls-key go together")
     tls = (tls_certificate, tls_key) if tls_certificate and tls_key else None
     if tls:
-        _check_pair(*tls)
+        _check_tls_files(*tls)
     settings = load_settings(context.state)
-    with context.store() as store:
+    with context.open_node_store() as store:
         store.card()
-        hold = store.database.hold
+        hold = store.database.ensure_lock
         service = VertexService(
-            lambda: open_database(context.state, context.database, hold), context.secret(store), settings
+            lambda: open_database(context.state, context.database, hold), context.load_secret(store), settings
         )
         serve(service, store.database, host, port, tls)
 
 
-def _check_pair(certificate: Path, key: Path) -> None:
+def _check_tls_files(certificate: Path, key: Path) -> None:
     """Check that the files are a PEM certificate and its private key.
 
     Raises NodeError `bad_certificate` or `bad_encoding`.
     """
     for path in (certificate, key):
-        text_of(read_file(path), path.name)
+        decode_text(read_file(path), path.name)
     try:
         SSLContext(PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
     except OSError:

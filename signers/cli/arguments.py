@@ -5,21 +5,21 @@ import click
 from mpc.errors import InvalidParameters
 from mpc.xpub import parse_path
 from signers.private_key_formats import ED25519_HEX
-from wire.user_input import TypedError, read_id
+from wire.user_input import UserInputError, normalize_id
 
 
-def an_id(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+def parse_id_argument(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
     """Normalize the ID of a vault or room, however it was typed (a click callback).
 
     Names are not accepted, because nodes know only IDs.
     """
     try:
-        return read_id(value) if value else value
-    except TypedError as error:
+        return normalize_id(value) if value else value
+    except UserInputError as error:
         raise click.BadParameter(f"{value} {error}", ctx, param) from None
 
 
-def a_path(ctx: click.Context, param: click.Parameter, value: str) -> tuple[int, ...]:
+def parse_path_option(ctx: click.Context, param: click.Parameter, value: str) -> tuple[int, ...]:
     """Parse a derivation path such as m/0/7 (a click callback)."""
     try:
         return parse_path(value)
@@ -27,7 +27,7 @@ def a_path(ctx: click.Context, param: click.Parameter, value: str) -> tuple[int,
         raise click.BadParameter(f"{value}: {error.detail}", ctx, param) from None
 
 
-vault_argument = click.argument("vault", callback=an_id)
+vault_argument = click.argument("vault", callback=parse_id_argument)
 ed25519_hex_option = click.option(
     "--ed25519-hex",
     type=click.Choice(ED25519_HEX),

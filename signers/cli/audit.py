@@ -4,7 +4,7 @@ import json
 
 import click
 
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError
 
 
@@ -18,13 +18,13 @@ def audit() -> None:
 
 @audit.command()
 @pass_context
-def show(context: Context) -> None:
+def show(context: CliContext) -> None:
     """Print the newest countersigned checkpoint.
 
     Pass it to `manage.py audit verify --checkpoint`.
     """
-    with context.store() as store:
-        newest = store.audit_words.newest()
+    with context.open_node_store() as store:
+        newest = store.audit_statements.newest()
         if newest is None:
             raise NodeError("no_checkpoint", "this node has been shown no checkpoint yet")
         click.echo(json.dumps(newest.to_json(), indent=2))
@@ -32,26 +32,26 @@ def show(context: Context) -> None:
 
 @audit.command()
 @pass_context
-def alarms(context: Context) -> None:
+def alarms(context: CliContext) -> None:
     """Print each pair of contradicting signed checkpoints.
 
     Such a pair shows that the audit log was truncated, forked or rolled back.
     """
-    with context.store() as store:
-        for alarm in store.audit_words.alarms():
+    with context.open_node_store() as store:
+        for alarm in store.audit_statements.alarms():
             click.echo(json.dumps(alarm.to_json(), indent=2))
 
 
 @audit.command()
 @pass_context
-def forget(context: Context) -> None:
+def forget(context: CliContext) -> None:
     """Start again from the next checkpoint.
 
     Use this only if you know why the audit log went back, for example because the coordinator was restored
     from a backup.
     """
-    with context.store() as store:
-        store.audit_words.forget()
+    with context.open_node_store() as store:
+        store.audit_statements.forget()
 
 
 COMMANDS = (audit,)

@@ -6,17 +6,17 @@ from pathlib import Path
 import click
 
 from signers.backups import backup_restore, file_format, rotation
-from signers.backups.file_format import Label
-from signers.cli.context import Context, ask_password, pass_context
+from signers.backups.file_format import BackupLabel
+from signers.cli.context import CliContext, ask_password, pass_context
 from signers.coordinator.transport import TransportError
-from signers.errors import NodeError, utc
+from signers.errors import NodeError, format_utc
 from signers.store import encryption
-from signers.store.encryption import Secret
+from signers.store.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
-_FILE = click.argument("path", metavar="FILE", type=click.Path(path_type=Path, dir_okay=False))
-_PASSWORD = click.option(
+_file_argument = click.argument("path", metavar="FILE", type=click.Path(path_type=Path, dir_okay=False))
+_password_option = click.option(
     "--backup-password-file",
     type=click.Path(path_type=Path),
     help="Its first line is the backup's password; mode 600. Default: the command asks.",
@@ -32,57 +32,59 @@ def backup() -> None:
 
 
 @backup.command()
-@_FILE
-@_PASSWORD
+@_file_argument
+@_password_option
 @pass_context
-def make(context: Context, path: Path, backup_password_file: Path | None) -> None:
+def make(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Write a backup to the new FILE.
 
     The file is then read back and decrypted to verify it.
     """
-    with context.node() as node:
-        label = backup_restore.make(node, path, _secret(backup_password_file, new=True))
-        _tell(node)
+    with context.unlock_node() as node:
+        label = backup_restore.create_backup(
+            node, path, _read_backup_password(backup_password_file, new=True)
+        )
+        _notify_coordinator(node)
     click.echo(f"wrote {path.name}; it opens with its password")
     _print_label(label)
 
 
 @backup.command()
-@_FILE
-@_PASSWORD
+@_file_argument
+@_password_option
 @pass_context
-def verify(context: Context, path: Path, backup_password_file: Path | None) -> None:
+def verify(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Verify the backup FILE of any node.
 
     Checks the password, and each share against its certificate. No secret is revealed.
     """
     backup_file = file_format.read(path)
-    backup_restore.check(backup_file, _secret(backup_password_file))
+    backup_restore.verify_backup(backup_file, _read_backup_password(backup_password_file))
     click.echo(f"{path.name} is good")
     _print_label(backup_file.label)
 
 
 @backup.command()
-@_FILE
-@_PASSWORD
+@_file_argument
+@_password_option
 @pass_context
-def drill(context: Context, path: Path, backup_password_file: Path | None) -> None:
+def drill(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Test that this node can be restored from FILE.
 
     Restores a copy in a temporary folder, compares its keys with this node's, deletes the copy and records
     the date.
     """
     backup_file = file_format.read(path)
-    with context.node() as node:
-        backup_restore.drill(node, backup_file, _secret(backup_password_file))
-        _tell(node)
+    with context.unlock_node() as node:
+        backup_restore.run_restore_test(node, backup_file, _read_backup_password(backup_password_file))
+        _notify_coordinator(node)
     click.echo(f"a node started from {path.name} holds the same keys as this one")
     _print_label(backup_file.label)
 
 
 @backup.command()
 @click.argument("folder", type=click.Path(path_type=Path))
-@_PASSWORD
+@_password_option
 @click.option(
     "--days",
     type=click.IntRange(0, 365),
@@ -91,59 +93,61 @@ def drill(context: Context, path: Path, backup_password_file: Path | None) -> No
     help="How long a backup stays after the next one: the other holders' must have time to follow.",
 )
 @pass_context
-def keep(context: Context, folder: Path, backup_password_file: Path | None, days: int) -> None:
+def keep(context: CliContext, folder: Path, backup_password_file: Path | None, days: int) -> None:
     """Keep an up-to-date backup in FOLDER (for timers).
 
     Writes a new backup if the newest one lacks a share, and deletes superseded backups.
     """
-    with context.node() as node:
-        result = rotation.keep(node, folder, _secret(backup_password_file, new=True), days)
-        if result.made:
-            _tell(node)
-    click.echo(f"{'wrote' if result.made else 'still good:'} {result.newest}")
-    for path in result.ended:
+    with context.unlock_node() as node:
+        result = rotation.rotate_backups(
+            node, folder, _read_backup_password(backup_password_file, new=True), days
+        )
+        if result.created:
+            _notify_coordinator(node)
+    click.echo(f"{'wrote' if result.created else 'still good:'} {result.newest}")
+    for path in result.deleted:
         click.echo(f"deleted {path.name}: superseded")
     for message in result.unreadable:
         click.echo(message, err=True)
 
 
 @click.command()
-@_FILE
-@_PASSWORD
+@_file_argument
+@_password_option
 @pass_context
-def restore(context: Context, path: Path, backup_password_file: Path | None) -> None:
+def restore(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Restore a node from the backup FILE.
 
     The --state folder must be empty. The original node must never run again.
     """
     backup_file = file_format.read(path)
-    with context.store(create=True) as store:
-        contents = backup_restore.check(backup_file, _secret(backup_password_file))
+    with context.open_node_store(create=True) as store:
+        contents = backup_restore.verify_backup(backup_file, _read_backup_password(backup_password_file))
         click.echo("What shall unlock the node from now on:", err=True)
-        backup_restore.restore(contents, store, context.new_secret(), context.state)
+        backup_restore.restore_node(contents, store, context.new_secret(), context.state)
         card = store.card()
-    click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
+    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     _print_label(backup_file.label)
     click.echo(
         "Start it with `run`, then read `quarantine list`: shares made after the backup are not in it."
     )
 
 
-def _secret(path: Path | None, *, new: bool = False) -> Secret:
+def _read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecret:
     """Read the backup's password from the file at `path`, or prompt for it if there is no file."""
     if path is not None:
         return encryption.read_password_file(path, new=new)
     return ask_password("Password of the backup", new=new)
 
 
-def _tell(node: Node) -> None:
+def _notify_coordinator(node: SignerNode) -> None:
     """Report the backup to the coordinator. If that fails, the running node reports it later."""
     with suppress(NodeError, TransportError):
         node.deliver()
 
 
-def _print_label(label: Label) -> None:
-    click.echo(f"node {label.node_id}, {utc(label.made_at)}")
+def _print_label(label: BackupLabel) -> None:
+    click.echo(f"node {label.node_id}, {format_utc(label.made_at)}")
     for share in label.sets:
         click.echo(f"  vault {share.vault_id}  {share.role} group {share.group_id}")
         position = f"share {share.index}; any {share.threshold} of {share.participants} give the key"

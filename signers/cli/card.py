@@ -4,15 +4,15 @@ from pathlib import Path
 
 import click
 
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import TransportError
-from signers.errors import NodeError, plain
+from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.holder_card import METHODS, HolderCard
-from wire.passkey_credential import Credential
+from wire.holder_card import VOTE_METHODS, HolderCard
+from wire.passkey_credential import PasskeyCredential
 
 
 @click.group()
@@ -22,12 +22,12 @@ def card() -> None:
 
 @card.command()
 @pass_context
-def show(context: Context) -> None:
+def show(context: CliContext) -> None:
     """Print the card's version, method and passkeys.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         own_card = store.card()
     click.echo(f"version {own_card.version}, votes by {own_card.method}")
     for credential in own_card.credentials:
@@ -38,48 +38,48 @@ def show(context: Context) -> None:
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--yes", is_flag=True, help="The words were compared already.")
 @pass_context
-def add_passkey(context: Context, file: Path, yes: bool) -> None:
+def add_passkey(context: CliContext, file: Path, yes: bool) -> None:
     """Allow the passkey in FILE to vote for this holder.
 
     Download FILE from your account page.
     """
     try:
-        credential = Credential.from_json(read_json(file))
+        credential = PasskeyCredential.from_json(read_json(file))
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_passkey", f"{file.name}: {error}") from None
     _print_credential(credential)
-    with context.node() as node:
+    with context.unlock_node() as node:
         if not yes:
             click.confirm("Does the account page, on another device, show these words?", abort=True)
-        _give(node, node.add_passkey(credential))
+        _publish_card(node, node.add_passkey(credential))
 
 
 @card.command("remove-passkey")
 @click.argument("fingerprint")
 @pass_context
-def remove_passkey(context: Context, fingerprint: str) -> None:
+def remove_passkey(context: CliContext, fingerprint: str) -> None:
     """Remove the passkey with this FINGERPRINT.
 
     The passkey can no longer vote for this holder. FINGERPRINT is in hex, and a prefix is enough.
     """
-    with context.node() as node:
-        _give(node, node.remove_passkey("".join(fingerprint.split()).lower()))
+    with context.unlock_node() as node:
+        _publish_card(node, node.remove_passkey("".join(fingerprint.split()).lower()))
 
 
 @card.command()
-@click.argument("method", type=click.Choice(METHODS))
+@click.argument("method", type=click.Choice(VOTE_METHODS))
 @pass_context
-def method(context: Context, method: str) -> None:
+def method(context: CliContext, method: str) -> None:
     """Set what a vote of this holder requires.
 
     A vote can require the node alone, the node and a passkey, or both of these and a confirmation on this
     node.
     """
-    with context.node() as node:
-        _give(node, node.set_method(method))
+    with context.unlock_node() as node:
+        _publish_card(node, node.set_method(method))
 
 
-def _give(node: Node, own_card: HolderCard) -> None:
+def _publish_card(node: SignerNode, own_card: HolderCard) -> None:
     """Send the updated card to the coordinator, and print whether it was delivered."""
     summary = f"card version {own_card.version}, votes by {own_card.method}"
     try:
@@ -95,12 +95,12 @@ def _give(node: Node, own_card: HolderCard) -> None:
     click.echo(summary)
 
 
-def _print_credential(credential: Credential) -> None:
+def _print_credential(credential: PasskeyCredential) -> None:
     text = credential.fingerprint().hex()
-    click.echo(plain(f"passkey      {credential.label or '(no name)'}, {credential.algorithm}"))
+    click.echo(sanitize(f"passkey      {credential.label or '(no name)'}, {credential.algorithm}"))
     click.echo(f"  site         {credential.rp_id}, on {', '.join(credential.origins)}")
     click.echo(f"  fingerprint  {' '.join(text[at : at + 4] for at in range(0, len(text), 4))}")
-    click.echo(f"  words        {credential.words()}")
+    click.echo(f"  words        {credential.fingerprint_words()}")
 
 
 COMMANDS: tuple[click.Command, ...] = (card,)

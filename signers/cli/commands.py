@@ -26,12 +26,12 @@ from signers.cli import (
     unit,
     wallets,
 )
-from signers.cli.context import Commands, Context
+from signers.cli.context import CliContext, ErrorReportingGroup
 from signers.daemon import forbid_core_dumps
 from signers.errors import NodeError
 
 
-class _Main(Commands):
+class _MainGroup(ErrorReportingGroup):
     """The root command group. It imports `api` lazily, because that web framework is slow to load."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -61,7 +61,7 @@ def _without_api(_arguments: tuple[str, ...]) -> None:
 
 
 @click.group(
-    cls=_Main,
+    cls=_MainGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=f"Documentation: {product.ROOT / 'docs'}",
 )
@@ -112,10 +112,10 @@ def main(
     forbid_core_dumps()
     provided = [name for name in ("password_file", "key_file", "key_command") if ctx.params[name]]
     # An option on the command line takes precedence over the environment variables of the other two.
-    chosen = [name for name in provided if _is_typed(ctx, name)] or provided
+    chosen = [name for name in provided if _is_from_command_line(ctx, name)] or provided
     if len(chosen) > 1:
         raise click.UsageError("give one of --password-file, --key-file and --key-command")
-    ctx.obj = Context(
+    ctx.obj = CliContext(
         folder=state,
         password_file=password_file if "password_file" in chosen else None,
         key_file=key_file if "key_file" in chosen else None,
@@ -124,7 +124,7 @@ def main(
     )
 
 
-def _is_typed(ctx: click.Context, name: str) -> bool:
+def _is_from_command_line(ctx: click.Context, name: str) -> bool:
     return ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
 
 

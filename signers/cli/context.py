@@ -15,13 +15,13 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.store import encryption, key_command
 from signers.store.database import DATABASE_FILE
-from signers.store.encryption import KEY_FILE, Secret
-from signers.store.store import Store
-from signers.workflow.node import Node, open_store
+from signers.store.encryption import KEY_FILE, UnlockSecret
+from signers.store.store import NodeStore
+from signers.workflow.node import SignerNode, open_store
 
 
 @dataclass(frozen=True)
-class Context:
+class CliContext:
     """The global options of the command line. `folder` is None if `--state` was not given."""
 
     folder: Path | None = None
@@ -35,21 +35,21 @@ class Context:
         """The node's state folder."""
         return self.folder or Path.home() / ".quorate" / "node"
 
-    def beside(self, suffix: str) -> Path:
+    def sibling_path(self, suffix: str) -> Path:
         """Return a path next to the state folder, such as DIR.key, for data that must stay outside it."""
         folder = self.state.absolute()
         return folder.with_name(folder.name + suffix)
 
     @property
-    def names_secret(self) -> bool:
+    def has_secret_option(self) -> bool:
         """Whether a password file, key file or key command was given."""
         return bool(self.password_file or self.key_file or self.key_command)
 
-    def with_state(self) -> "Context":
+    def with_explicit_state(self) -> "CliContext":
         """Return a copy with an explicit state folder, for a process that has another home directory."""
         return replace(self, folder=self.state)
 
-    def options(self) -> list[str]:
+    def to_arguments(self) -> list[str]:
         """Return these options as command-line arguments, with absolute paths.
 
         `--database` is always left out, because its URL contains a password.
@@ -57,46 +57,46 @@ class Context:
         arguments = ["--state", str(self.state.absolute())] if self.folder else []
         for name, path in (("--password-file", self.password_file), ("--key-file", self.key_file)):
             # The default key file, DIR.key, is found without an option.
-            if path and path.absolute() != self.beside(".key"):
+            if path and path.absolute() != self.sibling_path(".key"):
                 arguments += [name, str(path.absolute())]
         return [*arguments, "--key-command", self.key_command] if self.key_command else arguments
 
-    def line(self, *arguments: str) -> str:
+    def format_command(self, *arguments: str) -> str:
         """Return the shell command that runs `arguments` on this node, for use in hints."""
-        return shlex.join([*shlex.split(product.command("signer")), *self.options(), *arguments])
+        return shlex.join([*shlex.split(product.command("signer")), *self.to_arguments(), *arguments])
 
-    def at(self, folder: Path | None, key_file: Path | None) -> "Context":
+    def with_overrides(self, folder: Path | None, key_file: Path | None) -> "CliContext":
         """Return a copy in which a subcommand's own `--state` and `--key-file` take precedence."""
         return replace(self, folder=folder or self.folder, key_file=key_file or self.key_file)
 
-    def new_secret(self) -> Secret:
+    def new_secret(self) -> UnlockSecret:
         """Return the secret that will unlock the node from now on. A missing key file is created."""
         if self.key_file is not None:
             return encryption.make_key_file(self.key_file)
-        return self._named_secret(new=True) or ask_password("Password", new=True)
+        return self._secret_from_options(new=True) or ask_password("Password", new=True)
 
-    def secret(self, store: Store) -> Secret:
+    def load_secret(self, store: NodeStore) -> UnlockSecret:
         """Return the secret that unlocks the node: from the options, from DIR.key, or from a prompt."""
-        if (from_options := self._named_secret()) is not None:
+        if (from_options := self._secret_from_options()) is not None:
             return from_options
         if store.keyring().kind != KEY_FILE:
             return ask_password("Password")
-        if not (key_file := self.beside(".key")).exists():
+        if not (key_file := self.sibling_path(".key")).exists():
             raise NodeError(
                 "key_needed",
                 f"a key file unlocks this node, and {key_file} is none: give --key-file or --key-command",
             )
         return encryption.read_key_file(key_file)
 
-    def _named_secret(self, *, new: bool = False) -> Secret | None:
+    def _secret_from_options(self, *, new: bool = False) -> UnlockSecret | None:
         if self.key_file is not None:
             return encryption.read_key_file(self.key_file)
         if self.key_command:
-            return key_command.read_key(self.key_command)
+            return key_command.run_key_command(self.key_command)
         return encryption.read_password_file(self.password_file, new=new) if self.password_file else None
 
     @contextmanager
-    def store(self, *, create: bool = False) -> Iterator[Store]:
+    def open_node_store(self, *, create: bool = False) -> Iterator[NodeStore]:
         """Open the node's store for the duration of the block.
 
         Raises NodeError `not_initialised` if there is no store and `create` is false.
@@ -110,17 +110,17 @@ class Context:
             store.close()
 
     @contextmanager
-    def node(self) -> Iterator[Node]:
+    def unlock_node(self) -> Iterator[SignerNode]:
         """Open the store and yield the unlocked node."""
-        with self.store() as store:
+        with self.open_node_store() as store:
             store.card()
-            yield Node.unlock(store, self.secret(store), self.state)
+            yield SignerNode.unlock(store, self.load_secret(store), self.state)
 
 
-pass_context = click.make_pass_decorator(Context)
+pass_context = click.make_pass_decorator(CliContext)
 
 
-class Commands(click.Group):
+class ErrorReportingGroup(click.Group):
     """A command group that prints a NodeError as one line on stderr.
 
     The exit status is 3 if the coordinator could not be reached, and 1 for any other error.
@@ -130,18 +130,18 @@ class Commands(click.Group):
         try:
             return super().invoke(ctx)
         except NodeError as error:
-            _fail(error)
+            _exit_with_error(error)
 
 
-def ask_password(prompt: str, *, new: bool = False) -> Secret:
-    """Prompt for a password, twice if it is `new`. Raises NodeError like `encryption.password`."""
+def ask_password(prompt: str, *, new: bool = False) -> UnlockSecret:
+    """Prompt for a password, twice if it is `new`. Raises NodeError like `encryption.parse_password`."""
     try:
         text: str = click.prompt(prompt, hide_input=True, confirmation_prompt=new, err=True)
     except UnicodeDecodeError:
         raise NodeError("bad_password", "this terminal does not write UTF-8: set it to that") from None
-    return encryption.password(text, new=new)
+    return encryption.parse_password(text, new=new)
 
 
-def _fail(error: NodeError) -> NoReturn:
+def _exit_with_error(error: NodeError) -> NoReturn:
     click.echo(f"error: {error.code}: {error.message}", err=True)
     sys.exit(3 if isinstance(error, TransportError) else 1)

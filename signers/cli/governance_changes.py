@@ -3,8 +3,8 @@
 import click
 
 from signers.checks import freeze_checks
-from signers.cli.context import Context, pass_context
-from signers.errors import NodeError, plain
+from signers.cli.context import CliContext, pass_context
+from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
 
 
@@ -18,18 +18,18 @@ def changes() -> None:
 
 @changes.command("list")
 @pass_context
-def list_changes(context: Context) -> None:
+def list_changes(context: CliContext) -> None:
     """Show whether each vault's policy is in force.
 
     Also lists each vault's freezes and unverified changes. Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         for anchor in (record.anchor for record in store.anchors.all()):
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
-            click.echo(f"    {governance_status.of_vault(store, anchor)}")
-            for freeze in store.freezes.standing(anchor.vault_id):
-                click.echo(f"  FROZEN: {freeze_checks.in_words(freeze)}")
+            click.echo(f"    {governance_status.vault_status(store, anchor)}")
+            for freeze in store.freezes.active(anchor.vault_id):
+                click.echo(f"  FROZEN: {freeze_checks.describe_freeze(freeze)}")
             for change in store.pending_changes.of_vault(anchor.vault_id):
                 click.echo(
                     f"  {change.parsed_intent.type} {change.request_id}\n    {governance_status.PENDING}"
@@ -40,13 +40,13 @@ def list_changes(context: Context) -> None:
 @click.argument("request")
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
-def lift_change(context: Context, request: str, yes: bool) -> None:
+def lift_change(context: CliContext, request: str, yes: bool) -> None:
     """Lift the restriction of a change that did not succeed.
 
     REQUEST is the ID of a change that you approved. First ask the other holders, because a compromised
     coordinator can report a successful change as failed.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         store, request_id = node.store, "".join(request.split()).lower()
         change = next(
             (pending for pending in store.pending_changes.all() if pending.request_id.lower() == request_id),
@@ -59,11 +59,11 @@ def lift_change(context: Context, request: str, yes: bool) -> None:
             )
         # A node that was restored from a backup has the restriction without the request.
         if record := store.requests.get(change.digest):
-            click.echo(request_status.in_words(store, record))
+            click.echo(request_status.full_description(store, record))
         if not yes:
             click.confirm("Let this node sign again what this change would forbid?", abort=True)
         node.lift_restriction(change)
-    click.echo(plain(f"lifted the restriction of request {change.request_id}"))
+    click.echo(sanitize(f"lifted the restriction of request {change.request_id}"))
 
 
 COMMANDS: tuple[click.Command, ...] = (changes,)

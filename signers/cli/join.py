@@ -9,26 +9,26 @@ import click
 
 from product import NODE_PAGE_PORT
 from signers.checks import local_policy
-from signers.cli.context import Context
+from signers.cli.context import CliContext
 from signers.cli.unit import unit
 from signers.coordinator.transport import TransportError, check_url
-from signers.errors import NodeError, plain
+from signers.errors import NodeError, sanitize
 from signers.store import encryption
 from signers.store.identity import Fingerprint
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.web.access_code import persistent_access_code
-from signers.workflow.node import Node, create_node
-from wire.holder_card import KINDS, HolderCard
+from signers.workflow.node import SignerNode, create_node
+from wire.holder_card import NODE_KINDS, HolderCard
 
 _CARD_FILE = "card.json"
-_PAGE = f"http://127.0.0.1:{NODE_PAGE_PORT}"
-_EXAMPLE = Path(local_policy.__file__).with_name("policy.example.toml")
+_PAGE_URL = f"http://127.0.0.1:{NODE_PAGE_PORT}"
+_EXAMPLE_POLICY = Path(local_policy.__file__).with_name("policy.example.toml")
 
 
 @click.command()
 @click.argument("url")
 @click.argument("code")
-@click.option("--kind", type=click.Choice(KINDS), default="api", help="service: run by the coordinator.")
+@click.option("--kind", type=click.Choice(NODE_KINDS), default="api", help="service: run by the coordinator.")
 @click.option("--ask-password", is_flag=True, help="Protect the node with a password instead of a key file.")
 @click.option("--start", is_flag=True, help="Then keep it running, as `unit --start` does.")
 @click.pass_context
@@ -41,26 +41,26 @@ def join(ctx: click.Context, url: str, code: str, kind: str, ask_password: bool,
     """
     if start and ask_password:
         raise click.UsageError("nobody is there to type a password when the machine starts: leave one out")
-    context = ctx.ensure_object(Context)
+    context = ctx.ensure_object(CliContext)
     url = check_url(url)
-    by_key_file = not (context.names_secret or ask_password)
-    creation_context = replace(context, key_file=context.beside(".key")) if by_key_file else context
+    by_key_file = not (context.has_secret_option or ask_password)
+    creation_context = replace(context, key_file=context.sibling_path(".key")) if by_key_file else context
     name, card, page_code = _enrol(context, creation_context, url, code, kind)
     rules, card_file = context.state / local_policy.POLICY_FILE, context.state / _CARD_FILE
     if not rules.exists():
-        encryption.write_new(rules, _EXAMPLE.read_bytes())
+        encryption.write_new_private_file(rules, _EXAMPLE_POLICY.read_bytes())
     if not card_file.exists():
-        encryption.write_private(card_file, json.dumps(card.to_json(), sort_keys=True))
+        encryption.write_private_text(card_file, json.dumps(card.to_json(), sort_keys=True))
     # A service signer runs on a server, where nobody would use its web page.
     has_page = kind == "api"
-    _print(context, url, name, card, page_code if has_page else "", is_started=start)
+    _print_summary(context, url, name, card, page_code if has_page else "", is_started=start)
     if start:
         click.echo()
         ctx.invoke(unit, start=True, page=has_page)
 
 
 def _enrol(
-    context: Context, creation_context: Context, url: str, code: str, kind: str
+    context: CliContext, creation_context: CliContext, url: str, code: str, kind: str
 ) -> tuple[str, HolderCard, str]:
     """Create the node if needed and enrol it. Return its name, its card and the login code of its web page.
 
@@ -69,8 +69,8 @@ def _enrol(
     New files are removed if the coordinator has certainly not enrolled the node. Otherwise they stay: the
     enrolment code works only once, so after a lost response only this same node can use it again.
     """
-    paths_before = _files(creation_context)
-    with context.store(create=True) as store:
+    paths_before = _existing_paths(creation_context)
+    with context.open_node_store(create=True) as store:
         # Hold the lock while there is no identity, so that no other process creates one in a folder that may
         # be removed.
         creating = not store.initialised
@@ -78,23 +78,23 @@ def _enrol(
             raise NodeError("already_running", "another process is making this node")
         request_sent = False
         try:
-            secret = context.secret(store) if store.initialised else creation_context.new_secret()
+            secret = context.load_secret(store) if store.initialised else creation_context.new_secret()
             if not store.initialised:
                 create_node(store, secret, kind)
-            _check_own(store, url, kind)
-            node = Node.unlock(store, secret, context.state)
+            _check_existing_node(store, url, kind)
+            node = SignerNode.unlock(store, secret, context.state)
             request_sent = True
             return node.enrol(url, code), store.card(), persistent_access_code(node)
         except BaseException as error:
-            refused = not request_sent or (isinstance(error, TransportError) and error.refused)
+            refused = not request_sent or (isinstance(error, TransportError) and error.certainly_not_done)
             # Nothing is removed if the store is in an external database, where the next attempt finds the
             # identity.
             if creating and refused and not context.database:
-                _remove(_files(creation_context) - paths_before)
+                _remove_paths(_existing_paths(creation_context) - paths_before)
             raise
 
 
-def _check_own(store: Store, url: str, kind: str) -> None:
+def _check_existing_node(store: NodeStore, url: str, kind: str) -> None:
     """Raise NodeError if the node belongs to another coordinator or is of another kind."""
     if (enrolled_url := store.setting("coordinator")) and enrolled_url != url:
         raise NodeError(
@@ -105,7 +105,7 @@ def _check_own(store: Store, url: str, kind: str) -> None:
         raise NodeError("other_kind", f"the node that is here was made with --kind {store.card().kind}")
 
 
-def _files(context: Context) -> set[Path]:
+def _existing_paths(context: CliContext) -> set[Path]:
     """Return the existing paths among the state folder, its entries, its parents and the key file."""
     folder = context.state.absolute()
     inside = folder.iterdir() if folder.is_dir() else ()
@@ -113,7 +113,7 @@ def _files(context: Context) -> set[Path]:
     return {path for path in (*inside, *candidates) if path.exists()}
 
 
-def _remove(paths: set[Path]) -> None:
+def _remove_paths(paths: set[Path]) -> None:
     for path in sorted(paths, reverse=True):
         if not path.is_dir():
             path.unlink(missing_ok=True)
@@ -123,15 +123,15 @@ def _remove(paths: set[Path]) -> None:
             path.rmdir()
 
 
-def _print(
-    context: Context, url: str, name: str, card: HolderCard, page_code: str, *, is_started: bool
+def _print_summary(
+    context: CliContext, url: str, name: str, card: HolderCard, page_code: str, *, is_started: bool
 ) -> None:
-    click.echo(plain(f"joined {url} as {name}"))
+    click.echo(sanitize(f"joined {url} as {name}"))
     click.echo()
-    click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
+    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     click.echo()
     click.echo(f"folder       {context.state}")
-    if not context.names_secret and (key_file := context.beside(".key")).exists():
+    if not context.has_secret_option and (key_file := context.sibling_path(".key")).exists():
         click.echo(f"key file     {key_file}: who has both has the node")
     click.echo(
         f"rules        {context.state / local_policy.POLICY_FILE}: you are asked before anything is done"
@@ -148,9 +148,11 @@ def _print(
         (("pin",), "when the others have joined: compare your words with theirs"),
         (("approve",), "when a request waits for you"),
     ):
-        click.echo(f"  {context.line(*line)}\n      {purpose}")
+        click.echo(f"  {context.format_command(*line)}\n      {purpose}")
     if page_code:
-        click.echo(f"\nOr on the node's own page, in a browser on this machine, while it runs:\n  {_PAGE}")
+        click.echo(
+            f"\nOr on the node's own page, in a browser on this machine, while it runs:\n  {_PAGE_URL}"
+        )
         click.echo(f"      opens with the code {page_code}")
 
 

@@ -10,13 +10,13 @@ from mpc.curves import ED25519
 from mpc.errors import InvalidParameters, MPCError
 from mpc.xpub import COBO, parse_path
 from signers.cli.arguments import ed25519_hex_option, vault_argument
-from signers.cli.context import Context, pass_context
-from signers.errors import NodeError, utc
-from signers.input_files import read_file, text_of
-from signers.private_key_formats import PrivateKey, read_private_key
+from signers.cli.context import CliContext, pass_context
+from signers.errors import NodeError, format_utc
+from signers.input_files import decode_text, read_file
+from signers.private_key_formats import ParsedPrivateKey, parse_private_key
 from signers.workflow import key_import_export
 from wire.intent import CURVES
-from wire.user_input import MARK
+from wire.user_input import BYTE_ORDER_MARK
 
 
 @click.group("import")
@@ -31,40 +31,42 @@ def import_() -> None:
 )
 @ed25519_hex_option
 @pass_context
-def bring(context: Context, vault: str, curves: tuple[str, ...], ed25519_hex: str | None) -> None:
+def bring(context: CliContext, vault: str, curves: tuple[str, ...], ed25519_hex: str | None) -> None:
     """Store private keys for an Import into VAULT.
 
     Prompts for the keys, and prints the values that the Import request must contain. A key can be an xprv, a
     WIF, hex digits, PKCS#8, Solana's id.json, or a mnemonic followed by the key's derivation path. The keys
     are erased from this node once the holders have their shares.
     """
-    with context.node() as node:
-        parsed_keys: list[PrivateKey] = []
+    with context.unlock_node() as node:
+        parsed_keys: list[ParsedPrivateKey] = []
         for curve in dict.fromkeys(curves or CURVES):
-            key = read_private_key(_ask(f"{curve} private key"), curve, ed25519_hex=ed25519_hex)
-            for line in (key.shown(), *key_import_export.places_of(node, key)):
+            key = parse_private_key(
+                _prompt_private_key(f"{curve} private key"), curve, ed25519_hex=ed25519_hex
+            )
+            for line in (key.describe(), *key_import_export.find_key_uses(node, key)):
                 click.echo(line, err=True)
             parsed_keys.append(key)
-        keys = key_import_export.bring(node, vault, parsed_keys)
+        keys = key_import_export.load_keys_for_import(node, vault, parsed_keys)
         node_id = node.identity.node_id
     click.echo(json.dumps({"node_id": node_id, "keys": [key.to_json() for key in keys]}))
 
 
-def _ask(prompt: str) -> str:
+def _prompt_private_key(prompt: str) -> str:
     """Prompt for a private key and return its text. Raises NodeError `bad_encoding` or `bad_private_key`."""
     try:
-        data = _read(prompt).encode(errors="surrogateescape")
+        data = _prompt_multiline(prompt).encode(errors="surrogateescape")
     except UnicodeDecodeError as error:
         data = error.object
-    return text_of(data, "the private key")
+    return decode_text(data, "the private key")
 
 
-def _read(prompt: str) -> str:
+def _prompt_multiline(prompt: str) -> str:
     """Read a key from the terminal or from standard input, where PEM and JSON may span several lines."""
     hidden = sys.stdin.isatty()
     text: str = click.prompt(prompt, hide_input=hidden, err=True)
     for start, end in (("-----BEGIN", "-----END"), ("[", "]")):
-        while text.lstrip(f"{MARK} ").startswith(start) and end not in text:
+        while text.lstrip(f"{BYTE_ORDER_MARK} ").startswith(start) and end not in text:
             if hidden:
                 # With echo turned off, a terminal passes on only the first line of pasted text.
                 raise NodeError("bad_private_key", "a key of several lines comes from its file: add < FILE")
@@ -85,13 +87,13 @@ def export() -> None:
 @export.command("offer")
 @vault_argument
 @pass_context
-def offer(context: Context, vault: str) -> None:
+def offer(context: CliContext, vault: str) -> None:
     """Create a decryption key for one Export of VAULT.
 
     Prints the values that the Export request must contain.
     """
-    with context.node() as node:
-        recipient = key_import_export.offer(node, vault)
+    with context.unlock_node() as node:
+        recipient = key_import_export.create_export_recipient(node, vault)
     click.echo(json.dumps(recipient.to_json()))
 
 
@@ -100,14 +102,16 @@ def offer(context: Context, vault: str) -> None:
 @click.option("--path", "paths", multiple=True, default=("m",), show_default=True, help="Keys to print.")
 @click.option("--for-cobo", is_flag=True, help="Ed25519 keys as Cobo's programs read them and derive others.")
 @pass_context
-def open_(context: Context, file: Path, paths: tuple[str, ...], for_cobo: bool) -> None:
+def open_(context: CliContext, file: Path, paths: tuple[str, ...], for_cobo: bool) -> None:
     """Decrypt and print the private keys in FILE.
 
     FILE is the package of an Export, downloaded from the coordinator. Make sure that nobody else can see your
     screen.
     """
-    with context.node() as node:
-        keys = key_import_export.open_package(node, read_file(file, key_import_export.MAX_PACKAGE_BYTES))
+    with context.unlock_node() as node:
+        keys = key_import_export.open_export_package(
+            node, read_file(file, key_import_export.MAX_PACKAGE_BYTES)
+        )
     for key in keys:
         if for_cobo and key.public.curve == ED25519.name:
             key = key.with_rule(COBO)
@@ -126,26 +130,26 @@ def private_keys() -> None:
 
 @private_keys.command("list")
 @pass_context
-def list_private_keys(context: Context) -> None:
+def list_private_keys(context: CliContext) -> None:
     """List the stored keys without revealing them.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         for key in store.private_keys.all():
-            click.echo(f"{key.name}  {key.purpose}  vault {key.vault_id}  {utc(key.made_at)}")
+            click.echo(f"{key.name}  {key.purpose}  vault {key.vault_id}  {format_utc(key.made_at)}")
 
 
 @private_keys.command("forget")
 @click.argument("name")
 @pass_context
-def forget(context: Context, name: str) -> None:
+def forget(context: CliContext, name: str) -> None:
     """Erase the stored key NAME.
 
     A prefix of the name is enough.
     """
-    with context.node() as node:
-        key_import_export.forget(node, "".join(name.split()).lower())
+    with context.unlock_node() as node:
+        key_import_export.erase_waiting_key(node, "".join(name.split()).lower())
     click.echo("erased")
 
 

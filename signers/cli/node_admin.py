@@ -10,16 +10,16 @@ import click
 from mpc.certificate import Certificate
 from signers import __version__
 from signers.checks.fee_limits import DEFAULT_FEES
-from signers.checks.local_policy import AUTO, POLICY_FILE, Rule, load_policy
-from signers.cli.context import Context, pass_context
+from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_policy
+from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import check_url
 from signers.daemon import run_node
-from signers.errors import NodeError, plain, utc
+from signers.errors import NodeError, format_utc, sanitize
 from signers.store.anchors import holders_of
 from signers.store.identity import Fingerprint
-from signers.store.store import Store, clock
+from signers.store.store import NodeStore, clock
 from signers.workflow.node import create_node
-from wire.address_book import Book
+from wire.address_book import AddressBook
 from wire.intent import SIGN
 from wire.quorum_overlap import overlap_warning
 
@@ -29,12 +29,12 @@ from wire.quorum_overlap import overlap_warning
     "--kind", type=click.Choice(["api", "service"]), default="api", help="service: run by the coordinator."
 )
 @pass_context
-def init(context: Context, kind: str) -> None:
+def init(context: CliContext, kind: str) -> None:
     """Create a new node identity.
 
     Its keys never leave this node.
     """
-    with context.store(create=True) as store:
+    with context.open_node_store(create=True) as store:
         if store.initialised:
             raise NodeError("already_initialised", "this folder already holds a node")
         create_node(store, context.new_secret(), kind)
@@ -45,33 +45,33 @@ def init(context: Context, kind: str) -> None:
 @click.option("--json", "as_json", is_flag=True, help="The holder card, to give to other operators.")
 @click.option("--qr", is_flag=True, help="The node id as a QR code.")
 @pass_context
-def info(context: Context, as_json: bool, qr: bool) -> None:
+def info(context: CliContext, as_json: bool, qr: bool) -> None:
     """Show this node's ID and fingerprint.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         if as_json:
             click.echo(json.dumps(store.card().to_json(), sort_keys=True))
             return
         _print_identity(store)
         if qr:
             card = store.card()
-            click.echo(Fingerprint.of(card.signing_key, card.encryption_key).qr())
+            click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).qr())
 
 
 @click.command()
 @click.argument("url")
 @click.argument("code")
 @pass_context
-def enrol(context: Context, url: str, code: str) -> None:
+def enrol(context: CliContext, url: str, code: str) -> None:
     """Enrol this node with a coordinator.
 
     URL is the coordinator's address, and CODE is a one-time enrolment code.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         name = node.enrol(url, code)
-        click.echo(plain(f"enrolled at {url} as {name}"))
+        click.echo(sanitize(f"enrolled at {url} as {name}"))
 
 
 @click.command()
@@ -79,23 +79,23 @@ def enrol(context: Context, url: str, code: str) -> None:
     "--coordinator", default="", help="Where the coordinator is now, if it has moved since enrolment."
 )
 @pass_context
-def run(context: Context, coordinator: str) -> None:
+def run(context: CliContext, coordinator: str) -> None:
     """Run the node and process requests until stopped."""
-    with context.store() as store:
+    with context.open_node_store() as store:
         store.card()
         if coordinator:
             store.set_setting("coordinator", check_url(coordinator))
-        run_node(store, context.secret(store), context.state)
+        run_node(store, context.load_secret(store), context.state)
 
 
 @click.command()
 @pass_context
-def log(context: Context) -> None:
+def log(context: CliContext) -> None:
     """Print this node's log of refusals, aborts and warnings.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         for entry in store.log_entries():
             moment = datetime.fromtimestamp(entry.time / 1000, UTC).isoformat(timespec="seconds")
             click.echo(f"{moment}  {entry.code}  {entry.message}")
@@ -103,16 +103,16 @@ def log(context: Context) -> None:
 
 @click.command()
 @pass_context
-def policy(context: Context) -> None:
+def policy(context: CliContext) -> None:
     """Validate DIR/policy.toml and show what it allows.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         rules = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
-        idle = rules.idle(store.setting("organisation_id"))
+        idle = rules.find_unreachable_rules(store.setting("organisation_id"))
         anchors = [each.anchor for each in store.anchors.all()]
-        policies = {each.vault_id: store.requests.policy(each.policy_hash) for each in anchors}
+        policies = {each.vault_id: store.requests.find_policy(each.policy_hash) for each in anchors}
         overlaps = list(_overlap_warnings(store))
     known_vaults = {"*", *policies}
     if rules.version == 1 and rules.rules:
@@ -127,15 +127,15 @@ def policy(context: Context) -> None:
         scope = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
         click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {scope}; ", nl=False)
         click.echo(f"at least {rule.minimum_threshold} holders needed")
-        if rule.limits:
-            click.echo(f"  {rule.in_words}")
+        if rule.names_of_set_limits:
+            click.echo(f"  {rule.description}")
         governing = [each for vault, each in policies.items() if {"*", vault} & {*rule.vaults}]
         books = [each.book for each in governing if each is not None]
         # Names can be checked only if the node has received the policy of every vault that the rule covers.
-        unknown = rule.unknown_in(books) if books and len(books) == len(governing) else ""
+        unknown = rule.explain_never_matches(books) if books and len(books) == len(governing) else ""
         if reason := idle.get(position) or unknown:
             click.echo(f"  WARNING: it never fits: {reason}")
-        for warning in _left_open(rule, books):
+        for warning in _rule_warnings(rule, books):
             click.echo(f"  WARNING: {warning}")
         for vault, group, warning in () if rule.for_any_requester else overlaps:
             if {"*", vault} & {*rule.vaults}:
@@ -157,12 +157,12 @@ def policy(context: Context) -> None:
     click.echo("Everything else is refused (default deny).")
 
 
-def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
+def _rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:
     """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
-    for entry, gap in rule.gaps().items():
+    for entry, gap in rule.find_missing_safeguards().items():
         yield f"`{entry}` {gap}"
     fees = {*(rule.fee or ())}
-    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.coins(fees) for book in books))):
+    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.fee_symbols(fees) for book in books))):
         yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
     if not rule.pays_unattended:
         return
@@ -173,12 +173,12 @@ def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
             yield "it limits no fee, and a fee alone can take everything"
         return
     named = {*(rule.most or ()), *(rule.per_day or ())}
-    for coin in sorted({coin for book in books for coin in book.coins(named)} - {*rule.fee_limit}):
+    for coin in sorted({coin for book in books for coin in book.fee_symbols(named)} - {*rule.fee_limit}):
         effect = "all of its limit can be spent as a fee" if rule.fee is None else "no fee in it is allowed"
         yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"
 
 
-def _overlap_warnings(store: Store) -> Iterator[tuple[str, str, str]]:
+def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:
     """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
     own_card = store.card()
     kinds = {each.node_id: each.kind for each in store.pins.all()} | {own_card.node_id: own_card.kind}
@@ -204,13 +204,13 @@ def clock_commands() -> None:
 
 @clock_commands.command("reset")
 @pass_context
-def reset_clock(context: Context) -> None:
+def reset_clock(context: CliContext) -> None:
     """Trust the system clock again after it ran ahead.
 
     Asks for confirmation first.
     """
-    with context.node() as node:
-        click.echo(f"The clock of this machine says {utc(clock())}.")
+    with context.unlock_node() as node:
+        click.echo(f"The clock of this machine says {format_utc(clock())}.")
         click.confirm("Does another clock, not of this machine, say the same?", abort=True)
         node.store.reset_clock()
     click.echo("reset; a running node goes on by itself")
@@ -222,26 +222,28 @@ def reset_clock(context: Context) -> None:
 @click.option("--new-key-command", default="", help="Prints the new key, which exists.")
 @pass_context
 def change_password(
-    context: Context, new_password_file: Path | None, new_key_file: Path | None, new_key_command: str
+    context: CliContext, new_password_file: Path | None, new_key_file: Path | None, new_key_command: str
 ) -> None:
     """Change the password or key that unlocks this node.
 
     The node's data key is encrypted again with the new password or key.
     """
-    new_options = Context(password_file=new_password_file, key_file=new_key_file, key_command=new_key_command)
-    with context.store() as store:
-        old = context.secret(store)
+    new_options = CliContext(
+        password_file=new_password_file, key_file=new_key_file, key_command=new_key_command
+    )
+    with context.open_node_store() as store:
+        old = context.load_secret(store)
         store.keyring().unlock(old)
-        if not new_options.names_secret:
+        if not new_options.has_secret_option:
             click.echo("The new one:", err=True)
         store.save_keyring(store.keyring().reseal(old, new_options.new_secret()))
         store.log("password_changed", "the node's data key was sealed under another password or key")
     click.echo("changed")
 
 
-def _print_identity(store: Store) -> None:
+def _print_identity(store: NodeStore) -> None:
     card = store.card()
-    click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
+    click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     click.echo(f"{'kind':<13}{card.kind}, software {__version__}")
     click.echo(f"{'coordinator':<13}{store.setting('coordinator') or '(not enrolled)'}")
 

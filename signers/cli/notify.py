@@ -2,14 +2,14 @@
 
 import click
 
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.workflow import notification_transport
 
 
 @click.command()
 @click.option("--off", is_flag=True, help="Write no more.")
 @pass_context
-def notify(context: Context, off: bool) -> None:
+def notify(context: CliContext, off: bool) -> None:
     """Set where this node sends notifications.
 
     The node notifies you when a request is waiting, with a code that lets you approve it from a phone.
@@ -18,16 +18,18 @@ def notify(context: Context, off: bool) -> None:
     POST, such as an ntfy topic, or any apprise URL (mailtos://...). The coordinator must not know the
     address. A test message is sent first.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         if off:
-            node.telling.address = ""
+            node.notifier.address = ""
             click.echo("this node writes to nobody")
             return
         address = click.prompt("Address", hide_input=True, err=True).strip()
-        notification_transport.sender(address)(notification_transport.trial(node.identity.node_id))
+        notification_transport.make_sender(address)(
+            notification_transport.trial_message(node.identity.node_id)
+        )
         click.echo("a trial message is out")
         if click.confirm("Did it arrive, at you alone?", abort=True):
-            node.telling.address = address
+            node.notifier.address = address
             click.echo("the running node writes there from now on")
 
 

@@ -6,93 +6,94 @@ import click
 
 from product import NODE_PAGE_PORT
 from signers.cli.arguments import vault_argument
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import TransportError
-from signers.daemon import Stopped, stopping
-from signers.errors import NodeError, plain
+from signers.daemon import StopSignal, raise_on_stop_signal
+from signers.errors import NodeError, sanitize
 from signers.store.requests import RequestRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.web.access_code import persistent_access_code, revoke_access
 from signers.workflow import request_status
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
 
 @click.command()
 @click.option("--all", "show_all", is_flag=True, help="Also those that are over.")
 @pass_context
-def requests(context: Context, show_all: bool) -> None:
+def requests(context: CliContext, show_all: bool) -> None:
     """List requests, with those that need your decision first.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         records = store.requests.all(open_only=not show_all)
-        for record in sorted(records, key=lambda each: not request_status.waits(store, each)):
-            line = f"{record.request_id or '-':<32}  {record.digest[:16]}  {request_status.in_a_line(store, record)}"
-            click.echo(plain(line))
+        for record in sorted(records, key=lambda each: not request_status.waits_for_holder(store, each)):
+            status = request_status.status_line(store, record)
+            line = f"{record.request_id or '-':<32}  {record.digest[:16]}  {status}"
+            click.echo(sanitize(line))
 
 
 @click.command()
 @click.argument("request")
 @pass_context
-def show(context: Context, request: str) -> None:
+def show(context: CliContext, request: str) -> None:
     """Show what REQUEST would do.
 
     REQUEST is a request ID or a prefix of its digest. Needs no password.
     """
-    with context.store() as store:
-        record = _find(store, request)
-        click.echo(request_status.in_words(store, record))
-        click.echo(plain(f"{'status':<13}{request_status.status(store, record)}"))
+    with context.open_node_store() as store:
+        record = _find_request(store, request)
+        click.echo(request_status.full_description(store, record))
+        click.echo(sanitize(f"{'status':<13}{request_status.status_text(store, record)}"))
 
 
 @click.command()
 @click.argument("request", required=False)
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
-def approve(context: Context, request: str | None, yes: bool) -> None:
+def approve(context: CliContext, request: str | None, yes: bool) -> None:
     """Verify, show and approve REQUEST for this holder.
 
     Without REQUEST, the command takes the one request that is waiting for you.
     """
     if yes and not request:
         raise click.UsageError("--yes is for a REQUEST that you name")
-    with context.node() as node:
-        record = _look_for(node, request) if request else _waiting(node)
-        click.echo(request_status.in_words(node.store, record))
+    with context.unlock_node() as node:
+        record = _find_or_fetch_request(node, request) if request else _find_waiting_request(node)
+        click.echo(request_status.full_description(node.store, record))
         node.check(record)
         if not yes:
             click.confirm("Approve this?", abort=True)
         node.approve(record)
-        _deliver(node, "approved")
+        _deliver_decision(node, "approved")
 
 
 @click.command()
 @click.argument("request")
 @click.option("--reason", required=True, help="What the others are told.")
 @pass_context
-def withdraw(context: Context, request: str, reason: str) -> None:
+def withdraw(context: CliContext, request: str, reason: str) -> None:
     """Withdraw your approval of REQUEST before it runs.
 
     The other holders may still be able to continue without you.
     """
-    with context.node() as node:
-        node.withdraw(_find(node.store, request), reason)
-        _deliver(node, "withdrawn")
+    with context.unlock_node() as node:
+        node.withdraw(_find_request(node.store, request), reason)
+        _deliver_decision(node, "withdrawn")
 
 
 @click.command()
 @click.argument("request")
 @click.option("--reason", required=True, help="What the others are told.")
 @pass_context
-def reject(context: Context, request: str, reason: str) -> None:
+def reject(context: CliContext, request: str, reason: str) -> None:
     """Reject REQUEST permanently.
 
     This node will never take part in it, even if it approved the request earlier.
     """
-    with context.node() as node:
-        node.reject(_look_for(node, request), reason)
-        _deliver(node, "rejected")
+    with context.unlock_node() as node:
+        node.reject(_find_or_fetch_request(node, request), reason)
+        _deliver_decision(node, "rejected")
 
 
 @click.command()
@@ -100,14 +101,14 @@ def reject(context: Context, request: str, reason: str) -> None:
 @click.option("--reason", default="", help="What the others are told.")
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
-def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
+def freeze(context: CliContext, vault: str, reason: str, yes: bool) -> None:
     """Freeze VAULT, so that it stops signing.
 
     VAULT is the vault's ID. Every node that learns of the freeze refuses to sign, to export, and to add or
     erase a group. Requests that repair the vault still run. The next PolicyChange that the Main group
     approves lifts the freeze.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         if not yes:
             click.confirm("Stop all signatures of this vault until the Main group has voted?", abort=True)
         try:
@@ -133,41 +134,41 @@ def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
     "--revoke", is_flag=True, help="Log out every browser, replace that code, and print the new one."
 )
 @pass_context
-def confirm_page(context: Context, port: int, keep: bool, only_code: bool, revoke: bool) -> None:
+def confirm_page(context: CliContext, port: int, keep: bool, only_code: bool, revoke: bool) -> None:
     """Serve a local web page to approve or reject requests.
 
     Open the page in a browser on this machine. It is served until you interrupt the command.
     """
     only_code = only_code or revoke
     port = port or (NODE_PAGE_PORT if keep or only_code else 0)
-    with context.node() as node, suppress(Stopped), stopping():
+    with context.unlock_node() as node, suppress(StopSignal), raise_on_stop_signal():
         if revoke:
             revoke_access(node)
         if only_code:
-            _announce(f"http://127.0.0.1:{port}", persistent_access_code(node))
+            _print_page_login(f"http://127.0.0.1:{port}", persistent_access_code(node))
             return
         # Imported here, so that the other commands do not load Jinja2.
         from signers.web.server import serve
 
-        serve(node, port, _announce, persistent=keep)
+        serve(node, port, _print_page_login, persistent=keep)
 
 
-def _announce(address: str, code: str) -> None:
+def _print_page_login(address: str, code: str) -> None:
     click.echo(f"open   {address}\ncode   {code}")
 
 
-def _waiting(node: Node) -> RequestRecord:
+def _find_waiting_request(node: SignerNode) -> RequestRecord:
     """Return the only request that is waiting for the operator's decision.
 
     Raises NodeError `nothing_waits` or `several_wait`.
     """
     if node.store.setting("coordinator"):
         with suppress(TransportError):
-            node.take_in_requests()
+            node.fetch_requests()
     waiting = [
         record
         for record in node.store.requests.all(open_only=True)
-        if request_status.waits(node.store, record)
+        if request_status.waits_for_holder(node.store, record)
     ]
     if not waiting:
         raise NodeError("nothing_waits", "no request waits for you; `requests --all` shows why others do not")
@@ -177,15 +178,17 @@ def _waiting(node: Node) -> RequestRecord:
     return waiting[0]
 
 
-def _look_for(node: Node, text: str) -> RequestRecord:
-    """Return the request like `_find`, but first sync with the coordinator if the node does not know it."""
+def _find_or_fetch_request(node: SignerNode, text: str) -> RequestRecord:
+    """Return the request like `_find_request`, but first sync with the coordinator if the node does not know
+    it.
+    """
     if not node.store.request_ids.matching(text) and node.store.setting("coordinator"):
         with suppress(TransportError):
-            node.take_in_requests()
-    return _find(node.store, text)
+            node.fetch_requests()
+    return _find_request(node.store, text)
 
 
-def _find(store: Store, text: str) -> RequestRecord:
+def _find_request(store: NodeStore, text: str) -> RequestRecord:
     """Return the request whose ID or digest prefix is `text`.
 
     Raises NodeError `unknown_request` or `ambiguous_request`.
@@ -203,7 +206,7 @@ def _find(store: Store, text: str) -> RequestRecord:
     return record
 
 
-def _deliver(node: Node, outcome: str) -> None:
+def _deliver_decision(node: SignerNode, outcome: str) -> None:
     """Send the stored decision to the coordinator, and print `outcome` and whether delivery failed."""
     try:
         node.deliver()

@@ -9,20 +9,20 @@ import click
 from mpc.certificate import Certificate
 from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, path_text
-from signers.cli.arguments import a_path, vault_argument
-from signers.cli.context import Context, pass_context
-from signers.errors import NodeError, utc
-from signers.private_key_formats import shown_key
-from signers.store.held_keys import RootKey
+from signers.cli.arguments import parse_path_option, vault_argument
+from signers.cli.context import CliContext, pass_context
+from signers.errors import NodeError, format_utc
+from signers.private_key_formats import describe_public_key
+from signers.store.held_keys import HeldRootKey
 
 # The child key derivation rules of each curve. The empty string is the default rule.
-_RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}
+_DERIVATION_RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}
 
 
-def _keys_at(root: RootKey, path: tuple[int, ...]) -> list[dict[str, str]]:
+def _derive_keys(root: HeldRootKey, path: tuple[int, ...]) -> list[dict[str, str]]:
     """Derive the public key at `path` below `root`, once for each derivation rule of its curve."""
     parent = ExtendedPublicKey.parse(root.xpub, root.curve)
-    keys = {rule: replace(parent, rule=rule).derive(path) for rule in _RULES[root.curve]}
+    keys = {rule: replace(parent, rule=rule).derive(path) for rule in _DERIVATION_RULES[root.curve]}
     return [
         {
             "curve": root.curve,
@@ -37,14 +37,16 @@ def _keys_at(root: RootKey, path: tuple[int, ...]) -> list[dict[str, str]]:
 
 @click.command()
 @click.option("--json", "as_json", is_flag=True)
-@click.option("--path", default="m", callback=a_path, help="Also show the keys there, with their addresses.")
+@click.option(
+    "--path", default="m", callback=parse_path_option, help="Also show the keys there, with their addresses."
+)
 @pass_context
-def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
+def keys(context: CliContext, as_json: bool, path: tuple[int, ...]) -> None:
     """Print the root keys of which this node holds shares.
 
     The keys come from the certified shares in this node's own store.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         held = node.keys()
         exported = node.store.anchors.exported()
     if as_json:
@@ -53,7 +55,7 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
                 **vars(key),
                 "root_keys": [vars(root) for root in key.root_keys],
                 "exported_at": exported.get(key.vault_id),
-                "keys_at": [derived for root in key.root_keys for derived in _keys_at(root, path)],
+                "keys_at": [derived for root in key.root_keys for derived in _derive_keys(root, path)],
             }
             for key in held
         ]
@@ -65,15 +67,15 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
             f"  any {key.threshold} of {key.participants}, epoch {key.epoch}, this node is number {key.index}"
         )
         if key.vault_id in exported:
-            click.echo(f"  EXPORTED {utc(exported[key.vault_id])}: somebody can sign alone (R19)")
+            click.echo(f"  EXPORTED {format_utc(exported[key.vault_id])}: somebody can sign alone (R19)")
         for root in key.root_keys:
             click.echo(f"  {root.curve:<10} {root.xpub}")
-            for derived in _keys_at(root, ()):
+            for derived in _derive_keys(root, ()):
                 if derived["rule"]:
                     click.echo(f"  {derived['rule']:<10} {derived['xpub']}")
-            for derived in _keys_at(root, path) if path else ():
+            for derived in _derive_keys(root, path) if path else ():
                 by = f" by {derived['rule']}'s rule" if derived["rule"] else ""
-                description = shown_key(root.curve, bytes.fromhex(derived["public_key"]))
+                description = describe_public_key(root.curve, bytes.fromhex(derived["public_key"]))
                 click.echo(f"    {derived['path']}{by}: {description}")
         click.echo(f"  certificate {key.certificate_hash}")
 
@@ -81,12 +83,12 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
 @click.command()
 @click.option("--json", "as_json", is_flag=True)
 @pass_context
-def shares(context: Context, as_json: bool) -> None:
+def shares(context: CliContext, as_json: bool) -> None:
     """List all share sets of this node, including erased ones.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         records = store.shares.all()
     rows = [
         {
@@ -106,7 +108,9 @@ def shares(context: Context, as_json: bool) -> None:
         click.echo(json.dumps(rows))
         return
     for row, record in zip(rows, records, strict=True):
-        erased_at = f", to be erased {utc(record.erase_at)}" if record.erase_at and record.sealed else ""
+        erased_at = (
+            f", to be erased {format_utc(record.erase_at)}" if record.erase_at and record.sealed else ""
+        )
         click.echo(f"vault {record.vault_id}  {record.role} group {record.group_id}  epoch {record.epoch}")
         click.echo(f"  {record.state}{erased_at}")
         click.echo(f"  certificate {row['certificate_hash'] or '(none)'}")
@@ -115,12 +119,12 @@ def shares(context: Context, as_json: bool) -> None:
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="With the signed messages, to show to others.")
 @pass_context
-def evidence(context: Context, as_json: bool) -> None:
+def evidence(context: CliContext, as_json: bool) -> None:
     """List evidence of misbehaviour in ceremonies.
 
     Each entry is a pair of signed messages that cannot both be honest (R22). Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         pairs = store.evidence.all()
     if as_json:
         rows = [
@@ -144,26 +148,28 @@ def quarantine() -> None:
 
 @quarantine.command("list")
 @pass_context
-def list_quarantines(context: Context) -> None:
+def list_quarantines(context: CliContext) -> None:
     """List the quarantined vaults and what to do about each.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         for entry in store.shares.quarantines():
-            click.echo(f"vault {entry.vault_id}  {entry.role}, epoch {entry.epoch}, since {utc(entry.since)}")
+            click.echo(
+                f"vault {entry.vault_id}  {entry.role}, epoch {entry.epoch}, since {format_utc(entry.since)}"
+            )
             click.echo(f"  {entry.code}: {entry.message}")
 
 
 @quarantine.command("lift")
 @vault_argument
 @pass_context
-def lift_quarantine(context: Context, vault: str) -> None:
+def lift_quarantine(context: CliContext, vault: str) -> None:
     """Lift the quarantine of VAULT.
 
     Do this only if you know what happened to the share set that this node lacks.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         if not node.store.shares.lift_quarantine(vault):
             raise NodeError("not_quarantined", f"vault {vault} is not in quarantine")
         node.store.log("quarantine_lifted", f"the operator ended the quarantine of vault {vault}")

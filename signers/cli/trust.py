@@ -6,19 +6,19 @@ from pathlib import Path
 import click
 
 from signers.cli.arguments import vault_argument
-from signers.cli.context import Context, pass_context
-from signers.coordinator.responses import Peer
-from signers.errors import NodeError, plain
+from signers.cli.context import CliContext, pass_context
+from signers.coordinator.responses import ListedPeer
+from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
 from signers.store.anchors import AnchorRecord
 from signers.store.identity import Fingerprint, check_node_id
 from signers.store.pins import RUN_BY, Pin
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.holder_card import KINDS, HolderCard, fingerprint_words
-from wire.trust_anchor import Anchor
+from wire.holder_card import NODE_KINDS, HolderCard, fingerprint_words
+from wire.trust_anchor import TrustAnchor
 
-_HEARD = (
+_INTRODUCTION_NOTICE = (
     "When a vault of yours is to give one of them a share, your node tells the other holders that you have"
     " compared it. Those whose rules allow `introductions` then need not."
 )
@@ -30,12 +30,12 @@ _HEARD = (
 @click.option("--checked-how", help="How you compared the fingerprint, e.g. 'telephone, 12 words'.")
 @click.option(
     "--kind",
-    type=click.Choice(KINDS),
+    type=click.Choice(NODE_KINDS),
     help="Who runs it, for a bare id: service is the coordinator's operator.",
 )
 @pass_context
 def pin(
-    context: Context, targets: tuple[str, ...], label: str, checked_how: str | None, kind: str | None
+    context: CliContext, targets: tuple[str, ...], label: str, checked_how: str | None, kind: str | None
 ) -> None:
     """Trust other nodes after comparing their fingerprints.
 
@@ -46,35 +46,35 @@ def pin(
     if not targets:
         if label or kind:
             raise click.UsageError("--label and --kind are for a TARGET")
-        _compare(context, checked_how)
+        _pin_interactively(context, checked_how)
         return
     if not checked_how:
         raise click.UsageError("say with --checked-how how you compared the fingerprints")
     if label and len(targets) > 1:
         raise click.UsageError("one label is for one target")
-    peers = [(_read_target(target, kind), label or Path(target).name.split(".")[0]) for target in targets]
-    with context.node() as node:
+    peers = [(_parse_target(target, kind), label or Path(target).name.split(".")[0]) for target in targets]
+    with context.unlock_node() as node:
         if any(peer[0] == node.identity.node_id for peer, _ in peers):
             raise NodeError("own_node", "this is the node itself")
         with node.store.database.transaction():
             for peer, name in peers:
                 new_pin = Pin(*peer, name, checked_how, getuser(), node.store.now())
                 node.store.pins.add(new_pin, node.data_key)
-        introduces = node.introduces
+        introduces = node.can_introduce
     for (node_id, signing_key, encryption_key, known_kind), name in peers:
         click.echo(f"pinned {node_id} as {name}, {RUN_BY[known_kind]}")
         if signing_key:
-            click.echo(Fingerprint.of(signing_key, encryption_key).lines())
+            click.echo(Fingerprint.from_keys(signing_key, encryption_key).format())
     if introduces:
-        click.echo(_HEARD)
+        click.echo(_INTRODUCTION_NOTICE)
 
 
-def _compare(context: Context, checked_how: str | None) -> None:
+def _pin_interactively(context: CliContext, checked_how: str | None) -> None:
     """Fetch the unpinned peers from the coordinator, and pin those that the operator confirms.
 
     A card proves its own node ID, but only people can verify who operates that node (R5).
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         peers = sorted(node.unpinned_peers(), key=lambda peer: peer.name)
         if not peers:
             click.echo(
@@ -84,20 +84,20 @@ def _compare(context: Context, checked_how: str | None) -> None:
         own_card = node.store.card()
         click.echo("Compare in person or by telephone, not over anything that the site could change.")
         click.echo(f"Your own words:\n  {fingerprint_words(own_card.signing_key, own_card.encryption_key)}")
-        confirmed = [peer for peer in peers if _same_words(peer)]
+        confirmed = [peer for peer in peers if _confirm_fingerprint(peer)]
         if not confirmed:
             click.echo("Nothing was pinned.")
             return
         how = checked_how or click.prompt("How did you compare (this is kept with the pins)")
         node.pin_peers(confirmed, checked_how=how, pinned_by=getuser())
-        introduces = node.introduces
+        introduces = node.can_introduce
     for peer in confirmed:
         click.echo(f"pinned {peer.card.node_id} as {peer.name}, {RUN_BY[peer.card.kind]}")
     if introduces:
-        click.echo(_HEARD)
+        click.echo(_INTRODUCTION_NOTICE)
 
 
-def _same_words(peer: Peer) -> bool:
+def _confirm_fingerprint(peer: ListedPeer) -> bool:
     """Print the fingerprint of `peer`, and return whether the operator confirms it."""
     words = fingerprint_words(peer.card.signing_key, peer.card.encryption_key)
     click.echo(f"\n{peer.name}, {RUN_BY[peer.card.kind]}:\n  {words}")
@@ -107,13 +107,13 @@ def _same_words(peer: Peer) -> bool:
 @click.command()
 @click.argument("node_id")
 @pass_context
-def unpin(context: Context, node_id: str) -> None:
+def unpin(context: CliContext, node_id: str) -> None:
     """Stop trusting the node NODE_ID.
 
     Requests that include it are refused, even if other holders introduce it.
     """
     node_id = node_id.strip()
-    with context.node() as node:
+    with context.unlock_node() as node:
         pins = node.store.pins
         # An introduced node has no pin, but its card is stored from a roster that this node accepted.
         is_known = node_id in {entry.node_id for entry in pins.all()} or node.store.cards.newest(node_id)
@@ -126,20 +126,20 @@ def unpin(context: Context, node_id: str) -> None:
 
 @click.command()
 @pass_context
-def pins(context: Context) -> None:
+def pins(context: CliContext) -> None:
     """List the pinned peers and the introduced peers.
 
     Introduced peers are those that other holders have verified. Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         pinned = {each.node_id: each for each in store.pins.all()}
         for each in pinned.values():
             how = f"{RUN_BY[each.kind]}; checked: {each.checked_how}; by {each.pinned_by}"
             click.echo(f"{each.node_id}  {each.label}  ({how})")
-        for node_id, introducers in store.introductions.all().items():
+        for node_id, introducers in store.introductions.introducers_by_node().items():
             if node_id not in pinned:
                 names = ", ".join(pinned[each].label if each in pinned else each for each in introducers)
-                click.echo(plain(f"{node_id}  NOT PINNED  (compared by {names})"))
+                click.echo(sanitize(f"{node_id}  NOT PINNED  (compared by {names})"))
 
 
 @click.group()
@@ -153,30 +153,30 @@ def anchor() -> None:
 @anchor.command("export")
 @vault_argument
 @pass_context
-def export_anchor(context: Context, vault: str) -> None:
+def export_anchor(context: CliContext, vault: str) -> None:
     """Print the trust anchor of VAULT for a joining node.
 
     The fingerprint to compare is printed on stderr.
     """
-    with context.node() as node:
+    with context.unlock_node() as node:
         vault_anchor = node.anchor(vault)
     click.echo(vault_anchor.encode().decode())
-    click.echo(f"words        {vault_anchor.words()}", err=True)
+    click.echo(f"words        {vault_anchor.fingerprint()}", err=True)
 
 
 @anchor.command("join")
 @vault_argument
 @click.option("--checked-how", help="How you compared the words; asked for if it is not there.")
 @pass_context
-def join_vault(context: Context, vault: str, checked_how: str | None) -> None:
+def join_vault(context: CliContext, vault: str, checked_how: str | None) -> None:
     """Fetch and pin the trust anchor of VAULT.
 
     The anchor comes from the coordinator, so you must first compare its twelve-word fingerprint with a holder
     of the vault.
     """
-    with context.node() as node:
-        offered = node.offered_anchor(vault)
-        click.echo(f"The words of vault {vault}:\n  {offered.vault_words()}")
+    with context.unlock_node() as node:
+        offered = node.fetch_anchor(vault)
+        click.echo(f"The words of vault {vault}:\n  {offered.vault_fingerprint()}")
         click.echo("A holder of it finds them with `anchor list`. Ask by telephone, not over the site.")
         click.confirm("Did a holder read out these twelve words?", abort=True)
         how = checked_how or click.prompt("How did you compare (this is kept with the anchor)")
@@ -190,16 +190,16 @@ def join_vault(context: Context, vault: str, checked_how: str | None) -> None:
     "--checked-how", required=True, help="How you compared the words with the holder who exported it."
 )
 @pass_context
-def pin_anchor(context: Context, file: Path, checked_how: str) -> None:
+def pin_anchor(context: CliContext, file: Path, checked_how: str) -> None:
     """Pin the trust anchor in FILE.
 
     This lets the node join the vault's key. A holder of the vault creates FILE with `anchor export`.
     """
     try:
-        anchor = Anchor.from_json(read_json(file))
+        anchor = TrustAnchor.from_json(read_json(file))
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_anchor", f"{file.name}: {error}") from None
-    with context.node() as node:
+    with context.unlock_node() as node:
         node.pin_anchor(anchor, checked_how=checked_how, pinned_by=getuser())
     click.echo(f"pinned the anchor of vault {anchor.vault_id}")
     _print_anchor(anchor)
@@ -207,33 +207,33 @@ def pin_anchor(context: Context, file: Path, checked_how: str) -> None:
 
 @anchor.command("list")
 @pass_context
-def list_anchors(context: Context) -> None:
+def list_anchors(context: CliContext) -> None:
     """List the vaults that this node knows.
 
     Needs no password.
     """
-    with context.store() as store:
+    with context.open_node_store() as store:
         for record in store.anchors.all():
-            click.echo(f"vault {record.anchor.vault_id}  {_origin(record)}")
+            click.echo(f"vault {record.anchor.vault_id}  {_describe_origin(record)}")
             _print_anchor(record.anchor)
 
 
-def _origin(record: AnchorRecord) -> str:
-    return plain(f"({record.checked_how}{f'; by {record.pinned_by}' if record.pinned_by else ''})")
+def _describe_origin(record: AnchorRecord) -> str:
+    return sanitize(f"({record.checked_how}{f'; by {record.pinned_by}' if record.pinned_by else ''})")
 
 
-def _print_anchor(anchor: Anchor) -> None:
+def _print_anchor(anchor: TrustAnchor) -> None:
     click.echo(f"  organisation {anchor.organisation_id}")
     click.echo(f"  Main group   {anchor.main_group_id}")
     for key in anchor.root_keys:
         click.echo(f"  {key.curve:<12} {key.root_key.hex()}  chain code {key.chain_code.hex()}")
     click.echo(f"  certificate  {anchor.certificate_hash.hex()}")
     click.echo(f"  policy       {anchor.policy_hash.hex()}")
-    click.echo(f"  words        {anchor.words()}")
-    click.echo(f"  vault words  {anchor.vault_words()}")
+    click.echo(f"  words        {anchor.fingerprint()}")
+    click.echo(f"  vault words  {anchor.vault_fingerprint()}")
 
 
-def _read_target(target: str, kind: str | None) -> tuple[str, bytes, bytes, str]:
+def _parse_target(target: str, kind: str | None) -> tuple[str, bytes, bytes, str]:
     """Return the node ID, signing key, encryption key and kind for a node ID or a card file.
 
     For a bare ID the keys are empty. The ID commits to the keys (R4) but not to the kind, so `kind` is then

@@ -10,14 +10,14 @@ import click
 from mnemonic import Mnemonic
 
 import product
-from signers.cli.context import Context, pass_context
+from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError
-from signers.input_files import read_file, text_of
+from signers.input_files import decode_text, read_file
 from signers.store import encryption
-from signers.store.database import DATABASE_FILE, private_folder
-from signers.systemd_units import WRITTEN, Plan, state_of
+from signers.store.database import DATABASE_FILE, ensure_private_folder
+from signers.systemd_units import GENERATED_HEADER, NodeUnits, parse_state_folder
 
-_SYSTEM = Path("/etc/systemd/system")
+_SYSTEM_UNIT_FOLDER = Path("/etc/systemd/system")
 
 
 @click.command()
@@ -42,7 +42,7 @@ _SYSTEM = Path("/etc/systemd/system")
 )
 @pass_context
 def unit(
-    context: Context,
+    context: CliContext,
     start: bool,
     name: str,
     backups: Path | None,
@@ -56,13 +56,13 @@ def unit(
     A new backup is written whenever the node's shares change. For root, the command writes system units that
     run as the owner of the node's folder. For any other user, it writes user units.
     """
-    _check(context, environment_file)
-    backups = (backups or context.beside(".backups")).absolute()
-    password = (backup_password_file or context.beside(".backup-password")).absolute()
+    _check_can_run_unattended(context, environment_file)
+    backups = (backups or context.sibling_path(".backups")).absolute()
+    password = (backup_password_file or context.sibling_path(".backup-password")).absolute()
     as_root = os.geteuid() == 0
     owner = context.state.stat()
-    node = (*product.command_line("signer"), *context.with_state().options())
-    plan = Plan(
+    node = (*product.command_line("signer"), *context.with_explicit_state().to_arguments())
+    plan = NodeUnits(
         name=name,
         run=(*node, "run"),
         back_up=(*node, "backup", "keep", str(backups), "--backup-password-file", str(password)),
@@ -71,28 +71,28 @@ def unit(
         environment_file=environment_file.absolute() if environment_file else None,
         page=(*node, "confirm-page", "--keep") if page else (),
     )
-    folder = to or (_SYSTEM if as_root else Path.home() / ".config/systemd/user")
-    _write(folder, plan.units())
-    for path, make in ((backups, private_folder), (password, _make_password)):
+    folder = to or (_SYSTEM_UNIT_FOLDER if as_root else Path.home() / ".config/systemd/user")
+    _write_units(folder, plan.render())
+    for path, make in ((backups, ensure_private_folder), (password, _create_password_file)):
         if not path.exists():
             make(path)
             if as_root:
                 os.chown(path, owner.st_uid, owner.st_gid)
-    click.echo(f"units        {folder}: {', '.join(plan.units())}")
+    click.echo(f"units        {folder}: {', '.join(plan.render())}")
     click.echo(f"backups      {backups}: copy them to another machine or a stick")
     click.echo(f"password     {password}: write it down now; without it no backup opens")
     if page:
-        code = context.line("confirm-page", "--code")
+        code = context.format_command("confirm-page", "--code")
         click.echo(f"page         http://127.0.0.1:{product.NODE_PAGE_PORT}: once it runs, `{code}` opens it")
-    commands = _commands(name, as_root, page)
+    commands = _start_commands(name, as_root, page)
     if start:
-        _run(commands, context)
+        _run_commands(commands, context)
         click.echo(f"{name} runs")
     else:
         click.echo("\nNext:" + "".join(f"\n  {' '.join(command)}" for command in commands))
 
 
-def _check(context: Context, environment_file: Path | None) -> None:
+def _check_can_run_unattended(context: CliContext, environment_file: Path | None) -> None:
     """Check that the node exists, and that it can start unattended without a secret in its unit.
 
     Only files are inspected. Opening the store as root would leave files that the node's owner cannot write.
@@ -104,29 +104,29 @@ def _check(context: Context, environment_file: Path | None) -> None:
         )
     if environment_file:
         data = read_file(environment_file)
-        text_of(data, environment_file.name)
+        decode_text(data, environment_file.name)
         if data.startswith(BOM_UTF8):
             # systemd would treat the byte order mark as part of the first variable's name and skip that line.
             raise NodeError("bad_encoding", f"{environment_file.name} has a byte order mark: save it without")
     if not context.database and not (context.state / DATABASE_FILE).exists():
         raise NodeError("not_initialised", f"{context.state} holds no node: run init or join first")
-    if not context.names_secret and not context.beside(".key").exists():
+    if not context.has_secret_option and not context.sibling_path(".key").exists():
         raise click.UsageError("nobody is there to type a password: give --password-file or --key-file first")
 
 
-def _write(folder: Path, units: dict[str, str]) -> None:
+def _write_units(folder: Path, units: dict[str, str]) -> None:
     """Write the unit files, but refuse to overwrite a hand-written unit or one of another node."""
     for name, text in units.items():
         path = folder / name
         existing = path.read_text(errors="replace") if path.exists() else text
-        if not existing.startswith(WRITTEN):
+        if not existing.startswith(GENERATED_HEADER):
             raise NodeError(
                 "unit_exists", f"{path} was not written by this command: move it away, or use --name"
             )
-        if state_of(existing) != state_of(text):
+        if parse_state_folder(existing) != parse_state_folder(text):
             raise NodeError(
                 "unit_exists",
-                f"{path} runs the node in {state_of(existing)}: give this one a --name of its own",
+                f"{path} runs the node in {parse_state_folder(existing)}: give this one a --name of its own",
             )
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -138,12 +138,12 @@ def _write(folder: Path, units: dict[str, str]) -> None:
         raise NodeError("file_unwritable", f"cannot write to {folder}: {error.strerror}") from None
 
 
-def _make_password(path: Path) -> None:
+def _create_password_file(path: Path) -> None:
     # The password has 128 bits. It is encoded as words, because people will copy it by hand.
-    encryption.write_private(path, Mnemonic("english").generate(128))
+    encryption.write_private_text(path, Mnemonic("english").generate(128))
 
 
-def _commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
+def _start_commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
     """Return the commands that enable and restart the units."""
     systemctl = ("systemctl",) if as_root else ("systemctl", "--user")
     units = (f"{name}.service", f"{name}-backup.timer", *([f"{name}-page.service"] if page else []))
@@ -156,7 +156,7 @@ def _commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
     ]
 
 
-def _run(commands: list[tuple[str, ...]], context: Context) -> None:
+def _run_commands(commands: list[tuple[str, ...]], context: CliContext) -> None:
     for command in commands:
         try:
             result = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -166,7 +166,7 @@ def _run(commands: list[tuple[str, ...]], context: Context) -> None:
         if failure:
             raise NodeError(
                 "not_started",
-                f"{' '.join(command)}: {failure}; without systemd: {context.line('run')}",
+                f"{' '.join(command)}: {failure}; without systemd: {context.format_command('run')}",
             )
 
 

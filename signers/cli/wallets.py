@@ -8,17 +8,17 @@ from typing import BinaryIO
 
 import click
 
-from signers.cli.arguments import an_id, ed25519_hex_option
-from signers.cli.context import Context, pass_context
+from signers.cli.arguments import ed25519_hex_option, parse_id_argument
+from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import HttpTransport, check_url
-from signers.daemon import serving
+from signers.daemon import node_process
 from signers.errors import NodeError
-from signers.input_files import read_private, text_of
-from signers.rooms.key_store import Keys
+from signers.input_files import decode_text, read_private_file
+from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import PerThread, open_database
-from signers.store.encryption import write_private
-from signers.wallets.device import Device, Outcome, Wish
+from signers.store.database import PerThreadDatabase, open_database
+from signers.store.encryption import write_private_text
+from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from signers.wallets.signer import WalletSigner
 from signers.workflow.node import create_node
 from wire.wallet_order import DOMAIN
@@ -31,19 +31,19 @@ _CONNECTIONS = 8
     "--coordinator", default="", help="Where the coordinator is now, if it has moved since enrolment."
 )
 @pass_context
-def wallet_signer(context: Context, coordinator: str) -> None:
+def wallet_signer(context: CliContext, coordinator: str) -> None:
     """Run the signer for the server's shares of user wallets.
 
     It applies the rules in DIR/wallets.toml and runs until stopped.
     """
-    with context.node() as node, serving(node.store, context.state):
+    with context.unlock_node() as node, node_process(node.store, context.state):
         url = check_url(coordinator) if coordinator else node.store.setting("coordinator")
         if not url:
             raise NodeError("not_enrolled", "this signer knows no coordinator yet: run enrol")
-        hold = node.store.database.hold
+        hold = node.store.database.ensure_lock
         transport = HttpTransport(url, node.identity.node_id, node.identity.sign, _CONNECTIONS)
-        keys = Keys(
-            PerThread(lambda: open_database(context.state, context.database, hold)),
+        keys = RoomKeyStore(
+            PerThreadDatabase(lambda: open_database(context.state, context.database, hold)),
             node.data_key,
             domain=DOMAIN,
             holder=node.identity.node_id,
@@ -57,7 +57,7 @@ def wallet_signer(context: Context, coordinator: str) -> None:
     "--key-file", type=click.Path(path_type=Path), help="As before the command; made if it is not there."
 )
 @click.option("--relay", required=True, help="Where the rooms are: the site's address.")
-@click.option("--room", callback=an_id, help="The room to join; it says what it is for.")
+@click.option("--room", callback=parse_id_argument, help="The room to join; it says what it is for.")
 @click.option(
     "--new-parties", type=click.IntRange(1, 100), help="Only print so many new ids, for clientKeygenIds."
 )
@@ -79,7 +79,7 @@ def wallet_signer(context: Context, coordinator: str) -> None:
 )
 @pass_context
 def wallet_party(
-    context: Context,
+    context: CliContext,
     state: Path | None,
     key_file: Path | None,
     relay: str,
@@ -102,37 +102,37 @@ def wallet_party(
         raise click.UsageError(f"{export_to} exists already")
     if [room, new_parties, certificate].count(None) != 2:
         raise click.UsageError("give --room, --new-parties or --certificate")
-    device_context = context.at(state, key_file)
-    with device_context.store(create=True) as store:
+    device_context = context.with_overrides(state, key_file)
+    with device_context.open_node_store(create=True) as store:
         if not store.initialised:
             create_node(store, device_context.new_secret(), "api")
         holder, _ = store.sealed_identity()
-        data_key = store.keyring().unlock(device_context.secret(store))
-        database = PerThread(lambda: open_database(device_context.state, device_context.database))
-        keys = Keys(database, data_key, domain=DOMAIN, holder=holder)
-        device = Device(keys, HttpRelay(relay), patience, tell=lambda line: click.echo(line, err=True))
+        data_key = store.keyring().unlock(device_context.load_secret(store))
+        database = PerThreadDatabase(lambda: open_database(device_context.state, device_context.database))
+        keys = RoomKeyStore(database, data_key, domain=DOMAIN, holder=holder)
+        device = WalletDevice(keys, HttpRelay(relay), patience, show=lambda line: click.echo(line, err=True))
         if certificate is not None:
-            click.echo(json.dumps({"certificate_hash": device.adopt(_base64(certificate))}))
+            click.echo(json.dumps({"certificate_hash": device.adopt_certificate(_read_base64(certificate))}))
             return
         if room is None:
-            click.echo(json.dumps({"clientKeygenIds": device.new_parties(new_parties or 0)}))
+            click.echo(json.dumps({"clientKeygenIds": device.create_parties(new_parties or 0)}))
             return
-        private_key = text_of(read_private(import_from), import_from.name) if import_from else ""
-        params = Wish(message, formatted, own, private_key, export_to is not None, ed25519_hex)
+        private_key = decode_text(read_private_file(import_from), import_from.name) if import_from else ""
+        params = DeviceParams(message, formatted, own, private_key, export_to is not None, ed25519_hex)
         outcome = device.join(room, params)
         if export_to is not None:
-            write_private(export_to, outcome.private_key)
-        click.echo(json.dumps(_shown(outcome)))
+            write_private_text(export_to, outcome.private_key)
+        click.echo(json.dumps(_outcome_to_json(outcome)))
 
 
-def _base64(file: BinaryIO) -> bytes:
+def _read_base64(file: BinaryIO) -> bytes:
     try:
-        return b64decode("".join(text_of(file.read(), file.name).split()), validate=True)
+        return b64decode("".join(decode_text(file.read(), file.name).split()), validate=True)
     except ValueError:
         raise click.UsageError("the certificate is not base64") from None
 
 
-def _shown(outcome: Outcome) -> dict[str, object]:
+def _outcome_to_json(outcome: DeviceResult) -> dict[str, object]:
     signature = outcome.signature
     return {
         "operation": outcome.order.operation,

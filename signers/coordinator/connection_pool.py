@@ -25,12 +25,12 @@ _CONNECT_S = 5.0
 _CHUNK = 1 << 16
 
 
-class Connections:
+class HttpConnectionPool:
     """The keep-alive connections to one origin. At most `limit` idle connections are kept."""
 
     def __init__(self, url: str, limit: int = 1) -> None:
         self._url = parse_url(url)
-        self._waiting: deque[client.HTTPConnection] = deque(maxlen=limit)
+        self._idle: deque[client.HTTPConnection] = deque(maxlen=limit)
 
     def post(
         self, path: str, content: bytes, headers: Mapping[str, str], silence_s: float, *, repeatable: bool
@@ -41,14 +41,14 @@ class Connections:
         request twice. Raises urllib3's errors if no connection could be opened, and OSError if the connection
         broke.
         """
-        idle = self._waited() if repeatable else None
+        idle = self._take_idle() if repeatable else None
         try:
-            return self._exchange(idle or self._connected(), path, content, headers, silence_s)
+            return self._exchange(idle or self._new_connection(), path, content, headers, silence_s)
         except (ConnectionError, ssl.SSLEOFError) as broken:
             if idle is None:
                 raise
             try:
-                fresh = self._connected()
+                fresh = self._new_connection()
             except urllib3.exceptions.HTTPError:
                 # The first request may have arrived, so the caller must not get an error which means that
                 # nothing was sent.
@@ -66,16 +66,16 @@ class Connections:
         """Send one request on `connection`, and close the connection if that fails."""
         connection.sock.settimeout(silence_s)
         try:
-            response = _ask(connection, path, content, headers)
+            response = _send_request(connection, path, content, headers)
         except client.HTTPException as error:
             connection.close()
             raise ConnectionError(f"the answer is no HTTP: {error!r}") from None
         except BaseException:
             connection.close()
             raise
-        return response.status, self._read(connection, response)
+        return response.status, self._read_body(connection, response)
 
-    def _read(self, connection: client.HTTPConnection, response: client.HTTPResponse) -> Iterator[bytes]:
+    def _read_body(self, connection: client.HTTPConnection, response: client.HTTPResponse) -> Iterator[bytes]:
         """Yield the chunks of the response body, and return the connection to the pool if the body was
         complete.
         """
@@ -91,15 +91,15 @@ class Connections:
         finally:
             response.close()
             if complete and connection.sock is not None:  # Without a socket, the server has closed it.
-                self._waiting.append(connection)
+                self._idle.append(connection)
             else:
                 connection.close()
 
-    def _waited(self) -> client.HTTPConnection | None:
+    def _take_idle(self) -> client.HTTPConnection | None:
         """Take an idle connection that is still open from the pool, or return None if there is none."""
         while True:
             try:
-                connection = self._waiting.pop()
+                connection = self._idle.pop()
             except IndexError:
                 return None
             # An idle connection is readable only if the server has closed it.
@@ -109,7 +109,7 @@ class Connections:
                 return connection
             connection.close()
 
-    def _connected(self) -> client.HTTPConnection:
+    def _new_connection(self) -> client.HTTPConnection:
         connection = client.HTTPConnection((self._url.host or "").strip("[]"), self._url.port)
         if self._url.scheme == "https":
             connection.default_port = client.HTTPS_PORT
@@ -133,13 +133,13 @@ class Connections:
         return sock
 
 
-def _ask(
+def _send_request(
     connection: client.HTTPConnection, path: str, content: bytes, headers: Mapping[str, str]
 ) -> client.HTTPResponse:
     """Write a POST request to the connection, and return the response once its headers have arrived."""
     # This also sends `Accept-Encoding: identity`, so that a small response cannot decompress to a huge one
     # (N06).
-    connection.putrequest("POST", _target(path))
+    connection.putrequest("POST", _request_target(path))
     for name, value in headers.items():
         connection.putheader(name, value)
     connection.putheader("Content-Length", str(len(content)))
@@ -150,7 +150,7 @@ def _ask(
 
 
 @lru_cache(maxsize=64)
-def _target(path: str) -> str:
+def _request_target(path: str) -> str:
     """Return the percent-encoded request target. The dummy host keeps a path that begins with `//` from being
     read as a host.
     """

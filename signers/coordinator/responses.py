@@ -7,20 +7,20 @@ from functools import cached_property
 from typing import Annotated, Any, ClassVar, TypeVar
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES
-from signers.errors import plain
+from signers.errors import sanitize
 from wire.audit_checkpoint import MAX_LINKS, Checkpoint
 from wire.canonical_json import Json, canonical_bytes
-from wire.fields import Fields, WireError
-from wire.freeze import Freeze
+from wire.fields import FieldReader, WireError
+from wire.freeze import SignedFreeze
 from wire.holder_card import HolderCard
 from wire.intent import intent_digest
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import MAX_PARTICIPANTS
 from wire.node_request_signature import MAX_PEERS
 from wire.passkey_approval import PasskeyApproval
-from wire.policy_statement import MAX_GROUPS, PolicyStatement
-from wire.record import Form, Hash, HexHash, Record, integer, several, text, texts
-from wire.signed_request import SignedRequest
+from wire.policy_statement import MAX_GROUPS, SignedPolicyStatement
+from wire.record import Codec, Hash, HexHash, Record, integer, list_of, text, texts
+from wire.signed_request import SignedRequestChain
 from wire.vault_policy import VaultPolicy
 
 R = TypeVar("R", bound=Record)
@@ -30,23 +30,23 @@ _MAX_MANIFEST, _MAX_INTENT = 1 << 20, 1 << 19
 _MAX_ITEMS = 4096
 # These limits apply to one request. A coordinator of 0.1.0 sends a vault's whole history each time, so they
 # allow for forty years of a daily Refresh.
-_MAX_CERTIFICATES, _MAX_DECREES = 1 << 14, 1 << 12
+_MAX_CERTIFICATES, _MAX_GOVERNANCE_CHANGES = 1 << 14, 1 << 12
 
 
-class Said(Record):
+class ResponseRecord(Record):
     """The base class of response records. Unknown fields of a newer coordinator are ignored, as nothing here
     is signed or trusted.
     """
 
-    LOOSE: ClassVar[bool] = True
+    IGNORE_UNKNOWN_FIELDS: ClassVar[bool] = True
 
 
-def _shown(**rules: Any) -> Form:
+def _display_text(**rules: Any) -> Codec:
     """Return the codec for untrusted text that is shown to the operator, which it sanitises."""
-    return Form(lambda fields, name: plain(fields.text(name, **rules)))
+    return Codec(lambda fields, name: sanitize(fields.text(name, **rules)))
 
 
-def _base64(value: Json) -> bytes:
+def _decode_base64(value: Json) -> bytes:
     """Decode base64, or return empty bytes for an invalid value, which the later parsing then rejects."""
     if not isinstance(value, str):
         return b""
@@ -56,38 +56,40 @@ def _base64(value: Json) -> bytes:
         return b""
 
 
-def _certificate(value: Json) -> bytes:
+def _decode_certificate(value: Json) -> bytes:
     """Decode a base64 certificate, or return empty bytes if it is invalid or too large."""
-    data = _base64(value)
+    data = _decode_base64(value)
     return data if len(data) <= MAX_CERTIFICATE_BYTES else b""
 
 
-def _written(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return b64encode(data).decode()
 
 
-_Certificate = Annotated[bytes, Form(lambda fields, name: _certificate(fields.take(name)), _written)]
+_Certificate = Annotated[
+    bytes, Codec(lambda fields, name: _decode_certificate(fields.take(name)), _encode_base64)
+]
 _Certificates = Annotated[
     tuple[bytes, ...],
-    Form(
-        lambda fields, name: tuple(map(_certificate, fields.list(name, max_length=_MAX_CERTIFICATES))),
-        lambda certificates: list(map(_written, certificates)),
+    Codec(
+        lambda fields, name: tuple(map(_decode_certificate, fields.list(name, max_length=_MAX_CERTIFICATES))),
+        lambda certificates: list(map(_encode_base64, certificates)),
     ),
 ]
 
 
 @dataclass(frozen=True)
-class ShownCheckpoint(Said):
+class ShownCheckpoint(ResponseRecord):
     """A checkpoint of the audit log, with the 32-byte digests of the rows since the node's last one."""
 
     checkpoint: Checkpoint
     digests: Annotated[
-        tuple[bytes, ...], Form(lambda fields, name: fields.hexes(name, 32, max_length=MAX_LINKS))
+        tuple[bytes, ...], Codec(lambda fields, name: fields.hex_list(name, 32, max_length=MAX_LINKS))
     ]
 
 
 @dataclass(frozen=True)
-class Peer:
+class ListedPeer:
     """A node that the coordinator lists. Only the card's keys can be verified; `name` is the coordinator's
     claim (R4).
     """
@@ -96,11 +98,11 @@ class Peer:
     card: HolderCard
 
     @classmethod
-    def read_all(cls, value: Json) -> "list[Peer]":
+    def parse_list(cls, value: Json) -> "list[ListedPeer]":
         """Parse the response of the peers endpoint. Raises WireError."""
-        fields = Fields(value, "answer")
+        fields = FieldReader(value, "answer")
         peers = [
-            cls(plain(entry.text("name", max_length=100)), HolderCard.from_json(entry.take("holder_card")))
+            cls(sanitize(entry.text("name", max_length=100)), HolderCard.from_json(entry.take("holder_card")))
             for entry in fields.objects("peers", max_length=MAX_PEERS)
         ]
         fields.end()
@@ -108,7 +110,7 @@ class Peer:
 
 
 @dataclass(frozen=True)
-class _Texts(Said):
+class _RequestTexts(ResponseRecord):
     """The canonical JSON texts of a request, each "" if it does not apply, and the decisions about the
     request.
     """
@@ -118,7 +120,7 @@ class _Texts(Said):
     source_manifest: Annotated[str, text(max_length=_MAX_MANIFEST, empty=True)]
     policy: Annotated[str, text(max_length=VaultPolicy.MAX_BYTES)]
     new_policy: Annotated[str, text(max_length=VaultPolicy.MAX_BYTES, empty=True)]
-    decisions: Annotated[tuple[Json, ...], Form(lambda fields, name: tuple(fields.list(name)), list)] = ()
+    decisions: Annotated[tuple[Json, ...], Codec(lambda fields, name: tuple(fields.list(name)), list)] = ()
 
     @cached_property
     def digest(self) -> str:
@@ -127,7 +129,7 @@ class _Texts(Said):
 
 
 @dataclass(frozen=True)
-class DecreeDocuments(_Texts):
+class HistoryDocuments(_RequestTexts):
     """The documents of a past request that changed a vault's share sets, policy or Main group.
 
     `certificate` is the encoded final certificate of a request that made shares, or the proof of an Erase. It
@@ -138,7 +140,7 @@ class DecreeDocuments(_Texts):
 
 
 @dataclass(frozen=True)
-class Documents(_Texts):
+class RequestDocuments(_RequestTexts):
     """All documents that a node needs in order to check a request.
 
     `certificates` holds encoded certificates for the chain to the trust anchor. `decrees` holds the vault's
@@ -147,16 +149,16 @@ class Documents(_Texts):
     """
 
     certificates: _Certificates = ()
-    decrees: Annotated[tuple[DecreeDocuments, ...], several(DecreeDocuments, _MAX_DECREES)] = ()
-    signed_request: Annotated[str, replace(text(max_length=SignedRequest.MAX_BYTES), sparse=True)] = ""
+    decrees: Annotated[tuple[HistoryDocuments, ...], list_of(HistoryDocuments, _MAX_GOVERNANCE_CHANGES)] = ()
+    signed_request: Annotated[str, replace(text(max_length=SignedRequestChain.MAX_BYTES), sparse=True)] = ""
 
-    def as_decree(self) -> DecreeDocuments:
+    def as_history(self) -> HistoryDocuments:
         """Return the request without its proofs, in the form in which completed requests are stored and
         shown.
         """
-        return DecreeDocuments(**{name: getattr(self, name) for name in _Texts.__annotations__})
+        return HistoryDocuments(**{name: getattr(self, name) for name in _RequestTexts.__annotations__})
 
-    def proofs(self) -> str:
+    def encode_proofs(self) -> str:
         """Return the certificates and governance changes as one canonical JSON text to store, or "" if there
         are none.
         """
@@ -167,22 +169,22 @@ class Documents(_Texts):
 
 
 @dataclass(frozen=True)
-class PresentedRequest(Said):
+class PresentedRequest(ResponseRecord):
     """An open request that the coordinator presents to the node."""
 
-    documents: Documents
+    documents: RequestDocuments
 
 
 @dataclass(frozen=True)
-class Closed(Said):
+class ClosedRequest(ResponseRecord):
     """A request that the coordinator reports as closed, with its state."""
 
     digest: HexHash
-    state: Annotated[str, _shown(max_length=32)]
+    state: Annotated[str, _display_text(max_length=32)]
 
 
 @dataclass(frozen=True)
-class Start(Said):
+class StartOrder(ResponseRecord):
     """The coordinator's order to start a ceremony.
 
     `session_id` is in hex. `dealers` holds the ids of the nodes that deal or sign, and is empty for a KeyGen.
@@ -191,53 +193,53 @@ class Start(Said):
     session_id: HexHash
     attempt: Annotated[int, integer()]
     dealers: Annotated[tuple[str, ...], texts(max_length=MAX_PARTICIPANTS)]
-    documents: Documents
+    documents: RequestDocuments
 
 
 @dataclass(frozen=True)
-class RoundMessages(Said):
+class RoundMessages(ResponseRecord):
     """The other participants' encoded envelopes for one round of a ceremony."""
 
     session_id: HexHash
     round: Annotated[int, integer(high=255)]
     envelopes: Annotated[
         tuple[bytes, ...],
-        Form(lambda fields, name: tuple(map(_base64, fields.list(name, max_length=_MAX_ITEMS)))),
+        Codec(lambda fields, name: tuple(map(_decode_base64, fields.list(name, max_length=_MAX_ITEMS)))),
     ]
 
 
 @dataclass(frozen=True)
-class PeerAbort(Said):
+class PeerAbort(ResponseRecord):
     """Another participant's ABORT envelope."""
 
     session_id: HexHash
-    envelope: Annotated[bytes, Form(lambda fields, name: _base64(fields.take(name)))]
+    envelope: Annotated[bytes, Codec(lambda fields, name: _decode_base64(fields.take(name)))]
 
 
 @dataclass(frozen=True)
-class Ended(Said):
+class EndedCeremony(ResponseRecord):
     """A ceremony that the coordinator reports as ended. `certificate` is its encoded final certificate, or
     empty.
     """
 
     session_id: HexHash
-    state: Annotated[str, _shown(max_length=32)]
-    reason: Annotated[str, _shown(max_length=2000, empty=True)]
+    state: Annotated[str, _display_text(max_length=32)]
+    reason: Annotated[str, _display_text(max_length=2000, empty=True)]
     certificate: _Certificate
 
 
 @dataclass(frozen=True)
-class ItemError(Said):
+class ItemError(ResponseRecord):
     """The error for an item of the node's request that the coordinator did not accept, for example
     "messages[0]".
     """
 
     item: Annotated[str, text(max_length=64)]
-    code: Annotated[str, _shown(max_length=64)]
-    message: Annotated[str, _shown(max_length=2000, empty=True)]
+    code: Annotated[str, _display_text(max_length=64)]
+    message: Annotated[str, _display_text(max_length=2000, empty=True)]
 
 
-def _good(of: type[R], items: Iterable[Json]) -> list[R]:
+def _parse_valid(of: type[R], items: Iterable[Json]) -> list[R]:
     """Parse each item as the record class `of`, and skip the malformed ones."""
     records = []
     for item in items:
@@ -248,12 +250,12 @@ def _good(of: type[R], items: Iterable[Json]) -> list[R]:
     return records
 
 
-def _passkeys(fields: Fields, name: str) -> tuple[PasskeyApproval, ...]:
-    return tuple(_good(PasskeyApproval, fields.list(name, max_length=_MAX_ITEMS)))
+def _parse_passkey_votes(fields: FieldReader, name: str) -> tuple[PasskeyApproval, ...]:
+    return tuple(_parse_valid(PasskeyApproval, fields.list(name, max_length=_MAX_ITEMS)))
 
 
 @dataclass(frozen=True)
-class GivenCode(Said):
+class TypedCode(ResponseRecord):
     """A confirmation code that the holder typed on the coordinator's page (R33)."""
 
     digest: HexHash
@@ -261,83 +263,83 @@ class GivenCode(Said):
 
 
 @dataclass(frozen=True)
-class ShownFreeze(Said):
+class ShownFreeze(ResponseRecord):
     """A holder's signed freeze, with the certificate chain to a share set of that holder."""
 
-    freeze: Freeze
+    freeze: SignedFreeze
     certificates: _Certificates
 
 
 @dataclass(frozen=True)
-class ShownErasure(Said):
+class ShownErasure(ResponseRecord):
     """A completed Erase with its approvals, and the Main group's proof that it can use the key."""
 
-    documents: Documents
-    proof: Annotated[bytes, Form(lambda fields, name: _base64(fields.take(name)), _written)]
+    documents: RequestDocuments
+    proof: Annotated[bytes, Codec(lambda fields, name: _decode_base64(fields.take(name)), _encode_base64)]
 
-    def as_history(self) -> DecreeDocuments:
+    def as_history(self) -> HistoryDocuments:
         """Return the Erase in the form in which a node stores past requests."""
-        return replace(self.documents.as_decree(), certificate=self.proof)
+        return replace(self.documents.as_history(), certificate=self.proof)
 
 
 @dataclass(frozen=True)
-class Answer(Said):
+class NodeSyncResponse(ResponseRecord):
     """The response to one sync request."""
 
     NAME = "answer"
 
-    requests: Annotated[tuple[PresentedRequest, ...], several(PresentedRequest, _MAX_ITEMS)] = ()
-    closed: Annotated[tuple[Closed, ...], several(Closed, _MAX_ITEMS)] = ()
-    starts: Annotated[tuple[Start, ...], several(Start, _MAX_ITEMS)] = ()
-    messages: Annotated[tuple[RoundMessages, ...], several(RoundMessages, _MAX_ITEMS)] = ()
-    aborts: Annotated[tuple[PeerAbort, ...], several(PeerAbort, _MAX_ITEMS)] = ()
-    ended: Annotated[tuple[Ended, ...], several(Ended, _MAX_ITEMS)] = ()
+    requests: Annotated[tuple[PresentedRequest, ...], list_of(PresentedRequest, _MAX_ITEMS)] = ()
+    closed: Annotated[tuple[ClosedRequest, ...], list_of(ClosedRequest, _MAX_ITEMS)] = ()
+    starts: Annotated[tuple[StartOrder, ...], list_of(StartOrder, _MAX_ITEMS)] = ()
+    messages: Annotated[tuple[RoundMessages, ...], list_of(RoundMessages, _MAX_ITEMS)] = ()
+    aborts: Annotated[tuple[PeerAbort, ...], list_of(PeerAbort, _MAX_ITEMS)] = ()
+    ended: Annotated[tuple[EndedCeremony, ...], list_of(EndedCeremony, _MAX_ITEMS)] = ()
     # These are the final certificates of the newest share sets of the groups in which this node is or was a
     # member (R30).
     certificates: _Certificates = ()
     # These are the passkey votes of this node's own holder. Malformed votes are skipped.
-    passkeys: Annotated[tuple[PasskeyApproval, ...], Form(_passkeys)] = ()
+    passkeys: Annotated[tuple[PasskeyApproval, ...], Codec(_parse_passkey_votes)] = ()
     # A coordinator of 0.1.0 sends neither of the next two fields.
-    codes: Annotated[tuple[GivenCode, ...], replace(several(GivenCode, _MAX_ITEMS), sparse=True)] = ()
-    freezes: Annotated[tuple[ShownFreeze, ...], replace(several(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
+    codes: Annotated[tuple[TypedCode, ...], replace(list_of(TypedCode, _MAX_ITEMS), sparse=True)] = ()
+    freezes: Annotated[tuple[ShownFreeze, ...], replace(list_of(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
     # These are the ids of the vaults with governance changes or policy statements that this node has not
     # fetched.
     policy_news: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_ITEMS), sparse=True)] = ()
     erasures: Annotated[
-        tuple[ShownErasure, ...], replace(several(ShownErasure, _MAX_ITEMS), sparse=True)
+        tuple[ShownErasure, ...], replace(list_of(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
-    errors: Annotated[tuple[ItemError, ...], several(ItemError, _MAX_ITEMS)] = ()
+    errors: Annotated[tuple[ItemError, ...], list_of(ItemError, _MAX_ITEMS)] = ()
     # This is the next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None
 
 
 @dataclass(frozen=True)
-class News(Answer):
+class StreamEvent(NodeSyncResponse):
     """A pushed event of the stream, or the response to submitted items. It is a sync response without its
     empty fields.
 
     `look` is true if the coordinator has more for the node, which the node must fetch with a sync request.
     """
 
-    DEFAULTS: ClassVar[bool] = True
+    ALLOW_DEFAULTS: ClassVar[bool] = True
 
-    look: Annotated[bool, Form(Fields.boolean)] = False
+    look: Annotated[bool, Codec(FieldReader.boolean)] = False
 
 
 @dataclass(frozen=True)
-class ShownGroup(Said):
+class ShownGroup(ResponseRecord):
     """The roster of a share set, with the hash of the set's certificate."""
 
     manifest: Annotated[str, text(max_length=_MAX_MANIFEST)]
     certificate_hash: Hash
 
 
-def _statements(fields: Fields, name: str) -> tuple[PolicyStatement, ...]:
-    return tuple(_good(PolicyStatement, fields.list(name, max_length=_MAX_ITEMS)))
+def _parse_statements(fields: FieldReader, name: str) -> tuple[SignedPolicyStatement, ...]:
+    return tuple(_parse_valid(SignedPolicyStatement, fields.list(name, max_length=_MAX_ITEMS)))
 
 
 @dataclass(frozen=True)
-class PolicyNews(Said):
+class PolicySyncResponse(ResponseRecord):
     """The response to a node's policy statement.
 
     `decrees` holds the governance changes that the node lacks, oldest first. `groups` holds the rosters of
@@ -349,16 +351,16 @@ class PolicyNews(Said):
     NAME = "answer"
 
     certificates: _Certificates
-    decrees: Annotated[tuple[DecreeDocuments, ...], several(DecreeDocuments, _MAX_DECREES)]
-    groups: Annotated[tuple[ShownGroup, ...], several(ShownGroup, MAX_GROUPS)]
-    statements: Annotated[tuple[PolicyStatement, ...], Form(_statements)]
+    decrees: Annotated[tuple[HistoryDocuments, ...], list_of(HistoryDocuments, _MAX_GOVERNANCE_CHANGES)]
+    groups: Annotated[tuple[ShownGroup, ...], list_of(ShownGroup, MAX_GROUPS)]
+    statements: Annotated[tuple[SignedPolicyStatement, ...], Codec(_parse_statements)]
     erasures: Annotated[
-        tuple[ShownErasure, ...], replace(several(ShownErasure, _MAX_ITEMS), sparse=True)
+        tuple[ShownErasure, ...], replace(list_of(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
 
 
 @dataclass(frozen=True)
-class Beginning(Said):
+class VaultOrigin(ResponseRecord):
     """The intent of the KeyGen or Import that gave a vault its key, with its final certificate."""
 
     NAME = "answer"
@@ -368,7 +370,7 @@ class Beginning(Said):
 
 
 @dataclass(frozen=True)
-class Enrolment:
+class EnrolmentResponse:
     """The response to an enrolment: the node's organisation ("" for a service signer) and its name on the
     coordinator.
     """
@@ -377,21 +379,29 @@ class Enrolment:
     name: str
 
     @classmethod
-    def parse(cls, value: Json) -> "Enrolment":
+    def parse(cls, value: Json) -> "EnrolmentResponse":
         """Parse the response of the enrolment endpoint. Raises WireError."""
-        fields = Fields(value, "answer")
+        fields = FieldReader(value, "answer")
         organisation = fields.take("organisation_id")
-        name = plain(fields.text("name", max_length=200, empty=True))
+        name = sanitize(fields.text("name", max_length=200, empty=True))
         if organisation is None:
             return cls("", name)
-        return cls(Fields({"organisation_id": organisation}, "answer").identifier("organisation_id"), name)
+        return cls(
+            FieldReader({"organisation_id": organisation}, "answer").identifier("organisation_id"), name
+        )
 
 
-def read_introductions(value: Json) -> tuple[Introduction, ...]:
+def parse_introductions(value: Json) -> tuple[SignedIntroduction, ...]:
     """Parse other holders' introductions from a response, and skip malformed ones. Raises WireError."""
-    return tuple(_good(Introduction, Fields(value, "answer").list("introductions", max_length=_MAX_ITEMS)))
+    return tuple(
+        _parse_valid(
+            SignedIntroduction, FieldReader(value, "answer").list("introductions", max_length=_MAX_ITEMS)
+        )
+    )
 
 
-def read_lacking(value: Json) -> tuple[str, ...]:
+def parse_missing_digests(value: Json) -> tuple[str, ...]:
     """Parse the hex digests of the past requests that the coordinator lacks. Raises WireError."""
-    return tuple(each.hex() for each in Fields(value, "answer").hexes("lacking", 32, max_length=_MAX_ITEMS))
+    return tuple(
+        each.hex() for each in FieldReader(value, "answer").hex_list("lacking", 32, max_length=_MAX_ITEMS)
+    )

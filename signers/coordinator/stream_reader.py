@@ -5,17 +5,17 @@ from collections.abc import Iterator
 from queue import Empty, SimpleQueue
 
 from signers import threads
-from signers.coordinator.responses import News
-from signers.coordinator.transport import MAX_ANSWER_BYTES, TransportError, read_answer
+from signers.coordinator.responses import StreamEvent
+from signers.coordinator.transport import MAX_RESPONSE_BYTES, TransportError, parse_response
 from wire.canonical_json import CanonicalError, parse_json
 
 # This error code means that the coordinator ended the stream normally.
-ENDED = "stream_ended"
+STREAM_ENDED = "stream_ended"
 # If more events than this are queued, the node is not consuming them, and the stream is closed.
-_MAX_WAITING = 4096
+_MAX_QUEUED = 4096
 
 
-class Stream:
+class StreamReader:
     """A queue of pushed events, filled by a background thread from the lines of a streaming response.
 
     Only one thread may take events from it.
@@ -24,14 +24,14 @@ class Stream:
     def __init__(self, lines: Iterator[bytes]) -> None:
         self._lines: SimpleQueue[bytes | TransportError] = SimpleQueue()
         self._end: TransportError | None = None
-        threads.start(lambda: self._read(lines))
+        threads.start_thread(lambda: self._read(lines))
 
     def _read(self, lines: Iterator[bytes]) -> None:
-        end = TransportError(ENDED, "the coordinator has ended the stream")
+        end = TransportError(STREAM_ENDED, "the coordinator has ended the stream")
         try:
             for line in lines:
                 self._lines.put(line)
-                if self._lines.qsize() > _MAX_WAITING:
+                if self._lines.qsize() > _MAX_QUEUED:
                     end = TransportError("too_many_lines", "the stream says more than this node can take")
                     return
         except TransportError as error:
@@ -39,14 +39,14 @@ class Stream:
         finally:
             self._lines.put(end)
 
-    def take(self, wait_s: float) -> list[News]:
+    def take_events(self, wait_s: float) -> list[StreamEvent]:
         """Return all queued events, waiting up to `wait_s` seconds for the first one.
 
         Raises TransportError once the stream has ended and no event is left.
         """
         if self._end is not None:
             raise self._end
-        events: list[News] = []
+        events: list[StreamEvent] = []
         deadline = time.monotonic() + wait_s
         while True:
             try:
@@ -58,12 +58,12 @@ class Stream:
                 if events:
                     return events
                 raise line
-            events.append(_news(line))
+            events.append(_parse_event(line))
 
 
-def _news(line: bytes) -> News:
+def _parse_event(line: bytes) -> StreamEvent:
     try:
-        value = parse_json(line, max_bytes=MAX_ANSWER_BYTES)
+        value = parse_json(line, max_bytes=MAX_RESPONSE_BYTES)
     except CanonicalError:
         raise TransportError("bad_answer", "a line of the stream is no JSON") from None
-    return read_answer(value, News.from_json)
+    return parse_response(value, StreamEvent.from_json)

@@ -15,26 +15,26 @@ from urllib.parse import urlsplit
 import urllib3
 
 from signers import __version__
-from signers.coordinator.connection_pool import Connections
+from signers.coordinator.connection_pool import HttpConnectionPool
 from signers.coordinator.responses import (
-    Answer,
-    Beginning,
-    DecreeDocuments,
-    Enrolment,
-    News,
-    Peer,
-    PolicyNews,
-    read_introductions,
-    read_lacking,
+    EnrolmentResponse,
+    HistoryDocuments,
+    ListedPeer,
+    NodeSyncResponse,
+    PolicySyncResponse,
+    StreamEvent,
+    VaultOrigin,
+    parse_introductions,
+    parse_missing_digests,
 )
 from signers.errors import NodeError
 from wire.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
 from wire.fields import WireError
-from wire.freeze import Freeze
+from wire.freeze import SignedFreeze
 from wire.holder_card import HolderCard
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.node_request_signature import sign_request
-from wire.policy_statement import PolicyStatement
+from wire.policy_statement import SignedPolicyStatement
 
 T = TypeVar("T")
 
@@ -44,10 +44,10 @@ INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies
 ITEMS_PATH, STREAM_PATH = "/node/v1/items", "/node/v1/stream"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed (N06).
-MAX_ANSWER_BYTES = 52 << 20
+MAX_RESPONSE_BYTES = 52 << 20
 _READ_MARGIN_S = 20.0
 # The coordinator sends a heartbeat on the stream every 15 seconds.
-_SILENCE_S = 40.0
+_STREAM_TIMEOUT_S = 40.0
 
 
 class TransportError(NodeError):
@@ -64,36 +64,36 @@ class TransportError(NodeError):
         self.status, self.reason, self.sent = status, reason, sent
 
     @property
-    def refused(self) -> bool:
+    def certainly_not_done(self) -> bool:
         """Return whether the server has certainly not acted: the request was not sent, or its status is below
         500.
         """
         return not self.sent or 0 < self.status < 500
 
 
-class Transport(Protocol):
+class CoordinatorTransport(Protocol):
     """The interface through which a node reaches its coordinator."""
 
-    def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
+    def sync(self, body: dict[str, Json], wait_ms: int) -> NodeSyncResponse:
         """Send a sync request, and long-poll for up to `wait_ms` for updates. Raises TransportError."""
 
-    def hand_in(self, items: dict[str, Json]) -> Answer:
+    def submit(self, items: dict[str, Json]) -> NodeSyncResponse:
         """Submit decisions and protocol messages without waiting for updates. Raises TransportError."""
 
-    def history(self, digests: Sequence[str], requests: Sequence[DecreeDocuments]) -> tuple[str, ...]:
+    def history(self, digests: Sequence[str], requests: Sequence[HistoryDocuments]) -> tuple[str, ...]:
         """Upload past requests, and return those of `digests` that the coordinator still lacks. Raises
         TransportError.
         """
 
     def introduce(
-        self, introductions: Sequence[Introduction], digests: Sequence[str]
-    ) -> tuple[Introduction, ...]:
+        self, introductions: Sequence[SignedIntroduction], digests: Sequence[str]
+    ) -> tuple[SignedIntroduction, ...]:
         """Submit this node's introductions, and return those of others for the requests `digests`.
 
         Raises TransportError.
         """
 
-    def policies(self, statement: PolicyStatement) -> PolicyNews:
+    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         """Send this node's policy statement, and return the updates for its vault. Raises TransportError."""
 
 
@@ -108,7 +108,7 @@ class JsonClient:
         parts = urlsplit(check_url(url))
         self._origin = f"{parts.scheme}://{parts.netloc}"
         self._prefix = parts.path.rstrip("/")
-        self._connections = Connections(self._origin, connections)
+        self._connections = HttpConnectionPool(self._origin, connections)
 
     def path(self, path: str) -> str:
         """Return the full path that the server sees, including the prefix of the base URL."""
@@ -132,21 +132,21 @@ class JsonClient:
         failure. Raises TransportError.
         """
         try:
-            status, parts = self._sent(path, content, headers, wait_s + _READ_MARGIN_S, repeatable)
-            data = _read(parts)
+            status, parts = self._send(path, content, headers, wait_s + _READ_MARGIN_S, repeatable)
+            data = _read_limited(parts)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable(error) from None
-        return {} if may_be_empty and status == HTTPStatus.NO_CONTENT else _parse(status, data)
+        return {} if may_be_empty and status == HTTPStatus.NO_CONTENT else _parse_json_response(status, data)
 
-    def lines(self, path: str, content: bytes, headers: dict[str, str]) -> Iterator[bytes]:
+    def stream_lines(self, path: str, content: bytes, headers: dict[str, str]) -> Iterator[bytes]:
         """POST `content`, and yield the lines of the streaming response as they arrive.
 
         Raises TransportError, also if the server sends nothing for too long.
         """
         try:
-            status, parts = self._sent(path, content, headers, _SILENCE_S, repeatable=True)
+            status, parts = self._send(path, content, headers, _STREAM_TIMEOUT_S, repeatable=True)
             if status != 200:
-                _parse(status, _read(parts))
+                _parse_json_response(status, _read_limited(parts))
             buffer = bytearray()
             for data in parts:
                 buffer += data
@@ -154,21 +154,21 @@ class JsonClient:
                     *complete_lines, rest = buffer.split(b"\n")
                     buffer = bytearray(rest)
                     yield from map(bytes, complete_lines)
-                if len(buffer) > MAX_ANSWER_BYTES:
+                if len(buffer) > MAX_RESPONSE_BYTES:
                     raise TransportError(
-                        "answer_too_large", f"a line is larger than {MAX_ANSWER_BYTES} bytes"
+                        "answer_too_large", f"a line is larger than {MAX_RESPONSE_BYTES} bytes"
                     )
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable(error) from None
 
-    def _sent(
+    def _send(
         self, path: str, content: bytes, headers: dict[str, str], silence_s: float, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
         all_headers = {**headers, "Content-Type": "application/json"}
         return self._connections.post(self.path(path), content, all_headers, silence_s, repeatable=repeatable)
 
     def _unreachable(self, error: Exception) -> TransportError:
-        unsent, why = unsent_because(error)
+        unsent, why = classify_network_error(error)
         return TransportError("unreachable", f"{self._origin} does not answer: {why}", sent=not unsent)
 
 
@@ -184,66 +184,66 @@ class HttpTransport:
         self._node_id = node_id
         self._sign = sign
 
-    def another(self) -> "HttpTransport":
+    def clone(self) -> "HttpTransport":
         """Return a copy of this transport with its own connections, for use in another thread."""
         return HttpTransport(self._url, self._node_id, self._sign)
 
-    def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
-        return read_answer(
-            self.call(SYNC_PATH, {**body, "wait_ms": wait_ms}, wait_ms / 1000), Answer.from_json
+    def sync(self, body: dict[str, Json], wait_ms: int) -> NodeSyncResponse:
+        return parse_response(
+            self.call(SYNC_PATH, {**body, "wait_ms": wait_ms}, wait_ms / 1000), NodeSyncResponse.from_json
         )
 
-    def hand_in(self, items: dict[str, Json]) -> Answer:
-        response = self._client.post(ITEMS_PATH, *self._signed(ITEMS_PATH, items), may_be_empty=True)
-        return read_answer(response, News.from_json)
+    def submit(self, items: dict[str, Json]) -> NodeSyncResponse:
+        response = self._client.post(ITEMS_PATH, *self._sign_request(ITEMS_PATH, items), may_be_empty=True)
+        return parse_response(response, StreamEvent.from_json)
 
     def listen(self) -> Iterator[bytes]:
         """Open the event stream, and yield its lines as they arrive. Raises TransportError."""
-        yield from self._client.lines(STREAM_PATH, *self._signed(STREAM_PATH, {}))
+        yield from self._client.stream_lines(STREAM_PATH, *self._sign_request(STREAM_PATH, {}))
 
-    def history(self, digests: Sequence[str], requests: Sequence[DecreeDocuments]) -> tuple[str, ...]:
+    def history(self, digests: Sequence[str], requests: Sequence[HistoryDocuments]) -> tuple[str, ...]:
         body: dict[str, Json] = {"digests": list(digests), "requests": [each.to_json() for each in requests]}
-        return read_answer(self.call(HISTORY_PATH, body, 0), read_lacking)
+        return parse_response(self.call(HISTORY_PATH, body, 0), parse_missing_digests)
 
     def introduce(
-        self, introductions: Sequence[Introduction], digests: Sequence[str]
-    ) -> tuple[Introduction, ...]:
+        self, introductions: Sequence[SignedIntroduction], digests: Sequence[str]
+    ) -> tuple[SignedIntroduction, ...]:
         body: dict[str, Json] = {
             "introductions": [each.to_json() for each in introductions],
             "digests": list(digests),
         }
-        return read_answer(self.call(INTRODUCTIONS_PATH, body, 0), read_introductions)
+        return parse_response(self.call(INTRODUCTIONS_PATH, body, 0), parse_introductions)
 
-    def policies(self, statement: PolicyStatement) -> PolicyNews:
-        return read_answer(
-            self.call(POLICIES_PATH, {"statement": statement.to_json()}, 0), PolicyNews.from_json
+    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
+        return parse_response(
+            self.call(POLICIES_PATH, {"statement": statement.to_json()}, 0), PolicySyncResponse.from_json
         )
 
-    def beginning(self, vault_id: str) -> Beginning:
+    def fetch_vault_origin(self, vault_id: str) -> VaultOrigin:
         """Fetch the unverified intent and certificate that created a vault's key. Raises TransportError."""
-        return read_answer(self.call(ANCHOR_PATH, {"vault_id": vault_id}, 0), Beginning.from_json)
+        return parse_response(self.call(ANCHOR_PATH, {"vault_id": vault_id}, 0), VaultOrigin.from_json)
 
-    def freeze(self, freeze: Freeze) -> None:
+    def freeze(self, freeze: SignedFreeze) -> None:
         """Submit a freeze for the coordinator to pass on to all other nodes. Raises TransportError."""
         self.call(FREEZE_PATH, {"freeze": freeze.to_json()}, 0)
 
-    def enrol(self, code: str, card: HolderCard) -> Enrolment:
+    def enrol(self, code: str, card: HolderCard) -> EnrolmentResponse:
         """Enrol this node by sending its card and a one-time enrolment code. Raises TransportError."""
         body: dict[str, Json] = {"code": code, "holder_card": card.to_json(), "software": __version__}
-        response = self._client.post(ENROL_PATH, *self._signed(ENROL_PATH, body), repeatable=False)
-        return read_answer(response, Enrolment.parse)
+        response = self._client.post(ENROL_PATH, *self._sign_request(ENROL_PATH, body), repeatable=False)
+        return parse_response(response, EnrolmentResponse.parse)
 
-    def peers(self) -> list[Peer]:
+    def peers(self) -> list[ListedPeer]:
         """Fetch the coordinator's list of the nodes that may share a group with this node. Raises
         TransportError.
         """
-        return read_answer(self.call(PEERS_PATH, {}, 0), Peer.read_all)
+        return parse_response(self.call(PEERS_PATH, {}, 0), ListedPeer.parse_list)
 
     def call(self, path: str, body: dict[str, Json], wait_s: float) -> Json:
         """Send a signed request, and return the parsed JSON response. Raises TransportError."""
-        return self._client.post(path, *self._signed(path, body), wait_s)
+        return self._client.post(path, *self._sign_request(path, body), wait_s)
 
-    def _signed(self, path: str, body: dict[str, Json]) -> tuple[bytes, dict[str, str]]:
+    def _sign_request(self, path: str, body: dict[str, Json]) -> tuple[bytes, dict[str, str]]:
         """Return the encoded body of a request and the headers with its signature."""
         content = canonical_bytes(body)
         return content, sign_request(
@@ -301,7 +301,7 @@ def check_url(url: str) -> str:
     return url.rstrip("/")
 
 
-def unsent_because(error: Exception) -> tuple[bool, str]:
+def classify_network_error(error: Exception) -> tuple[bool, str]:
     """Return whether a network error proves that the request was never sent, and its description."""
     match error:
         case urllib3.exceptions.NameResolutionError():
@@ -318,20 +318,20 @@ def unsent_because(error: Exception) -> tuple[bool, str]:
             return False, f"the connection broke: {error}"
 
 
-def _read(parts: Iterator[bytes]) -> bytes:
+def _read_limited(parts: Iterator[bytes]) -> bytes:
     """Join the chunks of a response body. Raises TransportError if the body is too large."""
     data = bytearray()
     for part in parts:
         data += part
-        if len(data) > MAX_ANSWER_BYTES:
-            raise TransportError("answer_too_large", f"the answer is larger than {MAX_ANSWER_BYTES} bytes")
+        if len(data) > MAX_RESPONSE_BYTES:
+            raise TransportError("answer_too_large", f"the answer is larger than {MAX_RESPONSE_BYTES} bytes")
     return bytes(data)
 
 
-def _parse(status: int, data: bytes) -> Json:
+def _parse_json_response(status: int, data: bytes) -> Json:
     """Return the JSON of a response with status 200. Raises TransportError for any other response."""
     try:
-        value = parse_json(data, max_bytes=MAX_ANSWER_BYTES)
+        value = parse_json(data, max_bytes=MAX_RESPONSE_BYTES)
     except CanonicalError:
         raise TransportError(
             "bad_answer", f"status {status}, and no JSON: is this the site's address?", status
@@ -344,7 +344,7 @@ def _parse(status: int, data: bytes) -> Json:
     raise TransportError("refused_by_coordinator", text, status, str(code)[:64])
 
 
-def read_answer(value: Json, read: Callable[[Json], T]) -> T:
+def parse_response(value: Json, read: Callable[[Json], T]) -> T:
     """Convert the JSON of a response with the parser `read`. Raises TransportError bad_answer if it is
     invalid.
     """

@@ -8,20 +8,20 @@ from mpc.certificate import Certificate, Statement
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
-from mpc.signing import Item, Signature
+from mpc.signing import Signature, SigningItem
 from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
 from signers.rooms import key_export, signing
 from signers.rooms.errors import TIMED_OUT, UNKNOWN_ROOM, CeremonyFailed
-from signers.rooms.join_room import Attendance, Meeting
-from signers.rooms.key_store import BOUND, NEW, RUNNING, Keys, LocalKey
-from signers.rooms.keygen_reshare import Run
-from signers.rooms.pre_dealing import find_dealer, introduce, introduced
+from signers.rooms.join_room import JoinedRoom, RoomJoinParams
+from signers.rooms.key_store import BOUND, NEW, RUNNING, RoomKey, RoomKeyStore
+from signers.rooms.keygen_reshare import DealingRun
+from signers.rooms.pre_dealing import exchange_certificates, find_dealer, verify_source_set
 from signers.rooms.relay_client import Relay
 
 # An interrupted ceremony is abandoned after this time, like any other ceremony (R15).
 _DEADLINE_MS = 10 * 60 * 1000
-_PATIENCE_S = 2.0
+_RESUME_TIMEOUT_S = 2.0
 
 
 class RoomCeremonies:
@@ -33,111 +33,113 @@ class RoomCeremonies:
     In the methods, `party_ids` lists the parties that must be in the room. It may omit this party's own ID.
     """
 
-    def __init__(self, keys: Keys, now: Callable[[], int], *, allow_single: bool = False) -> None:
+    def __init__(self, keys: RoomKeyStore, now: Callable[[], int], *, allow_single: bool = False) -> None:
         self.keys = keys
         self._now, self._allow_single = now, allow_single
         self._lock = threading.Lock()
         self._busy: set[str] = set()
 
-    def create(self, role: str, owner: str = "") -> LocalKey:
+    def create(self, role: str, owner: str = "") -> RoomKey:
         """Create a key that has no share yet. Other parties invite it to a ceremony by its `party_id`."""
         return self.keys.create(role, owner, self._now())
 
     def key_gen(
         self,
-        key: LocalKey,
-        join_params: Meeting,
+        key: RoomKey,
+        join_params: RoomJoinParams,
         party_ids: Iterable[str],
         threshold: int,
         curves: tuple[str, ...],
-    ) -> LocalKey:
+    ) -> RoomKey:
         """Generate a new key with everybody in the room, and return `key` with its share.
 
         Raises NodeError `has_share` or `busy`, or CeremonyFailed.
         """
-        with self._without_share(key):
+        with self._lock_new_key(key):
             room = self._join(key, join_params, party_ids)
-            context = room.terms.key_gen(threshold, curves, allow_single=self._allow_single)
+            context = room.params.key_gen_context(threshold, curves, allow_single=self._allow_single)
             return self._deal(key, room, context)
 
     def import_key(
         self,
-        key: LocalKey,
-        join_params: Meeting,
+        key: RoomKey,
+        join_params: RoomJoinParams,
         party_ids: Iterable[str],
         threshold: int,
         curves: tuple[str, ...],
         private_keys: tuple[bytes, ...] = (),
-    ) -> LocalKey:
+    ) -> RoomKey:
         """Split one party's private key into shares for everybody in the room, and return `key` with its
         share.
 
         Only that party passes `private_keys`, with one scalar per curve. It still knows them afterwards.
         Raises NodeError `has_share` or `busy`, or CeremonyFailed.
         """
-        with self._without_share(key):
+        with self._lock_new_key(key):
             room = self._join(key, join_params, party_ids)
             dealer = find_dealer(room, dealing=bool(private_keys))
-            context = room.terms.import_key(dealer, threshold, curves, allow_single=self._allow_single)
-            return self._deal(key, room, context, imported=private_keys, before=1)
+            context = room.params.import_context(dealer, threshold, curves, allow_single=self._allow_single)
+            return self._deal(key, room, context, imported=private_keys, first_round=1)
 
-    def refresh(self, key: LocalKey, join_params: Meeting) -> LocalKey:
+    def refresh(self, key: RoomKey, join_params: RoomJoinParams) -> RoomKey:
         """Create new shares for the same holders, who must all be in the room.
 
         The new share is returned as a new key, and `key` stays unchanged. Raises NodeError `no_share` or
         `busy`, or CeremonyFailed.
         """
-        with self._working(key):
-            share = self.keys.share(key)
+        with self._lock_key(key):
+            share = self.keys.load_share(key)
             first_round = share.statement.context
             room = self._join(key, join_params, (member.node_id for member in first_round.participants))
-            context = room.terms.reshare(
+            context = room.params.reshare_context(
                 share.statement, first_round.threshold, allow_single=self._allow_single
             )
-            return self._succeed(key, room, context, share)
+            return self._deal_successor(key, room, context, share)
 
     def reshare(
-        self, key: LocalKey, join_params: Meeting, party_ids: Iterable[str], threshold: int
-    ) -> LocalKey:
+        self, key: RoomKey, join_params: RoomJoinParams, party_ids: Iterable[str], threshold: int
+    ) -> RoomKey:
         """Create new shares for everybody in the room, where at least t current holders must be present.
 
         The new share is returned as a new key, and `key` stays unchanged. Raises NodeError `no_share` or
         `busy`, or CeremonyFailed.
         """
-        with self._working(key):
-            share = self.keys.share(key)
+        with self._lock_key(key):
+            share = self.keys.load_share(key)
             room = self._join(key, join_params, party_ids)
-            introduce(room, key.certificate)
-            context = room.terms.reshare(share.statement, threshold, allow_single=self._allow_single)
-            return self._succeed(key, room, context, share, before=1)
+            exchange_certificates(room, key.certificate)
+            context = room.params.reshare_context(share.statement, threshold, allow_single=self._allow_single)
+            return self._deal_successor(key, room, context, share, first_round=1)
 
     def join_key(
         self,
-        key: LocalKey,
-        join_params: Meeting,
+        key: RoomKey,
+        join_params: RoomJoinParams,
         party_ids: Iterable[str],
         old_threshold: int,
         threshold: int,
-    ) -> LocalKey:
+    ) -> RoomKey:
         """Take part in a reshare as a new holder, and return `key` with its first share.
 
         Raises NodeError `has_share` or `busy`, or CeremonyFailed.
         """
-        with self._without_share(key):
+        with self._lock_new_key(key):
             room = self._join(key, join_params, party_ids)
-            source = introduced(room, introduce(room, b""), old_threshold)
-            context = room.terms.reshare(source, threshold, allow_single=self._allow_single)
-            return self._deal(key, room, context, source=source, before=1)
+            source = verify_source_set(room, exchange_certificates(room, b""), old_threshold)
+            context = room.params.reshare_context(source, threshold, allow_single=self._allow_single)
+            return self._deal(key, room, context, source=source, first_round=1)
 
     def sign(
-        self, key: LocalKey, join_params: Meeting, protocol: str, items: tuple[Item, ...]
+        self, key: RoomKey, join_params: RoomJoinParams, protocol: str, items: tuple[SigningItem, ...]
     ) -> tuple[Signature, ...]:
         """Sign `items` with the holders in the room. See `signers.rooms.signing`."""
         return signing.sign(self.keys, key, join_params, protocol, items)
 
-    def export(self, key: LocalKey, join_params: Meeting, recipient: str) -> tuple[ExtendedPrivateKey, ...]:
+    def export(
+        self, key: RoomKey, join_params: RoomJoinParams, recipient: str
+    ) -> tuple[ExtendedPrivateKey, ...]:
         """Export the private keys to the party `recipient`. See `signers.rooms.key_export`."""
-        return key_export.export(self.keys, key, join_params, recipient)
+        return key_export.export_private_keys(self.keys, key, join_params, recipient)
 
     def resume_all(self, relay_at: Callable[[str], Relay]) -> None:
         """Try to resume every ceremony that a crash or a missing message has interrupted.
@@ -147,52 +149,52 @@ class RoomCeremonies:
         for key in self.keys.unfinished():
             # The key may be in use by another request, deleted, or still waiting for a message.
             with suppress(NodeError):
-                self.resume(key, relay_at(key.relay), _PATIENCE_S)
+                self.resume(key, relay_at(key.relay), _RESUME_TIMEOUT_S)
 
-    def resume(self, key: LocalKey, relay: Relay, timeout_s: float) -> LocalKey:
+    def resume(self, key: RoomKey, relay: Relay, timeout_s: float) -> RoomKey:
         """Resume the unfinished ceremony of `key`, and return the key in its new state.
 
         Raises NodeError `busy`, or `unknown_key` if the ceremony was abandoned and the key was deleted.
         """
-        with self._working(key):
+        with self._lock_key(key):
             key = self.keys.get(key.key_id)
             if key.room:
-                self._resume(key, Meeting(relay, key.room, timeout_s))
+                self._resume(key, RoomJoinParams(relay, key.room, timeout_s))
             return self.keys.get(key.key_id)
 
-    def _resume(self, key: LocalKey, join_params: Meeting) -> None:
+    def _resume(self, key: RoomKey, join_params: RoomJoinParams) -> None:
         try:
-            room = Attendance.join(join_params, self.keys.party(key), domain=key.domain, role=key.role)
-            run = Run(self.keys, key)
+            room = JoinedRoom.join(join_params, self.keys.load_party(key), domain=key.domain, role=key.role)
+            run = DealingRun(self.keys, key)
             run.resume(room)
             run.finish()
         except CeremonyFailed as error:
             key = self.keys.get(key.key_id)
             late = self._now() - key.started_at > _DEADLINE_MS
             if key.state == RUNNING and (late or error.code != TIMED_OUT):
-                self._give_up(key)
+                self._abandon(key)
             elif error.code == UNKNOWN_ROOM:
-                self.keys.change(key, room="", message=error.message)
+                self.keys.update(key, room="", message=error.message)
 
-    def adopt(self, key: LocalKey, certificate: bytes) -> LocalKey:
+    def adopt_certificate(self, key: RoomKey, certificate: bytes) -> RoomKey:
         """Activate the pending share of `key` with a certificate obtained from another holder.
 
         Raises CeremonyFailed `foreign_certificate`.
         """
-        with self._working(key):
+        with self._lock_key(key):
             try:
                 parsed = Certificate.parse(certificate)
                 parsed.verify()
             except MPCError as error:
                 raise CeremonyFailed("foreign_certificate", str(error)) from None
-            if key.state != BOUND or self.keys.stored_share(key).statement != parsed.statement:
+            if key.state != BOUND or self.keys.load_unchecked_share(key).statement != parsed.statement:
                 raise CeremonyFailed(
                     "foreign_certificate", "the certificate is not for the share that waits here"
                 )
             return self.keys.activate(key, parsed)
 
     @contextmanager
-    def _working(self, key: LocalKey) -> Iterator[None]:
+    def _lock_key(self, key: RoomKey) -> Iterator[None]:
         """Allow only one share-changing ceremony per key at a time (R24). Raises NodeError `busy`."""
         with self._lock:
             if key.key_id in self._busy:
@@ -205,62 +207,72 @@ class RoomCeremonies:
                 self._busy.discard(key.key_id)
 
     @contextmanager
-    def _without_share(self, key: LocalKey) -> Iterator[None]:
-        """Lock `key` like `_working`, and raise NodeError `has_share` unless it is in the state NEW."""
-        with self._working(key):
+    def _lock_new_key(self, key: RoomKey) -> Iterator[None]:
+        """Lock `key` like `_lock_key`, and raise NodeError `has_share` unless it is in the state NEW."""
+        with self._lock_key(key):
             if self.keys.get(key.key_id).state != NEW:
                 raise NodeError(
                     "has_share", "this key has its share from an earlier ceremony, or waits for it"
                 )
             yield
 
-    def _join(self, key: LocalKey, join_params: Meeting, party_ids: Iterable[str]) -> Attendance:
-        party = self.keys.party(key)
-        return Attendance.join(join_params, party, domain=self.keys.domain, role=key.role, named=party_ids)
+    def _join(self, key: RoomKey, join_params: RoomJoinParams, party_ids: Iterable[str]) -> JoinedRoom:
+        party = self.keys.load_party(key)
+        return JoinedRoom.join(
+            join_params, party, domain=self.keys.domain, role=key.role, party_ids=party_ids
+        )
 
-    def _succeed(
-        self, key: LocalKey, room: Attendance, context: SessionContext, share: KeyShare, before: int = 0
-    ) -> LocalKey:
+    def _deal_successor(
+        self, key: RoomKey, room: JoinedRoom, context: SessionContext, share: KeyShare, first_round: int = 0
+    ) -> RoomKey:
         """Run a dealing that reshares `key`, and store the new share as a separate successor key."""
         # Otherwise a ceremony that nobody resumes would block the key forever (R24).
-        self.keys.drop_begun(key)
+        self.keys.delete_unbound_successors(key)
         successor = self.keys.create(key.role, key.owner, self._now(), source=key)
-        with self._working(successor):
-            return self._deal(successor, room, context, source=share.statement, share=share, before=before)
+        with self._lock_key(successor):
+            return self._deal(
+                successor, room, context, source=share.statement, share=share, first_round=first_round
+            )
 
     def _deal(
         self,
-        key: LocalKey,
-        room: Attendance,
+        key: RoomKey,
+        room: JoinedRoom,
         context: SessionContext,
         *,
         source: Statement | None = None,
         share: KeyShare | None = None,
         imported: tuple[bytes, ...] = (),
-        before: int = 0,
-    ) -> LocalKey:
+        first_round: int = 0,
+    ) -> RoomKey:
         """Run a dealing that gives `key` its share.
 
         On failure the ceremony is abandoned, unless this party has already signed `activated`.
         """
-        run = Run(self.keys, key)
+        run = DealingRun(self.keys, key)
         try:
             run.start(
-                room, context, self._now(), source=source, share=share, imported=imported, before=before
+                room,
+                context,
+                self._now(),
+                source=source,
+                share=share,
+                imported=imported,
+                first_round=first_round,
             )
             return run.finish()
         except CeremonyFailed as error:
             if run.key.state == BOUND:
-                self.keys.change(run.key, message=error.message)
+                self.keys.update(run.key, message=error.message)
                 message = f"key {run.key.key_id} waits for the others: {error.message}"
                 raise CeremonyFailed(error.code, message, error.blamed) from None
-            run.leave(error)
-            self._give_up(run.key)
+            run.send_abort(error)
+            self._abandon(run.key)
             raise
 
-    def _give_up(self, key: LocalKey) -> None:
+    def _abandon(self, key: RoomKey) -> None:
         """Delete what a failed ceremony has stored. The party must not have signed `activated` yet."""
         if key.source:
             self.keys.delete(key)
         else:
-            self.keys.change(key, state=NEW, room="", relay="", session=b"", share=b"", pairs=b"")
+            self.keys.update(key, state=NEW, room="", relay="", session=b"", share=b"", pairs=b"")

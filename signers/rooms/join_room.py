@@ -7,59 +7,67 @@ from dataclasses import dataclass
 from mpc.errors import MPCError, ProtocolAbort
 from signers.errors import NodeError
 from signers.rooms.errors import WRONG_ROSTER, CeremonyFailed
-from signers.rooms.party import Party
-from signers.rooms.relay_client import Relay, Visitor
-from signers.rooms.room_channel import Channel
-from signers.rooms.session_params import Terms
+from signers.rooms.party import RoomParty
+from signers.rooms.relay_client import Relay, RoomConnection
+from signers.rooms.room_channel import RoomChannel
+from signers.rooms.session_params import RoomSessionParams
 
 
 @dataclass(frozen=True)
-class Meeting:
+class RoomJoinParams:
     """The relay and room in which a ceremony runs.
 
-    `patience_s` is the timeout for the whole ceremony. `binding` is extra data that all parties must agree on
-    (see `Terms`).
+    `timeout_s` is the timeout for the whole ceremony. `binding` is extra data that all parties must agree on
+    (see `RoomSessionParams`).
     """
 
     relay: Relay
     room_id: str
-    patience_s: float = 60.0
+    timeout_s: float = 60.0
     binding: bytes = b""
 
 
-class Attendance:
+class JoinedRoom:
     """One party's connection to a full room, with the session parameters that all its parties share."""
 
-    def __init__(self, connection: Visitor, params: Terms) -> None:
-        self.visitor, self.terms = connection, params
+    def __init__(self, connection: RoomConnection, params: RoomSessionParams) -> None:
+        self.connection, self.params = connection, params
 
     @classmethod
     def join(
-        cls, join_params: Meeting, party: Party, *, domain: str, role: str, named: Iterable[str] | None = None
-    ) -> "Attendance":
+        cls,
+        join_params: RoomJoinParams,
+        party: RoomParty,
+        *,
+        domain: str,
+        role: str,
+        party_ids: Iterable[str] | None = None,
+    ) -> "JoinedRoom":
         """Join a room and wait until it is full.
 
         `party_ids` lists the expected parties, and may omit this party's own ID. Raises CeremonyFailed
-        `wrong_roster` if the room has different parties, or the errors of `Visitor.join`.
+        `wrong_roster` if the room has different parties, or the errors of `RoomConnection.join`.
         """
-        connection = Visitor(
-            join_params.relay, join_params.room_id, party, time.monotonic() + join_params.patience_s
+        connection = RoomConnection(
+            join_params.relay, join_params.room_id, party, time.monotonic() + join_params.timeout_s
         )
         roster = connection.join()
-        room = cls(connection, Terms(domain, role, join_params.room_id, roster, join_params.binding))
-        if named is not None and {*named, party.name} != set(roster):
+        room = cls(
+            connection, RoomSessionParams(domain, role, join_params.room_id, roster, join_params.binding)
+        )
+        if party_ids is not None and {*party_ids, party.name} != set(roster):
             error = CeremonyFailed(WRONG_ROSTER, "the parties in the room are not those that the call names")
             # The parties cannot agree on any session. An abort for a placeholder session shows the others
             # that this party disagrees.
-            room.channel(room.terms.digest("none/1"), "none/1").leave(0, error)
+            room.open_channel(room.params.digest("none/1"), "none/1").send_abort(0, error)
             raise error
         return room
 
-    def channel(self, session_id: bytes, protocol: str, first_round: int = 0) -> Channel:
-        return Channel(self.visitor, self.terms.roster, session_id, protocol, first_round)
+    def open_channel(self, session_id: bytes, protocol: str, first_round: int = 0) -> RoomChannel:
+        return RoomChannel(self.connection, self.params.roster, session_id, protocol, first_round)
 
 
-def told(error: Exception, party_id_at: Callable[[int], str]) -> CeremonyFailed:
+def to_ceremony_failure(error: Exception, party_id_at: Callable[[int], str]) -> CeremonyFailed:
     """Convert the error that ended a session into a CeremonyFailed for the caller and the other parties.
 
     `party_id_at` maps a participant's index in the session to its party ID. Unexpected errors are raised

@@ -8,36 +8,38 @@ from mpc.export import ExportContext, seal_shares
 from mpc.protocol import BROADCAST
 from mpc.xprv import ExtendedPrivateKey
 from signers.rooms.errors import WRONG_ROSTER, CeremonyFailed
-from signers.rooms.join_room import Attendance, Meeting, told
-from signers.rooms.key_store import Keys, LocalKey
+from signers.rooms.join_room import JoinedRoom, RoomJoinParams, to_ceremony_failure
+from signers.rooms.key_store import RoomKey, RoomKeyStore
 from wire.fields import WireError
-from wire.room import party_keys
+from wire.room import parse_party_id
 
 _PROTOCOL = "export/1"
 
 
-def export(keys: Keys, key: LocalKey, join_params: Meeting, recipient: str) -> tuple[ExtendedPrivateKey, ...]:
+def export_private_keys(
+    keys: RoomKeyStore, key: RoomKey, join_params: RoomJoinParams, recipient: str
+) -> tuple[ExtendedPrivateKey, ...]:
     """Run an export, and return the root private keys if this party's ID is `recipient`.
 
     All other parties get an empty tuple. The key is permanently marked as exported before anything is sent.
     Raises NodeError `no_share`, or CeremonyFailed.
     """
-    share, party = keys.share(key), keys.party(key)
+    share, party = keys.load_share(key), keys.load_party(key)
     try:
-        _, sealing_key = party_keys(recipient, "export_to")
+        _, sealing_key = parse_party_id(recipient, "export_to")
     except WireError as error:
         raise CeremonyFailed("bad_party_id", str(error)) from None
-    room = Attendance.join(join_params, party, domain=keys.domain, role=key.role)
-    roster = room.terms.roster
-    index_of = room.terms.holders(share.statement)
+    room = JoinedRoom.join(join_params, party, domain=keys.domain, role=key.role)
+    roster = room.params.roster
+    index_of = room.params.holder_indices(share.statement)
     if recipient not in roster:
         raise CeremonyFailed(WRONG_ROSTER, "the party that gets the key must be in the room")
     certificate_hash = share.statement.certificate_hash()
-    digest = room.terms.digest(encode_fields(_PROTOCOL, certificate_hash, recipient.encode()).hex())
+    digest = room.params.digest(encode_fields(_PROTOCOL, certificate_hash, recipient.encode()).hex())
     context = ExportContext(
         keys.domain, digest, certificate_hash, sealing_key, share.statement.context.curves
     )
-    channel = room.channel(digest, _PROTOCOL)
+    channel = room.open_channel(digest, _PROTOCOL)
     keys.mark_exported(key)
     try:
         sealed = seal_shares(context, share, secrets.token_bytes(32))
@@ -48,6 +50,6 @@ def export(keys: Keys, key: LocalKey, join_params: Meeting, recipient: str) -> t
         return party.open_export(context, share.statement, {**shares, share.index: sealed})
     except (CeremonyFailed, MPCError) as error:
         names = {index: name for name, index in index_of.items()}
-        failure = told(error, names.__getitem__)
-        channel.leave(0, failure)
+        failure = to_ceremony_failure(error, names.__getitem__)
+        channel.send_abort(0, failure)
         raise failure from None

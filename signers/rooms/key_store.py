@@ -8,10 +8,10 @@ from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from signers.errors import NodeError
-from signers.rooms.party import Party
+from signers.rooms.party import RoomParty
 from signers.store import bans
-from signers.store.database import Database
-from signers.store.encryption import DataKey, Place
+from signers.store.database import NodeDatabase
+from signers.store.encryption import AssociatedData, DataKey
 from signers.store.rows import insert, select
 
 # The states of a key:
@@ -25,7 +25,7 @@ UNKNOWN_KEY = "unknown_key"
 
 
 @dataclass(frozen=True)
-class LocalKey:
+class RoomKey:
     """One of this holder's keys: a row of the table `local_keys`.
 
     * `role` is the key's purpose, which is bound into its ceremonies.
@@ -59,18 +59,18 @@ class LocalKey:
     certificate: bytes = field(default=b"", repr=False)
 
 
-def unknown_key() -> NodeError:
+def unknown_key_error() -> NodeError:
     """Return the error for a missing key. A key that the caller may not see gets the same error."""
     return NodeError(UNKNOWN_KEY, "there is no such key")
 
 
-class Keys:
+class RoomKeyStore:
     """The stored keys of one `domain`. Keys of other domains are not visible through it (R2).
 
     `holder` is the ID of the node that owns the store. It is bound into all encrypted values.
     """
 
-    def __init__(self, database: Database, data_key: DataKey, *, domain: str, holder: str) -> None:
+    def __init__(self, database: NodeDatabase, data_key: DataKey, *, domain: str, holder: str) -> None:
         self.database, self.domain = database, domain
         self.bans = bans.Bans(database)
         self._data_key, self._holder = data_key, holder
@@ -81,16 +81,16 @@ class Keys:
         owner: str,
         now: int,
         *,
-        party: Party | None = None,
-        source: LocalKey | None = None,
-    ) -> LocalKey:
+        party: RoomParty | None = None,
+        source: RoomKey | None = None,
+    ) -> RoomKey:
         """Store and return a new key without a share.
 
         With `source`, the new key is a successor of that key and uses the same party. Otherwise it uses
         `party`, or a newly generated one. `now` is the Unix time in milliseconds.
         """
-        party = self.party(source) if source else party or Party.generate()
-        key = LocalKey(
+        party = self.load_party(source) if source else party or RoomParty.generate()
+        key = RoomKey(
             key_id=secrets.token_hex(16),
             domain=self.domain,
             role=role,
@@ -104,29 +104,29 @@ class Keys:
         self._insert(key)
         return key
 
-    def put_back(self, key: LocalKey, party: Party, share: KeyShare, certificate: Certificate) -> None:
+    def restore(self, key: RoomKey, party: RoomParty, share: KeyShare, certificate: Certificate) -> None:
         """Store a usable key from a backup, under its original key ID."""
         restored = replace(key, state=READY, certificate=certificate.encode())
         party_secret, secret = self.seal(key, "party", party.secret), self.seal(key, "share", share.encode())
         self._insert(replace(restored, party=party_secret, share=secret))
 
-    def _insert(self, key: LocalKey) -> None:
+    def _insert(self, key: RoomKey) -> None:
         insert(self.database, "local_keys", vars(key))
 
-    def get(self, key_id: str) -> LocalKey:
+    def get(self, key_id: str) -> RoomKey:
         """Return the key with this ID. Raises NodeError `unknown_key`."""
-        keys = self._where("key_id = ?", key_id)
+        keys = self._select("key_id = ?", key_id)
         if not keys:
-            raise unknown_key()
+            raise unknown_key_error()
         return keys[0]
 
-    def of(self, owner: str) -> list[LocalKey]:
-        return self._where("owner = ?", owner)
+    def owned_by(self, owner: str) -> list[RoomKey]:
+        return self._select("owner = ?", owner)
 
-    def all(self) -> list[LocalKey]:
-        return self._where("1 = ?", 1)
+    def all(self) -> list[RoomKey]:
+        return self._select("1 = ?", 1)
 
-    def with_root_key(self, root_key: bytes) -> list[LocalKey]:
+    def with_root_key(self, root_key: bytes) -> list[RoomKey]:
         """Return the usable keys that are shares of the public key `root_key`."""
         return [
             key
@@ -137,12 +137,15 @@ class Keys:
             )
         ]
 
-    def unfinished(self) -> list[LocalKey]:
+    def unfinished(self) -> list[RoomKey]:
         """Return the keys whose ceremony was interrupted or is waiting for other parties."""
-        return self._where("room <> ?", "")
+        return self._select("room <> ?", "")
 
-    def change(self, key: LocalKey, **changes: object) -> LocalKey:
-        """Update the given fields and return the key. Raises NodeError `unknown_key` if it was deleted."""
+    def update(self, key: RoomKey, **changes: object) -> RoomKey:
+        """Update the given fields and return the key.
+
+        Raises NodeError `unknown_key` if it was deleted.
+        """
         names = ", ".join(f"{name} = ?" for name in changes)
         # Only field names are interpolated. The values are bound as parameters.
         sql = f"UPDATE local_keys SET {names} WHERE domain = ? AND key_id = ?"  # noqa: S608
@@ -150,19 +153,19 @@ class Keys:
             raise NodeError(UNKNOWN_KEY, "the key was deleted meanwhile")
         return replace(key, **changes)  # type: ignore[arg-type] # the database would have refused other types
 
-    def mark_exported(self, key: LocalKey) -> None:
+    def mark_exported(self, key: RoomKey) -> None:
         """Mark all keys of this party as exported, since somebody may now know the private key (R19)."""
-        for party_key in self._where("party_id = ?", key.party_id):
-            self.change(party_key, exported=1)
+        for party_key in self._select("party_id = ?", key.party_id):
+            self.update(party_key, exported=1)
 
-    def delete(self, key: LocalKey) -> None:
+    def delete(self, key: RoomKey) -> None:
         """Permanently erase a key and all its encrypted data."""
         self.database.execute(
             "DELETE FROM local_keys WHERE domain = ? AND key_id = ?", (self.domain, key.key_id)
         )
         self.database.scrub()
 
-    def drop_begun(self, source: LocalKey) -> None:
+    def delete_unbound_successors(self, source: RoomKey) -> None:
         """Erase the successors of `source` that a crash left behind before they signed `activated` (R25)."""
         sql = "DELETE FROM local_keys WHERE domain = ? AND source = ? AND state IN (?, ?)"
         if self.database.execute(sql, (self.domain, source.key_id, NEW, RUNNING)):
@@ -170,48 +173,48 @@ class Keys:
 
     # Access to the encrypted fields.
 
-    def party(self, key: LocalKey) -> Party:
-        return Party(self.open(key, "party", key.party))
+    def load_party(self, key: RoomKey) -> RoomParty:
+        return RoomParty(self.open(key, "party", key.party))
 
-    def share(self, key: LocalKey) -> KeyShare:
+    def load_share(self, key: RoomKey) -> KeyShare:
         """Decrypt the share of a usable key, and check it against its certificate.
 
         Raises NodeError `no_share` or `bad_share_set`.
         """
         if key.state != READY:
             raise NodeError("no_share", "this key has no share that can be used")
-        share = self.stored_share(key)
+        share = self.load_unchecked_share(key)
         if Certificate.parse(key.certificate).statement != share.statement:
             raise NodeError("bad_share_set", "the stored certificate is not for the stored share")
         return share
 
-    def pairs(self, key: LocalKey) -> Pairs | None:
+    def load_pairs(self, key: RoomKey) -> Pairs | None:
         """Decrypt the pairwise OT state for ECDSA. Return None if there is none, as after a restore (R30)."""
         return Pairs.parse(self.open(key, "pairs", key.pairs)) if key.pairs else None
 
-    def stored_share(self, key: LocalKey) -> KeyShare:
+    def load_unchecked_share(self, key: RoomKey) -> KeyShare:
         """Decrypt the share of a key in any state. Raises NodeError `bad_share_set`."""
         try:
             return KeyShare.parse(self.open(key, "share", key.share))
         except MPCError as error:
             raise NodeError("bad_share_set", f"the stored share is not valid: {error}") from None
 
-    def activate(self, key: LocalKey, certificate: Certificate) -> LocalKey:
+    def activate(self, key: RoomKey, certificate: Certificate) -> RoomKey:
         """Make the stored share usable. The caller must have verified that `certificate` is for it (R25)."""
         encoded = certificate.encode()
-        return self.change(key, state=READY, certificate=encoded, room="", message="", session=b"")
+        return self.update(key, state=READY, certificate=encoded, room="", message="", session=b"")
 
-    def seal(self, key: LocalKey, kind: str, plaintext: bytes) -> bytes:
+    def seal(self, key: RoomKey, kind: str, plaintext: bytes) -> bytes:
         """Encrypt `plaintext` for the field `kind` of `key`."""
-        return self._data_key.seal(self._place(key, kind), plaintext)
+        return self._data_key.seal(self._associated_data(key, kind), plaintext)
 
-    def open(self, key: LocalKey, kind: str, sealed: bytes) -> bytes:
+    def open(self, key: RoomKey, kind: str, sealed: bytes) -> bytes:
         """Decrypt a value that `seal` produced. Raises NodeError (see `DataKey.open`)."""
-        return self._data_key.open(self._place(key, kind), sealed)
+        return self._data_key.open(self._associated_data(key, kind), sealed)
 
-    def _place(self, key: LocalKey, kind: str) -> Place:
-        return Place(kind, self._holder, domain=self.domain, group_id=key.key_id)
+    def _associated_data(self, key: RoomKey, kind: str) -> AssociatedData:
+        return AssociatedData(kind, self._holder, domain=self.domain, group_id=key.key_id)
 
-    def _where(self, condition: str, parameter: str | int) -> list[LocalKey]:
+    def _select(self, condition: str, parameter: str | int) -> list[RoomKey]:
         source = f"local_keys WHERE domain = ? AND {condition} ORDER BY created_at"
-        return select(self.database, LocalKey, source, self.domain, parameter)
+        return select(self.database, RoomKey, source, self.domain, parameter)

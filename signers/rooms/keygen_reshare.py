@@ -21,24 +21,24 @@ from mpc.protocol import Step
 from mpc.session import MAX_CONTEXT_BYTES, SessionContext, read_context
 from signers.errors import NodeError
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.join_room import Attendance, told
-from signers.rooms.key_store import BOUND, RUNNING, Keys, LocalKey
+from signers.rooms.join_room import JoinedRoom, to_ceremony_failure
+from signers.rooms.key_store import BOUND, RUNNING, RoomKey, RoomKeyStore
 from wire.envelope import MAX_ENVELOPE
 
 _MAX_STATE = (ROUND_ACTIVATED + 1) * 100 * (MAX_BODY + 4) + 2 * MAX_STATEMENT_BYTES
 
 
 @dataclass(frozen=True)
-class Session:
+class DealingCheckpoint:
     """The stored state from which a party resumes a dealing after a restart.
 
-    `before` is the number of room rounds that preceded the dealing. `state` is the serialized protocol state
-    machine. `envelopes` are the messages of the current round, which are resent unchanged.
+    `first_round` is the number of room rounds that preceded the dealing. `state` is the serialized protocol
+    state machine. `envelopes` are the messages of the current round, which are resent unchanged.
     """
 
     context: SessionContext
     source: Statement | None
-    before: int
+    first_round: int
     state: bytes = field(repr=False)
     envelopes: tuple[bytes, ...] = field(repr=False)
 
@@ -46,19 +46,19 @@ class Session:
         """Serialize the checkpoint. The result contains secrets, so the caller must encrypt it."""
         source = self.source.encode() if self.source else b""
         writer = Writer().u8(1, "version").variable(self.context.encode(), MAX_CONTEXT_BYTES, "context")
-        writer.variable(source, MAX_STATEMENT_BYTES, "source").u8(self.before)
+        writer.variable(source, MAX_STATEMENT_BYTES, "source").u8(self.first_round)
         writer.variable(self.state, _MAX_STATE, "state").u8(len(self.envelopes))
         for envelope in self.envelopes:
             writer.variable(envelope, MAX_ENVELOPE, "envelope")
         return writer.done()
 
     @classmethod
-    def parse(cls, data: bytes) -> "Session":
+    def parse(cls, data: bytes) -> "DealingCheckpoint":
         """Parse the output of `encode`. Raises EncodingError."""
         return parse_record(data, _MAX_STATE + MAX_CONTEXT_BYTES + MAX_STATEMENT_BYTES, cls._read)
 
     @classmethod
-    def _read(cls, reader: Reader) -> "Session":
+    def _read(cls, reader: Reader) -> "DealingCheckpoint":
         if reader.u8("version") != 1:
             raise EncodingError("session.version", "is not known")
         encoded = reader.variable(MAX_CONTEXT_BYTES, "context")
@@ -69,89 +69,89 @@ class Session:
         return cls(context, Statement.parse(source) if source else None, first_round, state, envelopes)
 
 
-class Run:
+class DealingRun:
     """One party's run of a dealing that gives `key` its share. Call `start` or `resume`, then `finish`."""
 
-    def __init__(self, keys: Keys, key: LocalKey) -> None:
+    def __init__(self, keys: RoomKeyStore, key: RoomKey) -> None:
         self.key = key
         self._keys = keys
 
     def start(
         self,
-        joined_room: Attendance,
+        joined_room: JoinedRoom,
         context: SessionContext,
         now: int,
         *,
         source: Statement | None,
         share: KeyShare | None,
         imported: tuple[bytes, ...],
-        before: int,
+        first_round: int,
     ) -> None:
         """Start the protocol and store its first checkpoint.
 
         `now` is the Unix time in milliseconds. `source` and `imported` are passed to `Dealing.start`. `share`
-        is this party's share of the source set, if it has one. `first_round` is the number of room rounds
-        that preceded the dealing. Raises CeremonyFailed.
+        is this party's share of the source set, if it has one. `find_early_round` is the number of room
+        rounds that preceded the dealing. Raises CeremonyFailed.
         """
-        party = joined_room.visitor.party
-        index = joined_room.terms.roster.index(party.name) + 1
+        party = joined_room.connection.party
+        index = joined_room.params.roster.index(party.name) + 1
         dealt = share if any(dealer.index == index for dealer in context.dealers) else None
-        self._channel = joined_room.channel(context.session_id(), context.protocol)
-        self._session, self._round = Session(context, source, before, b"", ()), before
-        with self._told():
+        self._channel = joined_room.open_channel(context.session_id(), context.protocol)
+        self._checkpoint, self._round = DealingCheckpoint(context, source, first_round, b"", ()), first_round
+        with self._convert_errors():
             self._machine, step = Dealing.start(
                 context, index, party.sign, source=source, share=dealt, imported=imported
             )
-            room = {"room": joined_room.terms.room_id, "relay": joined_room.visitor.relay.url}
-            self._write(step, state=RUNNING, started_at=now, **room)
+            room = {"room": joined_room.params.room_id, "relay": joined_room.connection.relay.url}
+            self._save_checkpoint(step, state=RUNNING, started_at=now, **room)
 
-    def resume(self, room: Attendance) -> None:
+    def resume(self, room: JoinedRoom) -> None:
         """Load the stored checkpoint of the key. Raises CeremonyFailed."""
-        with self._told():
-            self._session = Session.parse(self._keys.open(self.key, "session", self.key.session))
-            context, source = self._session.context, self._session.source
-            sign = room.visitor.party.sign
-            self._machine = Dealing.from_bytes(context, self._session.state, sign, source=source)
-            self._round = self._machine.round + self._session.before
-        self._channel = room.channel(context.session_id(), context.protocol)
+        with self._convert_errors():
+            self._checkpoint = DealingCheckpoint.parse(self._keys.open(self.key, "session", self.key.session))
+            context, source = self._checkpoint.context, self._checkpoint.source
+            sign = room.connection.party.sign
+            self._machine = Dealing.from_bytes(context, self._checkpoint.state, sign, source=source)
+            self._round = self._machine.round + self._checkpoint.first_round
+        self._channel = room.open_channel(context.session_id(), context.protocol)
 
-    def finish(self) -> LocalKey:
+    def finish(self) -> RoomKey:
         """Run the remaining rounds until there is a certificate, and return the key with its share.
 
         Raises CeremonyFailed. The attribute `key` then shows the state that the key has reached.
         """
-        with self._told():
+        with self._convert_errors():
             while True:
-                bodies = self._channel.exchange(self._round, self._session.envelopes)
+                bodies = self._channel.exchange(self._round, self._checkpoint.envelopes)
                 step = self._machine.receive(bodies)
                 if step.certificate is not None:
                     self.key = self._keys.activate(self.key, step.certificate)
                     return self.key
                 # Once this message is sent, other parties may hold the certificate (R25).
                 bound = self._machine.round == ROUND_ACTIVATED
-                self._write(step, state=BOUND if bound else RUNNING)
+                self._save_checkpoint(step, state=BOUND if bound else RUNNING)
 
-    def leave(self, reason: CeremonyFailed) -> None:
+    def send_abort(self, reason: CeremonyFailed) -> None:
         """Tell the other parties that this party has abandoned the dealing."""
-        self._channel.leave(self._round, reason)
+        self._channel.send_abort(self._round, reason)
 
     @contextmanager
-    def _told(self) -> Iterator[None]:
+    def _convert_errors(self) -> Iterator[None]:
         """Convert protocol and node errors to CeremonyFailed, which identifies parties by their IDs."""
         try:
             yield
         except (MPCError, NodeError) as error:
-            members = self._session.context.participants
-            raise told(error, lambda index: members[index - 1].node_id) from None
+            members = self._checkpoint.context.participants
+            raise to_ceremony_failure(error, lambda index: members[index - 1].node_id) from None
 
-    def _write(self, step: Step, **changes: str | int) -> None:
+    def _save_checkpoint(self, step: Step, **changes: str | int) -> None:
         """Store the state, the share and the outgoing envelopes atomically, before anything is sent."""
-        self._round = self._machine.round + self._session.before
+        self._round = self._machine.round + self._checkpoint.first_round
         envelopes = self._channel.seal(self._round, {message.to: message.body for message in step.outgoing})
-        self._session = replace(self._session, state=self._machine.to_bytes(), envelopes=envelopes)
-        sealed = {"session": self._keys.seal(self.key, "session", self._session.encode())}
+        self._checkpoint = replace(self._checkpoint, state=self._machine.to_bytes(), envelopes=envelopes)
+        sealed = {"session": self._keys.seal(self.key, "session", self._checkpoint.encode())}
         if step.pending is not None:
             sealed["share"] = self._keys.seal(self.key, "share", step.pending.encode())
         if step.pairs is not None:
             sealed["pairs"] = self._keys.seal(self.key, "pairs", step.pairs.finish().encode())
-        self.key = self._keys.change(self.key, **changes, **sealed)
+        self.key = self._keys.update(self.key, **changes, **sealed)

@@ -14,7 +14,7 @@ from wire.room import make_ticket, party_id
 SECRET_SIZE = 64
 
 
-class Party:
+class RoomParty:
     """A party with its private keys. `name` is its public party ID (see `wire.room.party_id`)."""
 
     def __init__(self, secret: bytes) -> None:
@@ -30,7 +30,7 @@ class Party:
         return f"Party({self.name})"
 
     @classmethod
-    def generate(cls) -> "Party":
+    def generate(cls) -> "RoomParty":
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:

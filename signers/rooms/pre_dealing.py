@@ -6,24 +6,24 @@ from mpc.certificate import Certificate, Statement
 from mpc.errors import MPCError
 from mpc.protocol import BROADCAST
 from signers.rooms.errors import DISAGREEMENT, WRONG_ROSTER, CeremonyFailed
-from signers.rooms.join_room import Attendance
+from signers.rooms.join_room import JoinedRoom
 from wire.fields import WireError
-from wire.room import party_keys
+from wire.room import parse_party_id
 
 _PROTOCOL = "introduction/1"
 
 
-def introduce(room: Attendance, certificate: bytes) -> dict[str, bytes]:
+def exchange_certificates(room: JoinedRoom, certificate: bytes) -> dict[str, bytes]:
     """Broadcast this party's certificate, and return the certificates of the other parties by ID.
 
     A party without a share passes b"". The exchange uses round 0 of the room. Raises CeremonyFailed.
     """
-    channel = room.channel(room.terms.digest(_PROTOCOL), _PROTOCOL)
+    channel = room.open_channel(room.params.digest(_PROTOCOL), _PROTOCOL)
     announced = channel.exchange(0, channel.seal(0, {BROADCAST: certificate}))
-    return {room.terms.roster[position - 1]: body for position, body in announced.items()}
+    return {room.params.roster[position - 1]: body for position, body in announced.items()}
 
 
-def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int) -> Statement:
+def verify_source_set(room: JoinedRoom, announced: Mapping[str, bytes], threshold: int) -> Statement:
     """Return the statement of the one share set that at least `threshold` of its holders announced.
 
     A new party's trust rests on the party IDs that its caller listed. This is enough, because t of those
@@ -40,7 +40,7 @@ def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int)
             members = {
                 member.node_id: member.verify_key for member in certificate.statement.context.participants
             }
-            if members.get(party_id) != party_keys(party_id)[0]:
+            if members.get(party_id) != parse_party_id(party_id)[0]:
                 raise WireError("certificate", "is not of a key that this party holds")
         except (MPCError, WireError) as error:
             raise CeremonyFailed(
@@ -51,7 +51,7 @@ def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int)
         raise CeremonyFailed(DISAGREEMENT, "the holders in the room must all show one and the same key")
     (certificate,) = certificates.values()
     context = certificate.statement.context
-    if (context.domain, context.role) != (room.terms.domain, room.terms.role):
+    if (context.domain, context.role) != (room.params.domain, room.params.role):
         raise CeremonyFailed("foreign_key", "the key belongs to another domain or scheme")
     if context.threshold != threshold or sum(map(bool, announced.values())) < threshold:
         raise CeremonyFailed(
@@ -60,15 +60,15 @@ def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int)
     return certificate.statement
 
 
-def find_dealer(room: Attendance, *, dealing: bool) -> str:
+def find_dealer(room: JoinedRoom, *, dealing: bool) -> str:
     """Return the ID of the only party that announces a key to import.
 
     `dealing` is true if this party has the key. Raises CeremonyFailed.
     """
-    announced = introduce(room, b"dealer" if dealing else b"")
+    announced = exchange_certificates(room, b"dealer" if dealing else b"")
     dealers = [party_id for party_id, body in announced.items() if body]
     if dealing:
-        dealers.append(room.visitor.party.name)
+        dealers.append(room.connection.party.name)
     if len(dealers) != 1:
         raise CeremonyFailed(WRONG_ROSTER, f"an import has one party with a key, not {len(dealers)}")
     return dealers[0]

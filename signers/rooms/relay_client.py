@@ -5,13 +5,13 @@ import time
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-from signers.coordinator.transport import BackOff, JsonClient, TransportError, read_answer
+from signers.coordinator.transport import BackOff, JsonClient, TransportError, parse_response
 from signers.rooms.errors import RELAY_CHEATS, TIMED_OUT, CeremonyFailed
-from signers.rooms.party import Party
-from signers.threads import start
+from signers.rooms.party import RoomParty
+from signers.threads import start_thread
 from wire.canonical_json import canonical_bytes
-from wire.fields import Fields
-from wire.room import MAX_PURPOSE, RoomCall, RoomNews
+from wire.fields import FieldReader
+from wire.room import MAX_PURPOSE, RoomRequest, RoomResponse
 
 T = TypeVar("T")
 
@@ -30,7 +30,7 @@ class Relay(Protocol):
     @property
     def url(self) -> str: ...
 
-    def visit(self, room_id: str, call: RoomCall) -> RoomNews:
+    def poll_room(self, room_id: str, request: RoomRequest) -> RoomResponse:
         """Send one request to a room, and return its parties and envelopes. Raises TransportError."""
 
 
@@ -50,50 +50,50 @@ class HttpRelay:
         """Create a room for `size` parties and return its ID. Raises TransportError."""
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
         response = self._client.post(ROOMS_PATH, canonical_bytes({"size": size}), headers, repeatable=False)
-        return read_answer(response, lambda value: Fields(value, "answer").identifier("room_id"))
+        return parse_response(response, lambda value: FieldReader(value, "answer").identifier("room_id"))
 
-    def purpose(self, room_id: str) -> str:
+    def fetch_purpose(self, room_id: str) -> str:
         """Return the stated purpose of a room, or "" if none was set. Raises TransportError."""
         response = self._client.post(f"{ROOMS_PATH}/{room_id}/purpose", b"{}", {})
-        return read_answer(
+        return parse_response(
             response,
-            lambda value: Fields(value, "answer").text("purpose", max_length=MAX_PURPOSE, empty=True),
+            lambda value: FieldReader(value, "answer").text("purpose", max_length=MAX_PURPOSE, empty=True),
         )
 
-    def visit(self, room_id: str, call: RoomCall) -> RoomNews:
-        content = canonical_bytes(call.to_json())
-        response = self._client.post(f"{ROOMS_PATH}/{room_id}", content, {}, call.wait_ms / 1000)
-        return read_answer(response, RoomNews.from_json)
+    def poll_room(self, room_id: str, request: RoomRequest) -> RoomResponse:
+        content = canonical_bytes(request.to_json())
+        response = self._client.post(f"{ROOMS_PATH}/{room_id}", content, {}, request.wait_ms / 1000)
+        return parse_response(response, RoomResponse.from_json)
 
 
-class Visitor:
+class RoomConnection:
     """One party's connection to one room. It times out at `deadline`, a `time.monotonic` value."""
 
-    def __init__(self, relay: Relay, room_id: str, party: Party, deadline: float) -> None:
+    def __init__(self, relay: Relay, room_id: str, party: RoomParty, deadline: float) -> None:
         self.room_id, self.party, self.relay, self._deadline = room_id, party, relay, deadline
         self._ticket = party.ticket(room_id)
 
     def join(self) -> tuple[str, ...]:
         """Wait until the room is full, and return the sorted party IDs. Raises CeremonyFailed."""
-        response = self.wait(
+        response = self.send_and_wait(
             -1, (), lambda response: len(response.parties) == response.size, "not all parties have joined"
         )
         if self.party.name not in response.parties:
             raise CeremonyFailed(RELAY_CHEATS, "the relay shows a full room without this party")
         return response.parties
 
-    def look(self, round: int) -> RoomNews:
+    def fetch_round(self, round: int) -> RoomResponse:
         """Return the envelopes of a round without waiting. Raises CeremonyFailed or TransportError."""
-        return self._visit(RoomCall(self.party.name, self._ticket, round), _GRACE_S)
+        return self._poll_with_timeout(RoomRequest(self.party.name, self._ticket, round), _GRACE_S)
 
-    def wait(
+    def send_and_wait(
         self,
         round: int,
         envelopes: tuple[bytes, ...],
-        is_complete: Callable[[RoomNews], bool],
+        is_complete: Callable[[RoomResponse], bool],
         missing: str,
         on_poll: Callable[[], None] | None = None,
-    ) -> RoomNews:
+    ) -> RoomResponse:
         """Submit `envelopes`, and poll until `is_complete` accepts the relay's response.
 
         `missing` describes what did not arrive, for the timeout message. If `on_poll` is given, polls are
@@ -105,12 +105,12 @@ class Visitor:
         back_off, last_error = BackOff(), ""
         max_wait_ms = _POLL_MS if on_poll is None else _SHORT_POLL_MS
         while (remaining_s := self._deadline - time.monotonic()) > 0:
-            request = RoomCall(
+            request = RoomRequest(
                 self.party.name, self._ticket, round, envelopes, min(max_wait_ms, int(remaining_s * 1000))
             )
             started = time.monotonic()
             try:
-                response = self._visit(request, remaining_s + _GRACE_S)
+                response = self._poll_with_timeout(request, remaining_s + _GRACE_S)
             except TransportError as error:
                 if 400 <= error.status < 500 and error.status != 429:
                     raise CeremonyFailed(error.reason or error.code, error.message) from None
@@ -129,18 +129,18 @@ class Visitor:
             time.sleep(min(back_off.next_pause(), max(0.0, self._deadline - time.monotonic())))
         raise CeremonyFailed(TIMED_OUT, f"{missing} in time{last_error}")
 
-    def _visit(self, request: RoomCall, limit_s: float) -> RoomNews:
+    def _poll_with_timeout(self, request: RoomRequest, limit_s: float) -> RoomResponse:
         """Send one request to the relay with a total time limit.
 
         Without the limit, a relay that trickles its response could block the party and its key forever (R15).
         """
         try:
-            return start(lambda: self.relay.visit(self.room_id, request)).result(limit_s)
+            return start_thread(lambda: self.relay.poll_room(self.room_id, request)).result(limit_s)
         except TimeoutError:
             raise CeremonyFailed(TIMED_OUT, "the relay did not finish its answer in time") from None
 
-    def say(self, envelope: bytes) -> None:
+    def send_best_effort(self, envelope: bytes) -> None:
         """Submit one envelope without waiting for other parties, and ignore any failure."""
-        request = RoomCall(self.party.name, self._ticket, -1, (envelope,), 0)
+        request = RoomRequest(self.party.name, self._ticket, -1, (envelope,), 0)
         with contextlib.suppress(TransportError, CeremonyFailed):
-            self._visit(request, _GRACE_S)
+            self._poll_with_timeout(request, _GRACE_S)

@@ -11,39 +11,39 @@ from mpc.encoding import encode_fields
 from mpc.errors import DecryptionFailed, InvalidPoint
 from mpc.protocol import BROADCAST
 from mpc.sealing import seal_for_all
-from signers.errors import SessionAbort, plain
+from signers.errors import SessionAbort, sanitize
 from signers.rooms.errors import DISAGREEMENT, PEER_LEFT, RELAY_CHEATS, CeremonyFailed
-from signers.rooms.relay_client import Visitor
-from signers.session_channel import Talk
+from signers.rooms.relay_client import RoomConnection
+from signers.session_channel import SessionChannel
 from wire.abort import Abort
 from wire.canonical_json import CanonicalError
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
 from wire.fields import WireError
-from wire.room import RoomNews, party_keys
+from wire.room import RoomResponse, parse_party_id
 
 
-class Channel(Talk):
+class RoomChannel(SessionChannel):
     """The signed and encrypted message exchange of one session in a room.
 
     `roster` lists all party IDs in sorted order. Envelopes identify a party by its position in the roster,
     starting at 1. The 32-byte `session_id` commits to everything that the parties must agree on.
-    `first_round` is the room round that carries round 0 of the session.
+    `find_early_round` is the room round that carries round 0 of the session.
     """
 
     def __init__(
         self,
-        connection: Visitor,
+        connection: RoomConnection,
         roster: tuple[str, ...],
         session_id: bytes,
         protocol: str,
         first_round: int = 0,
     ) -> None:
-        keys = {position: party_keys(name) for position, name in enumerate(roster, start=1)}
+        keys = {position: parse_party_id(name) for position, name in enumerate(roster, start=1)}
         signing = {position: key for position, (key, _) in keys.items()}
         super().__init__(
             session_id, protocol, signing, roster.index(connection.party.name) + 1, connection.party.sign
         )
-        self._visitor, self._roster, self._first_round = connection, roster, first_round
+        self._connection, self._roster, self._first_round = connection, roster, first_round
         self._encryption_keys = {position: key for position, (_, key) in keys.items()}
 
     def seal(self, round: int, bodies: Mapping[int, bytes]) -> tuple[bytes, ...]:
@@ -52,7 +52,7 @@ class Channel(Talk):
         `bodies` is keyed by the recipient's position, or by BROADCAST. Raises CeremonyFailed.
         """
         number = self._first_round + round
-        return tuple(self.say(number, to, body).encode() for to, body in bodies.items())
+        return tuple(self.sign_envelope(number, to, body).encode() for to, body in bodies.items())
 
     def exchange(
         self, round: int, envelopes: tuple[bytes, ...], on_poll: Callable[[], None] | None = None
@@ -68,54 +68,56 @@ class Channel(Talk):
         room_round = self._first_round + round
         peer_count = len(self._roster) - 1
 
-        def enough(response: RoomNews) -> bool:
+        def enough(response: RoomResponse) -> bool:
             received.clear()
             # Round messages are processed before aborts, so that a late abort cannot undo a complete round
             # (R25).
-            for envelope in sorted(map(_parse, response.envelopes), key=lambda parsed: parsed.type):
+            for envelope in sorted(map(_parse_envelope, response.envelopes), key=lambda parsed: parsed.type):
                 if envelope.type == ABORT and len(received) == peer_count:
                     break
-                self._check(envelope, room_round)
+                self._verify_envelope(envelope, room_round)
                 if envelope.type == ABORT:
-                    raise self._left(envelope)
+                    raise self._peer_left_error(envelope)
                 if received.setdefault(envelope.sender, envelope) != envelope:
                     raise self._blame(envelope.sender, "equivocation", "signed two messages for one slot")
             return len(received) == peer_count
 
-        self._visitor.wait(room_round, envelopes, enough, f"not all messages of round {round} came", on_poll)
-        return {position: self._read(envelope) for position, envelope in received.items()}
+        self._connection.send_and_wait(
+            room_round, envelopes, enough, f"not all messages of round {round} came", on_poll
+        )
+        return {position: self._decrypt_body(envelope) for position, envelope in received.items()}
 
-    def spoken(self) -> bool:
+    def has_peer_started(self) -> bool:
         """Return whether another party has already sent a first-round message of this session."""
-        for data in self._visitor.look(self._first_round).envelopes:
-            envelope = _parse(data)
-            if self.is_meant(envelope) and envelope.type == ROUND_MESSAGE:
-                self._check(envelope, self._first_round)
+        for data in self._connection.fetch_round(self._first_round).envelopes:
+            envelope = _parse_envelope(data)
+            if self.is_for_session(envelope) and envelope.type == ROUND_MESSAGE:
+                self._verify_envelope(envelope, self._first_round)
                 return True
         return False
 
-    def leave(self, round: int, reason: CeremonyFailed) -> None:
+    def send_abort(self, round: int, reason: CeremonyFailed) -> None:
         """Tell the other parties why this party leaves. Delivery is best effort."""
         blamed = self._roster.index(reason.blamed) + 1 if reason.blamed in self._roster else 0
-        abort = self.say_abort(self._first_round + round, SessionAbort(reason.code, reason.message, blamed))
-        self._visitor.say(abort.encode())
+        abort = self.sign_abort(self._first_round + round, SessionAbort(reason.code, reason.message, blamed))
+        self._connection.send_best_effort(abort.encode())
 
-    def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
-        recipients = [self._encryption_keys[position] for position in self._readers(self.index, to)]
+    def _encrypt_body(self, type: int, round: int, to: int, body: bytes) -> bytes:
+        recipients = [self._encryption_keys[position] for position in self._recipients(self.index, to)]
         try:
             return seal_for_all(
-                body, recipients, self._context(type, round, self.index, to), secrets.token_bytes
+                body, recipients, self._encryption_context(type, round, self.index, to), secrets.token_bytes
             )
         except InvalidPoint as error:
             raise CeremonyFailed("bad_party_id", str(error)) from None
 
-    def _check(self, envelope: Envelope, round: int) -> None:
+    def _verify_envelope(self, envelope: Envelope, round: int) -> None:
         """Raise CeremonyFailed unless a peer signed `envelope` for this party, session and round."""
         try:
             self.check_sender(envelope, BROADCAST, self.index)
         except SessionAbort as error:
             raise CeremonyFailed(RELAY_CHEATS, f"the relay shows a wrong message: {error.message}") from None
-        if not self.is_meant(envelope):
+        if not self.is_for_session(envelope):
             # Nobody is blamed. The callers may have passed different parameters, or the relay may be showing
             # different rosters or old messages.
             raise CeremonyFailed(
@@ -126,44 +128,44 @@ class Channel(Talk):
         if envelope.type == ROUND_MESSAGE and envelope.round != round:
             raise CeremonyFailed(RELAY_CHEATS, f"the relay shows a message of round {envelope.round}")
 
-    def _read(self, envelope: Envelope) -> bytes:
+    def _decrypt_body(self, envelope: Envelope) -> bytes:
         sender, to = envelope.sender, envelope.recipient
-        readers = self._readers(sender, to)
-        context = self._context(envelope.type, envelope.round, sender, to)
+        readers = self._recipients(sender, to)
+        context = self._encryption_context(envelope.type, envelope.round, sender, to)
         try:
             position = readers.index(self.index)
-            return self._visitor.party.unseal(envelope.body, position, len(readers), context)
+            return self._connection.party.unseal(envelope.body, position, len(readers), context)
         except DecryptionFailed as error:
             raise self._blame(sender, "bad_sealing", f"sent what does not open: {error}") from None
 
-    def _left(self, envelope: Envelope) -> CeremonyFailed:
+    def _peer_left_error(self, envelope: Envelope) -> CeremonyFailed:
         """Return the error for a peer's ABORT envelope."""
         try:
-            abort = Abort.parse(self._read(envelope))
+            abort = Abort.parse(self._decrypt_body(envelope))
         except (CanonicalError, WireError):
             return self._blame(envelope.sender, PEER_LEFT, "left without a reason")
         # The peer's reason is only a claim, so the party that it blames is not blamed here.
         name = self._roster[envelope.sender - 1]
-        return CeremonyFailed(PEER_LEFT, plain(f"{name} left: {abort.code}: {abort.message}"))
+        return CeremonyFailed(PEER_LEFT, sanitize(f"{name} left: {abort.code}: {abort.message}"))
 
     def _blame(self, position: int, code: str, fault: str) -> CeremonyFailed:
         """Return an error that blames the party at `position` in the roster."""
         name = self._roster[position - 1]
         return CeremonyFailed(code, f"{name} {fault}", name)
 
-    def _readers(self, sender: int, to: int) -> tuple[int, ...]:
+    def _recipients(self, sender: int, to: int) -> tuple[int, ...]:
         """Return the positions of the parties that can decrypt a message from `sender` to `to`."""
         if to != BROADCAST:
             return (to,)
         return tuple(position for position in range(1, len(self._roster) + 1) if position != sender)
 
-    def _context(self, type: int, round: int, sender: int, to: int) -> bytes:
+    def _encryption_context(self, type: int, round: int, sender: int, to: int) -> bytes:
         """Return the bytes that bind a ciphertext to its session, type, round, sender and recipient."""
         numbers = bytes([type, round, sender, to])
         return encode_fields("quorate/room-message/v1", self.session_id, numbers)
 
 
-def _parse(data: bytes) -> Envelope:
+def _parse_envelope(data: bytes) -> Envelope:
     try:
         return Envelope.parse(data)
     except EnvelopeError as error:

@@ -6,14 +6,14 @@ from mpc.certificate import Statement
 from mpc.encoding import tagged_hash
 from mpc.errors import InvalidParameters
 from mpc.session import IMPORT, KEYGEN, RESHARE, Dealer, Participant, SessionContext, pair_setup_for
-from mpc.signing import Item, SigningContext
+from mpc.signing import SigningContext, SigningItem
 from signers.rooms.errors import WRONG_ROSTER, CeremonyFailed
-from wire.room import party_keys
+from wire.room import parse_party_id
 from wire.room_session import session_digest
 
 
 @dataclass(frozen=True)
-class Terms:
+class RoomSessionParams:
     """The parameters to which every message of a room session is bound (R2, R20).
 
     `domain` and `role` are those of the key. For the other fields, see `wire.room_session`.
@@ -29,23 +29,25 @@ class Terms:
         """Return the 32-byte hash of these parameters and `protocol` (see `wire.room_session`)."""
         return session_digest(protocol=protocol, **vars(self))
 
-    def key_gen(self, threshold: int, curves: tuple[str, ...], *, allow_single: bool) -> SessionContext:
+    def key_gen_context(
+        self, threshold: int, curves: tuple[str, ...], *, allow_single: bool
+    ) -> SessionContext:
         """Return the context for a key generation. Raises CeremonyFailed `invalid_parameters`."""
-        return self._dealing(KEYGEN, threshold, curves, allow_single=allow_single)
+        return self._dealing_context(KEYGEN, threshold, curves, allow_single=allow_single)
 
-    def reshare(self, source: Statement, threshold: int, *, allow_single: bool) -> SessionContext:
+    def reshare_context(self, source: Statement, threshold: int, *, allow_single: bool) -> SessionContext:
         """Return the context for a reshare of `source` to everybody in the room.
 
         The dealers are the t present holders with the lowest share indices. Raises CeremonyFailed.
         """
-        holders = _indices(source)
+        holders = _share_indices(source)
         present = sorted(
             (holders[name], position) for position, name in enumerate(self.roster, 1) if name in holders
         )
         needed = source.context.threshold
         if len(present) < needed:
             raise CeremonyFailed(WRONG_ROSTER, f"{needed} holders of the key must be in the room")
-        return self._dealing(
+        return self._dealing_context(
             RESHARE,
             threshold,
             source.context.curves,
@@ -55,7 +57,7 @@ class Terms:
             allow_single=allow_single,
         )
 
-    def import_key(
+    def import_context(
         self, dealer: str, threshold: int, curves: tuple[str, ...], *, allow_single: bool
     ) -> SessionContext:
         """Return the context for an import in which the party `dealer` has the private keys.
@@ -63,23 +65,25 @@ class Terms:
         Raises CeremonyFailed.
         """
         dealers = (Dealer(self.roster.index(dealer) + 1, 0),)
-        return self._dealing(IMPORT, threshold, curves, dealers=dealers, allow_single=allow_single)
+        return self._dealing_context(IMPORT, threshold, curves, dealers=dealers, allow_single=allow_single)
 
-    def holders(self, statement: Statement) -> dict[str, int]:
+    def holder_indices(self, statement: Statement) -> dict[str, int]:
         """Return the share index of each party in the room, by party ID.
 
         Raises CeremonyFailed `wrong_roster` unless the room has at least t holders and nobody else.
         """
-        indices = _indices(statement)
+        indices = _share_indices(statement)
         if not set(self.roster) <= set(indices):
             raise CeremonyFailed(WRONG_ROSTER, "somebody in the room holds no share of this key's set")
         if len(self.roster) < statement.context.threshold:
             raise CeremonyFailed(WRONG_ROSTER, f"{statement.context.threshold} holders must be in the room")
         return {name: indices[name] for name in self.roster}
 
-    def sign(self, statement: Statement, protocol: str, items: tuple[Item, ...]) -> SigningContext:
+    def signing_context(
+        self, statement: Statement, protocol: str, items: tuple[SigningItem, ...]
+    ) -> SigningContext:
         """Return the context for a session in which everybody in the room signs. Raises CeremonyFailed."""
-        indices = sorted(self.holders(statement).values())
+        indices = sorted(self.holder_indices(statement).values())
         try:
             return SigningContext(
                 domain=self.domain,
@@ -93,7 +97,7 @@ class Terms:
         except InvalidParameters as error:
             raise CeremonyFailed(error.code, str(error)) from None
 
-    def _dealing(
+    def _dealing_context(
         self,
         protocol: str,
         threshold: int,
@@ -105,7 +109,7 @@ class Terms:
         allow_single: bool,
     ) -> SessionContext:
         members = tuple(
-            Participant(position, name, party_keys(name)[0])
+            Participant(position, name, parse_party_id(name)[0])
             for position, name in enumerate(self.roster, start=1)
         )
         try:
@@ -129,7 +133,7 @@ class Terms:
             raise CeremonyFailed(error.code, str(error)) from None
 
 
-def _indices(statement: Statement) -> dict[str, int]:
+def _share_indices(statement: Statement) -> dict[str, int]:
     """Return the share index of each holder of a share set, by party ID."""
     receivers = statement.context.participants[: statement.context.receivers]
     return {member.node_id: member.index for member in receivers}

@@ -10,17 +10,17 @@ from functools import lru_cache
 from typing import Any
 
 from mpc.certificate import Certificate
-from signers.errors import NodeError, Refusal
-from signers.store.database import Database, Row
+from signers.errors import NodeError, RefusalError
+from signers.store.database import NodeDatabase, Row
 from signers.store.encryption import DataKey
 from signers.store.freezes import Freezes
 from signers.store.held_keys import expected_keys
 from signers.store.pending_changes import PendingChanges
-from signers.store.pins import Words
-from signers.store.rows import insert, put
+from signers.store.pins import OperatorNote
+from signers.store.rows import insert, upsert
 from wire.intent import RECOVERY, RETIRED, Intent, RetiredSets
 from wire.record import Record, Time
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
 _MADE_HERE = "made with this node"
@@ -28,7 +28,7 @@ _MADE_HERE = "made with this node"
 _EVERY_EPOCH = 2**32 - 1
 # This is the prefix of a setting's name. Backups omit the setting, because the coordinator can show the
 # RoleChange again.
-_KEPT = "kept_as_signing_group:"
+_KEPT_GROUP_PREFIX = "kept_as_signing_group:"
 
 
 @dataclass(frozen=True)
@@ -38,9 +38,9 @@ class AnchorRecord(Record):
     `checked_how` and `pinned_by` are the operator's own notes. `pinned_at` is in Unix milliseconds.
     """
 
-    anchor: Anchor
-    checked_how: Words
-    pinned_by: Words
+    anchor: TrustAnchor
+    checked_how: OperatorNote
+    pinned_by: OperatorNote
     pinned_at: Time
 
     def mac(self, data_key: DataKey) -> bytes:
@@ -58,39 +58,44 @@ class NewestSet:
     certificate_hash: bytes
 
 
-class Anchors:
+class AnchorStore:
     """The tables of trust anchors, trusted certificates, retired share sets, revoked nodes and exported
     vaults.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         # These are the ids of the vaults that this process has updated since
         # `signers/workflow/policy_sync.py` last read them.
         self.changed: set[str] = set()
 
     def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:
-        """Return the anchor of a vault after verifying its MAC, or None. Raises Refusal anchor_tampered."""
+        """Return the anchor of a vault after verifying its MAC, or None.
+
+        Raises RefusalError anchor_tampered.
+        """
         rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", (vault_id,))  # noqa: S608
         if not rows:
             return None
-        record = _record(rows[0][:-1])
+        record = _record_from_row(rows[0][:-1])
         if record.mac(data_key) != rows[0][-1] or record.anchor.vault_id != vault_id:
-            raise Refusal("anchor_tampered", f"the anchor of vault {vault_id} was not written by this node")
+            raise RefusalError(
+                "anchor_tampered", f"the anchor of vault {vault_id} was not written by this node"
+            )
         return record
 
     def all(self) -> list[AnchorRecord]:
         """Return all anchors without verifying their MACs. Use them for display only."""
         rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
-        return [_record(row) for row in rows]
+        return [_record_from_row(row) for row in rows]
 
-    def unauthenticated(self, vault_id: str) -> Anchor | None:
+    def unauthenticated(self, vault_id: str) -> TrustAnchor | None:
         """Return the anchor of a vault without verifying its MAC. Use it for display only."""
         rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
-        return Anchor.parse(rows[0][0].encode()) if rows else None
+        return TrustAnchor.parse(rows[0][0].encode()) if rows else None
 
     def pin(
-        self, anchor: Anchor, *, checked_how: str, pinned_by: str, pinned_at: int, data_key: DataKey
+        self, anchor: TrustAnchor, *, checked_how: str, pinned_by: str, pinned_at: int, data_key: DataKey
     ) -> None:
         """Store an anchor that the operator has compared with another holder (R6). Raises NodeError
         anchor_known.
@@ -102,12 +107,14 @@ class Anchors:
             )
         self._write(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
 
-    def adopted(self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int) -> None:
+    def apply_final_certificate(
+        self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int
+    ) -> None:
         """Update the vault's records after a request has created its share set, in the caller's transaction.
 
         This trusts the verified final `certificate`, creates the anchor of a new vault, retires old sets,
         revokes replaced nodes, and changes the Main group after a Recovery. `now` is in Unix milliseconds.
-        Raises Refusal anchor_tampered.
+        Raises RefusalError anchor_tampered.
         """
         vault_id = intent.vault_id
         if intent.source is None and self.get(vault_id, data_key) is None:
@@ -125,30 +132,39 @@ class Anchors:
         """Apply a verified PolicyChange to the anchor, and lift the freezes that are older than it (R12)."""
         with self._database.transaction():
             Freezes(self._database).lift(intent.vault_id, intent.not_before)
-            PendingChanges(self._database).verified(intent)
-            self._change(intent, data_key, policy_hash=intent.new_policy_hash)
+            PendingChanges(self._database).clear_verified(intent)
+            self._update_anchor(intent, data_key, policy_hash=intent.new_policy_hash)
 
     def move_main(self, intent: Intent, data_key: DataKey) -> None:
         """Make the target group of a verified RoleChange or Recovery the Main group in the anchor (R16)."""
         with self._database.transaction():
             record = self.get(intent.vault_id, data_key)
             if record is not None and intent.original_main:
-                self.note_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
-            PendingChanges(self._database).verified(intent)
-            self._change(intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before)
+                self.record_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
+            PendingChanges(self._database).clear_verified(intent)
+            self._update_anchor(
+                intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before
+            )
 
-    def note_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
+    def record_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
         """Record what a RoleChange did to the old Main group. `outcome` is RETIRED or CONVERTED."""
         if outcome == RETIRED:
             self.retire_group(vault_id, group_id)
         else:
-            insert(self._database, "settings", {"name": _KEPT + group_id, "value": vault_id}, once=True)
+            insert(
+                self._database,
+                "settings",
+                {"name": _KEPT_GROUP_PREFIX + group_id, "value": vault_id},
+                once=True,
+            )
 
-    def was_kept(self, group_id: str) -> bool:
+    def was_kept_for_signing(self, group_id: str) -> bool:
         """Return whether a RoleChange kept this former Main group as a Signing group."""
-        return bool(self._database.rows("SELECT 1 FROM settings WHERE name = ?", (_KEPT + group_id,)))
+        return bool(
+            self._database.rows("SELECT 1 FROM settings WHERE name = ?", (_KEPT_GROUP_PREFIX + group_id,))
+        )
 
-    def _change(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
+    def _update_anchor(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
         record = self.get(intent.vault_id, data_key)
         if record is None:
             raise NodeError("no_anchor", f"this node does not know vault {intent.vault_id}")
@@ -157,7 +173,7 @@ class Anchors:
     def _write(self, record: AnchorRecord, data_key: DataKey) -> None:
         anchor = record.anchor
         row = vars(record) | {"anchor": anchor.encode().decode(), "mac": record.mac(data_key)}
-        put(self._database, "anchors", "vault_id", {"vault_id": anchor.vault_id, **row})
+        upsert(self._database, "anchors", "vault_id", {"vault_id": anchor.vault_id, **row})
         self.changed.add(anchor.vault_id)
 
     # Certified share sets
@@ -169,7 +185,7 @@ class Anchors:
         seen.
         """
         hash, encoded = certificate.hash(), certificate.encode()
-        stored = self._known(hash, data_key)
+        stored = self._load_certificate_row(hash, data_key)
         group_id = group_id or (stored[1] if stored else "")
         if stored == (vault_id, group_id, encoded):
             return
@@ -181,13 +197,16 @@ class Anchors:
             "certificate": encoded,
             "mac": _certificate_mac(data_key, vault_id, group_id, encoded),
         }
-        put(self._database, "certificates", "hash", row)
+        upsert(self._database, "certificates", "hash", row)
         self.changed.add(vault_id)
 
     def certificate(self, certificate_hash: bytes, data_key: DataKey) -> Certificate | None:
-        """Return a trusted certificate after verifying its MAC, or None. Raises Refusal anchor_tampered."""
-        known = self._known(certificate_hash, data_key)
-        return _parsed(known[2]) if known else None
+        """Return a trusted certificate after verifying its MAC, or None.
+
+        Raises RefusalError anchor_tampered.
+        """
+        known = self._load_certificate_row(certificate_hash, data_key)
+        return _parse_certificate(known[2]) if known else None
 
     def group_of(self, certificate_hash: bytes) -> str:
         """Return the id of the group whose share set a certificate describes, or "" if its roster was not
@@ -206,27 +225,29 @@ class Anchors:
     def newest_certificate(self, group_id: str) -> Certificate | None:
         """Return the certificate of the group's latest known share set, without verifying its MAC."""
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
-        return next((_parsed(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None)
+        return next(
+            (_parse_certificate(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None
+        )
 
     def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
         """Return whether the group's latest known set was retired without a successor."""
         newest = self.newest(group_id)
         return newest is not None and self.is_retired(vault_id, group_id, newest.epoch)
 
-    def trusted(self, data_key: DataKey) -> list[tuple[str, str, bytes]]:
+    def all_trusted(self, data_key: DataKey) -> list[tuple[str, str, bytes]]:
         """Return the vault id, group id and encoding of every trusted certificate, after verifying the MACs.
 
-        Raises Refusal anchor_tampered.
+        Raises RefusalError anchor_tampered.
         """
         rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
-        return [known for row in rows if (known := self._known(row[0], data_key)) is not None]
+        return [known for row in rows if (known := self._load_certificate_row(row[0], data_key)) is not None]
 
     def groups(self, vault_id: str) -> list[str]:
         """Return the ids of the vault's groups of which this node knows a certified set."""
         sql = "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''"
         return sorted(group_id for (group_id,) in self._database.rows(sql, (vault_id,)))
 
-    def sets(self, vault_id: str) -> list[tuple[bytes, str]]:
+    def certified_sets(self, vault_id: str) -> list[tuple[bytes, str]]:
         """Return the certificate hash and the group id, if known, of each certified set of the vault."""
         rows = self._database.rows("SELECT hash, group_id FROM certificates WHERE vault_id = ?", (vault_id,))
         return [(row[0], row[1]) for row in rows]
@@ -241,7 +262,9 @@ class Anchors:
         )
         return {node_id for certificate in sets if certificate for node_id in holders_of(certificate)}
 
-    def _known(self, certificate_hash: bytes, data_key: DataKey) -> tuple[str, str, bytes] | None:
+    def _load_certificate_row(
+        self, certificate_hash: bytes, data_key: DataKey
+    ) -> tuple[str, str, bytes] | None:
         """Return the vault id, group id and encoding of a trusted certificate after verifying its MAC, or
         None.
         """
@@ -253,7 +276,7 @@ class Anchors:
             return None
         vault_id, group_id, encoded, mac = rows[0]
         if _certificate_mac(data_key, vault_id, group_id, encoded) != mac:
-            raise Refusal(
+            raise RefusalError(
                 "anchor_tampered", f"certificate {certificate_hash.hex()} was not written by this node"
             )
         return vault_id, group_id, encoded
@@ -290,7 +313,9 @@ class Anchors:
         """
         for retired in sets:
             row = {"vault_id": vault_id, "group_id": retired.group_id, "epoch": retired.epoch}
-            put(self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch")
+            upsert(
+                self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch"
+            )
             self.changed.add(vault_id)
 
     def retire_group(self, vault_id: str, group_id: str) -> None:
@@ -314,21 +339,21 @@ def holders_of(certificate: Certificate) -> dict[str, bytes]:
     return {each.node_id: each.verify_key for each in context.participants[: context.receivers]}
 
 
-def moves_main(intent: Intent, anchor: Anchor) -> bool:
+def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:
     """Return whether the intent is a Recovery into another group, which then becomes the Main group (R26)."""
     return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
 
 
-def is_later(intent: Intent, anchor: Anchor) -> bool:
+def is_later(intent: Intent, anchor: TrustAnchor) -> bool:
     """Return whether the intent was requested after the last change of the Main group in the anchor (R16)."""
     return intent.not_before > anchor.main_since
 
 
-def first_anchor(intent: Intent, certificate: Certificate) -> Anchor:
+def first_anchor(intent: Intent, certificate: Certificate) -> TrustAnchor:
     """Return the initial trust anchor of a vault, from its KeyGen or Import and the verified final
     certificate.
     """
-    return Anchor(
+    return TrustAnchor(
         organisation_id=intent.organisation_id,
         vault_id=intent.vault_id,
         certificate_hash=certificate.hash(),
@@ -340,7 +365,7 @@ def first_anchor(intent: Intent, certificate: Certificate) -> Anchor:
 
 
 @lru_cache(maxsize=64)
-def _parsed(encoded: bytes) -> Certificate:
+def _parse_certificate(encoded: bytes) -> Certificate:
     """Parse a certificate. The result is cached, because all requests of a vault use the same ones."""
     return Certificate.parse(encoded)
 
@@ -349,6 +374,6 @@ def _certificate_mac(data_key: DataKey, vault_id: str, group_id: str, encoded: b
     return data_key.mac("quorate/trusted-certificate/v1", vault_id.encode(), group_id.encode(), encoded)
 
 
-def _record(row: Row) -> AnchorRecord:
+def _record_from_row(row: Row) -> AnchorRecord:
     _, anchor, checked_how, pinned_by, pinned_at = row
-    return AnchorRecord(Anchor.parse(anchor.encode()), checked_how, pinned_by, pinned_at)
+    return AnchorRecord(TrustAnchor.parse(anchor.encode()), checked_how, pinned_by, pinned_at)

@@ -2,13 +2,13 @@
 
 from dataclasses import astuple
 
-from chains.decoders.effects import NETWORK, Pay
+from chains.decoders.effects import NETWORK, PaymentEffect
 from mpc.encoding import tagged_hash
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.requests import RequestRecord
 from signers.store.rows import insert, select
 from wire.intent import MAX_LIFETIME_MS, Intent
-from wire.payloads import Reading
+from wire.payloads import DecodedPayload
 
 # An approval can be used for at most this long.
 RECENT_MS = MAX_LIFETIME_MS
@@ -17,7 +17,7 @@ RECENT_MS = MAX_LIFETIME_MS
 class ApprovedPayments:
     """The `approved_payments` table. All times are in Unix milliseconds."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, intent: Intent, now: int) -> None:
@@ -29,7 +29,7 @@ class ApprovedPayments:
             row = {"payment": key, "digest": intent.digest().hex(), "time": now}
             insert(self._database, "approved_payments", row, once=True)
 
-    def equal_to(self, intent: Intent, now: int, limit: int) -> list[RequestRecord]:
+    def find_equal(self, intent: Intent, now: int, limit: int) -> list[RequestRecord]:
         """Return other requests that pay the same amount of the same asset to the same recipient.
 
         Each payment of the intent contributes its `limit` most recently approved requests.
@@ -46,10 +46,10 @@ class ApprovedPayments:
 
 
 def _keys(intent: Intent) -> set[str]:
-    return {key for decoded in intent.readings for key in payment_keys(intent, decoded)}
+    return {key for decoded in intent.decoded_payloads for key in payment_keys(intent, decoded)}
 
 
-def payment_keys(intent: Intent, decoded: Reading) -> set[str]:
+def payment_keys(intent: Intent, decoded: DecodedPayload) -> set[str]:
     """Return a hash for each payment of a transaction. Fees differ between attempts, and are left out."""
     return {
         tagged_hash(
@@ -60,5 +60,5 @@ def payment_keys(intent: Intent, decoded: Reading) -> set[str]:
             ),
         ).hex()
         for effect in decoded.effects
-        if isinstance(effect, Pay) and effect.to != NETWORK
+        if isinstance(effect, PaymentEffect) and effect.to != NETWORK
     }

@@ -8,9 +8,9 @@ not change what the node signs.
 from collections.abc import Callable
 
 from signers.coordinator.responses import ShownCheckpoint
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
-from wire.audit_checkpoint import SEEN, Witness, judge
+from wire.audit_checkpoint import SEEN, WitnessStatement, compare_checkpoints
 from wire.canonical_json import canonical_bytes, parse_json
 
 # The node keeps this many countersigned checkpoints, which is one day at one a minute. The newest one covers
@@ -23,29 +23,29 @@ ALARMS = {
 }
 
 
-class AuditWords:
+class AuditStatements:
     """The `audit_words` table: this node's signed statements about the audit log, both countersignatures and
     alarms.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def newest(self) -> Witness | None:
+    def newest(self) -> WitnessStatement | None:
         """Return this node's countersignature of the newest checkpoint, or None."""
         rows = self._database.rows(
             "SELECT word FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT 1", (SEEN,)
         )
         return _parse(rows[0][0]) if rows else None
 
-    def alarms(self) -> list[Witness]:
+    def alarms(self) -> list[WitnessStatement]:
         """Return the first alarm of each kind that was raised since the last call of `forget`."""
         rows = self._database.rows(
             "SELECT word FROM audit_words WHERE verdict <> ? ORDER BY verdict", (SEEN,)
         )
         return [_parse(statement) for (statement,) in rows]
 
-    def add(self, statement: Witness) -> None:
+    def add(self, statement: WitnessStatement) -> None:
         """Store a signed statement, and delete all but the newest `MAX_KEPT` countersignatures."""
         text = canonical_bytes(statement.to_json()).decode()
         row = {"verdict": statement.verdict, "sequence": statement.checkpoint.sequence, "word": text}
@@ -64,9 +64,14 @@ class AuditWords:
         self._database.execute("DELETE FROM audit_words")
 
 
-def consider(
-    statements: AuditWords, shown: ShownCheckpoint, *, node_id: str, sign: Callable[[bytes], bytes], time: int
-) -> Witness | None:
+def witness_checkpoint(
+    statements: AuditStatements,
+    shown: ShownCheckpoint,
+    *,
+    node_id: str,
+    sign: Callable[[bytes], bytes],
+    time: int,
+) -> WitnessStatement | None:
     """Compare a checkpoint with the newest countersigned one, then sign and store a countersignature or an
     alarm.
 
@@ -76,12 +81,12 @@ def consider(
     seen = newest.checkpoint if newest else None
     if seen == shown.checkpoint:
         return None
-    verdict = judge(seen, shown.checkpoint, shown.digests) if seen else SEEN
+    verdict = compare_checkpoints(seen, shown.checkpoint, shown.digests) if seen else SEEN
     if seen and verdict == SEEN and seen.sequence == shown.checkpoint.sequence:
         return None  # The coordinator has signed the same rows again.
     if any(alarm.verdict == verdict for alarm in statements.alarms()):
         return None
-    statement = Witness(
+    statement = WitnessStatement(
         verdict=verdict,
         checkpoint=shown.checkpoint,
         earlier=None if verdict == SEEN else seen,
@@ -92,5 +97,5 @@ def consider(
     return statement
 
 
-def _parse(text: str) -> Witness:
-    return Witness.from_json(parse_json(text.encode()))
+def _parse(text: str) -> WitnessStatement:
+    return WitnessStatement.from_json(parse_json(text.encode()))

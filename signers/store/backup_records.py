@@ -3,14 +3,14 @@
 import json
 from collections.abc import Iterable
 
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from wire.canonical_json import Json
 from wire.node_api_limits import MAX_BACKED_UP
 
 BACKUP, DRILL = "backup", "drill"
 
 
-def note(store: Store, event: str, certificate_hashes: Iterable[str], time: int) -> None:
+def record_backup_event(store: NodeStore, event: str, certificate_hashes: Iterable[str], time: int) -> None:
     """Record a backup or a restore test: `event` is `BACKUP` or `DRILL`.
 
     `certificate_hashes` names the share sets in hex, and `time` is in Unix milliseconds.
@@ -19,7 +19,7 @@ def note(store: Store, event: str, certificate_hashes: Iterable[str], time: int)
     store.set_setting(f"last_{event}", json.dumps({"time": time, "sets": sets}))
 
 
-def known(store: Store) -> dict[str, Json]:
+def load_backup_status(store: NodeStore) -> dict[str, Json]:
     """Return the time and certificate hashes of the last backup and restore test, or null for each, for the
     coordinator.
     """

@@ -20,7 +20,9 @@ _EMPTY = bytes(_SLOT)
 
 
 class BanFile:
-    """The bans that are not in the database yet. `Database.alone` lets only one process write at a time."""
+    """The bans that are not in the database yet. `NodeDatabase.exclusive_transaction` lets only one process
+    write at a time.
+    """
 
     def __init__(self, folder: Path) -> None:
         self._path = folder / _NAME
@@ -40,19 +42,19 @@ class BanFile:
             raise NodeError(STORAGE_FAILED, f"{_NAME} cannot be written: {error.strerror}") from None
 
     def all(self) -> frozenset[Ban]:
-        return frozenset(_ban(slot) for slot in self._slots() if slot != _EMPTY)
+        return frozenset(_decode_slot(slot) for slot in self._slots() if slot != _EMPTY)
 
     def add(self, ban: Ban) -> bool:
         """Write a ban to a free slot. Return True once it is on the disk, or False if the write failed."""
         slots = self._slots()
-        taken = _slot(ban) in slots
-        return taken or (_EMPTY in slots and self._write(slots.index(_EMPTY), _slot(ban)))
+        taken = _encode_slot(ban) in slots
+        return taken or (_EMPTY in slots and self._write(slots.index(_EMPTY), _encode_slot(ban)))
 
     def drop(self, ban: Ban) -> None:
         """Free the slot of a ban that is now in the database."""
         slots = self._slots()
-        if _slot(ban) in slots:
-            self._write(slots.index(_slot(ban)), _EMPTY)
+        if _encode_slot(ban) in slots:
+            self._write(slots.index(_encode_slot(ban)), _EMPTY)
 
     def _slots(self) -> list[bytes]:
         data = self._path.read_bytes() if self._path.exists() else b""
@@ -71,11 +73,11 @@ class BanFile:
         return True
 
 
-def _slot(ban: Ban) -> bytes:
+def _encode_slot(ban: Ban) -> bytes:
     certificate_hash, peer = ban
     # The leading 1 makes a used slot differ from an empty one, whatever it holds.
     return (b"\x01" + peer.to_bytes(2, "big") + certificate_hash).ljust(_SLOT, b"\0")
 
 
-def _ban(slot: bytes) -> Ban:
+def _decode_slot(slot: bytes) -> Ban:
     return slot[3 : 3 + HASH_SIZE], int.from_bytes(slot[1:3], "big")

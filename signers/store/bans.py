@@ -7,7 +7,7 @@ from mpc.errors import BannedParticipant, ProtocolAbort
 from mpc.signing import SigningContext, SigningMachine, SigningStep
 from signers.errors import NodeError
 from signers.store.ban_file import BanFile
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 
 
@@ -18,7 +18,7 @@ class Bans:
     index in it.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         self._file = BanFile(database.folder)
 
@@ -31,7 +31,7 @@ class Bans:
         row = {"certificate_hash": certificate_hash, "peer": peer, "code": code, "time": now}
         insert(self._database, "bans", row, once=True)
 
-    def of(self, certificate_hash: bytes) -> frozenset[int]:
+    def banned_indices(self, certificate_hash: bytes) -> frozenset[int]:
         """Return the indices of the banned holders of a share set."""
         rows = self._database.rows("SELECT peer FROM bans WHERE certificate_hash = ?", (certificate_hash,))
         unwritten = {peer for banned_in, peer in self._file.all() if banned_in == certificate_hash}
@@ -44,7 +44,7 @@ class Bans:
         """
         if not context.paired:
             return
-        if banned := self.of(context.certificate_hash).intersection(context.indices):
+        if banned := self.banned_indices(context.certificate_hash).intersection(context.indices):
             detail = "once failed a check of the secrets shared with this node: a Refresh lifts the ban"
             raise ProtocolAbort(min(banned), "banned_peer", detail)
 
@@ -62,7 +62,7 @@ class Bans:
         self._file.prepare()
         failure: BannedParticipant | None = None
         try:
-            with self._database.alone():
+            with self._database.exclusive_transaction():
                 self.check(context)
                 try:
                     return machine.receive(bodies)

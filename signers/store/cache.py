@@ -3,15 +3,15 @@
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 
 T = TypeVar("T")
 
 
-class Kept(Generic[T]):
-    """A cache of at most `limit` values that stay valid until `Database.revision` changes."""
+class RevisionCache(Generic[T]):
+    """A cache of at most `limit` values that stay valid until `NodeDatabase.revision` changes."""
 
-    def __init__(self, database: Database, limit: int = 64) -> None:
+    def __init__(self, database: NodeDatabase, limit: int = 64) -> None:
         self._database = database
         self._limit = limit
         self._revision: object = None

@@ -6,64 +6,66 @@ must not be able to bring back an old card that lists a passkey which its holder
 
 from dataclasses import replace
 
-from signers.errors import NodeError, Refusal
-from signers.store.database import Database
-from signers.store.identity import Identity
-from signers.store.rows import put
+from signers.errors import NodeError, RefusalError
+from signers.store.database import NodeDatabase
+from signers.store.identity import NodeIdentity
+from signers.store.rows import upsert
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.holder_card import NODE, HolderCard
-from wire.passkey_credential import MAX_CREDENTIALS, Credential
+from wire.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 
 
 class SeenCards:
     """The `cards` table: the newest card of each peer that this node has seen in a checked roster."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def newest(self, node_id: str) -> HolderCard | None:
         rows = self._database.rows("SELECT card FROM cards WHERE node_id = ?", (node_id,))
         return HolderCard.from_json(parse_json(rows[0][0].encode())) if rows else None
 
-    def saw(self, card: HolderCard) -> None:
+    def remember(self, card: HolderCard) -> None:
         """Store the card if it is newer than the stored one."""
         text = canonical_bytes(card.to_json()).decode()
         row = {"node_id": card.node_id, "version": card.version, "card": text}
-        put(self._database, "cards", "node_id", row, where="cards.version < excluded.version")
+        upsert(self._database, "cards", "node_id", row, where="cards.version < excluded.version")
 
     def check(self, card: HolderCard) -> None:
         """Refuse a card that is older than the stored one, or that differs from it in the same version.
 
-        Raises Refusal: card_rolled_back, card_conflict.
+        Raises RefusalError: card_rolled_back, card_conflict.
         """
         known = self.newest(card.node_id)
         if known is None or known == card:
             return
         if card.version < known.version:
-            raise Refusal(
+            raise RefusalError(
                 "card_rolled_back",
                 f"the roster has version {card.version} of the card of {card.node_id}, and this node has seen"
                 f" version {known.version}",
             )
         if card.version == known.version:
-            raise Refusal("card_conflict", f"{card.node_id} has signed two cards of version {card.version}")
+            raise RefusalError(
+                "card_conflict", f"{card.node_id} has signed two cards of version {card.version}"
+            )
 
 
-def with_passkey(card: HolderCard, credential: Credential, identity: Identity) -> HolderCard:
+def with_passkey(card: HolderCard, credential: PasskeyCredential, identity: NodeIdentity) -> HolderCard:
     """Return the next signed version of the card, with the passkey added.
 
     Raises NodeError: passkey_known, too_many_passkeys.
     """
-    if card.credential(credential.id) is not None:
+    if card.find_credential(credential.id) is not None:
         raise NodeError("passkey_known", "this passkey is on the card already")
     if len(card.credentials) >= MAX_CREDENTIALS:
         raise NodeError(
             "too_many_passkeys", f"a card has at most {MAX_CREDENTIALS} passkeys: remove one first"
         )
-    return _signed(replace(card, credentials=(*card.credentials, credential)), identity)
+    return _sign_next_version(replace(card, credentials=(*card.credentials, credential)), identity)
 
 
-def without_passkey(card: HolderCard, fingerprint: str, identity: Identity) -> HolderCard:
+def without_passkey(card: HolderCard, fingerprint: str, identity: NodeIdentity) -> HolderCard:
     """Return the next signed version of the card, without the passkey whose hex fingerprint has this prefix.
 
     Raises NodeError: unknown_passkey, or last_passkey if the card's approval method needs a passkey.
@@ -78,10 +80,10 @@ def without_passkey(card: HolderCard, fingerprint: str, identity: Identity) -> H
     remaining = tuple(credential for credential in card.credentials if credential != matching[0])
     if card.needs_passkey and not remaining:
         raise NodeError("last_passkey", "the card's votes need a passkey: set the method to node first")
-    return _signed(replace(card, credentials=remaining), identity)
+    return _sign_next_version(replace(card, credentials=remaining), identity)
 
 
-def with_method(card: HolderCard, method: str, identity: Identity) -> HolderCard:
+def with_method(card: HolderCard, method: str, identity: NodeIdentity) -> HolderCard:
     """Return the next signed version of the card, with another approval method.
 
     Raises NodeError: no_passkey, method_unchanged.
@@ -90,9 +92,9 @@ def with_method(card: HolderCard, method: str, identity: Identity) -> HolderCard
         raise NodeError("method_unchanged", f"the method is {method} already")
     if method != NODE and not card.credentials:
         raise NodeError("no_passkey", "the card has no passkey yet: add one first")
-    return _signed(replace(card, method=method), identity)
+    return _sign_next_version(replace(card, method=method), identity)
 
 
-def _signed(card: HolderCard, identity: Identity) -> HolderCard:
+def _sign_next_version(card: HolderCard, identity: NodeIdentity) -> HolderCard:
     unsigned = replace(card, version=card.version + 1, signature=b"")
     return replace(unsigned, signature=identity.sign(unsigned.signed_bytes()))

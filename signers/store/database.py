@@ -24,9 +24,9 @@ Row = tuple[Any, ...]
 STORAGE_FAILED = "storage_failed"
 _WRITES = re.compile(r"\s*(?:INSERT\b.*?\bINTO|UPDATE|DELETE\s+FROM)\s+(\w+)", re.DOTALL)
 _READS = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)")
-# A write to these tables does not change `Database.revision`. They hold data about single requests and
+# A write to these tables does not change `NodeDatabase.revision`. They hold data about single requests and
 # sessions, or data from which no cached check is derived.
-_BESIDE = frozenset(
+_TABLES_WITHOUT_REVISION = frozenset(
     {
         "approved_payments",
         "audit_words",
@@ -55,7 +55,7 @@ _BESIDE = frozenset(
 NODE, API = "node", "api"
 
 
-class TakenOver(NodeError):
+class LockTakenOver(NodeError):
     """Another process took this process's lock while its database connection was down, so this process must
     exit.
     """
@@ -64,7 +64,7 @@ class TakenOver(NodeError):
         super().__init__("already_running", "another process took the node over while its database was away")
 
 
-class Database(Protocol):
+class NodeDatabase(Protocol):
     """The interface that the node's store needs from a database."""
 
     @property
@@ -84,7 +84,7 @@ class Database(Protocol):
         """
 
     @contextmanager
-    def alone(self) -> Iterator[None]:
+    def exclusive_transaction(self) -> Iterator[None]:
         """Run the block in a transaction that excludes other such transactions, in any process or thread."""
 
     def revision(self) -> object:
@@ -94,7 +94,7 @@ class Database(Protocol):
         """
 
     @contextmanager
-    def steady(self) -> Iterator[None]:
+    def cached_reads(self) -> Iterator[None]:
         """Allow reads in this block to be cached.
 
         Writes by other processes may become visible only after the block, or in the next transaction.
@@ -108,8 +108,8 @@ class Database(Protocol):
         has it.
         """
 
-    def hold(self) -> None:
-        """Make sure that this process still has its lock. Any thread may call this. Raises TakenOver."""
+    def ensure_lock(self) -> None:
+        """Make sure that this process still has its lock. Any thread may call this. Raises LockTakenOver."""
 
     def close(self) -> None: ...
 
@@ -127,11 +127,11 @@ class SqliteDatabase:
             self._connection.execute(f"PRAGMA {pragma}")
         self._lock_file: int | None = None
         self._changes = 0
-        self._answers = _Answers()
+        self._query_cache = _QueryCache()
         # This is SQLite's `data_version`, which changes with commits of other connections. It is None if it
         # must be read again.
         self._version: int | None = None
-        self._steady = False
+        self._caching = False
 
     @property
     def folder(self) -> Path:
@@ -139,27 +139,27 @@ class SqliteDatabase:
 
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
         with StorageErrors():
-            changed = self._connection.execute(_sqlite(sql), parameters).rowcount
+            changed = self._connection.execute(_to_sqlite(sql), parameters).rowcount
         # The count is -1 for a statement that changes no rows but may change the schema.
         if changed:
-            table = _written(sql)
-            self._changes += table not in _BESIDE
-            self._answers.forget(table)
+            table = _written_table(sql)
+            self._changes += table not in _TABLES_WITHOUT_REVISION
+            self._query_cache.invalidate(table)
         return changed
 
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
-        if not self._steady:
-            return self._asked(sql, parameters)
+        if not self._caching:
+            return self._query(sql, parameters)
         if self._version is None:
-            self._seen()
+            self._data_version()
         query = sql, tuple(parameters)
-        rows = self._answers.get(query)
+        rows = self._query_cache.get(query)
         if rows is None:
-            rows = self._asked(sql, parameters)
-            self._answers.keep(query, rows)
+            rows = self._query(sql, parameters)
+            self._query_cache.put(query, rows)
         return rows.copy()
 
-    def _asked(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
+    def _query(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
         with StorageErrors():
             return self._connection.execute(sql, parameters).fetchall()
 
@@ -171,17 +171,17 @@ class SqliteDatabase:
             # The CLI and the running node write to the same file. IMMEDIATE takes the write lock at the start
             # of the transaction.
             begin, end, undo = "BEGIN IMMEDIATE", "COMMIT", "ROLLBACK"
-        self._asked(begin)
-        before, self._steady = self._steady, True
+        self._query(begin)
+        before, self._caching = self._caching, True
         if not inner:
             self._version = None
         try:
             yield
-            self._asked(end)
+            self._query(end)
         except BaseException:
             # Cached rows and checks may depend on writes that are now rolled back.
             self._changes += 1
-            self._answers.clear()
+            self._query_cache.clear()
             # After a full disk, SQLite may already have rolled back.
             if self._connection.in_transaction:
                 self._connection.execute(undo)
@@ -189,32 +189,32 @@ class SqliteDatabase:
                     self._connection.execute(end)
             raise
         finally:
-            self._steady = before
+            self._caching = before
 
     # In SQLite every write transaction is exclusive.
-    alone = transaction
+    exclusive_transaction = transaction
 
     @contextmanager
-    def steady(self) -> Iterator[None]:
-        before, self._steady, self._version = self._steady, True, None
+    def cached_reads(self) -> Iterator[None]:
+        before, self._caching, self._version = self._caching, True, None
         try:
             yield
         finally:
-            self._steady = before
+            self._caching = before
 
     def revision(self) -> object:
-        return self._changes, self._seen()
+        return self._changes, self._data_version()
 
-    def _seen(self) -> int:
+    def _data_version(self) -> int:
         """Return SQLite's `data_version`, and clear the query cache if another connection has committed.
 
         While reads are cached, the version is read only once.
         """
-        if self._version is None or not self._steady:
-            version = int(self._asked("PRAGMA data_version")[0][0])
-            if version != self._answers.version:
-                self._answers.clear()
-                self._answers.version = version
+        if self._version is None or not self._caching:
+            version = int(self._query("PRAGMA data_version")[0][0])
+            if version != self._query_cache.version:
+                self._query_cache.clear()
+                self._query_cache.version = version
             self._version = version
         return self._version
 
@@ -234,7 +234,7 @@ class SqliteDatabase:
         self._lock_file = descriptor
         return True
 
-    def hold(self) -> None:
+    def ensure_lock(self) -> None:
         """Do nothing: the operating system keeps a file lock for as long as the process lives."""
 
     def close(self) -> None:
@@ -245,57 +245,57 @@ class SqliteDatabase:
 
 
 @lru_cache(maxsize=512)
-def _sqlite(sql: str) -> str:
+def _to_sqlite(sql: str) -> str:
     return sql.replace("SERIAL", "INTEGER")
 
 
 @lru_cache(maxsize=512)
-def _written(sql: str) -> str:
+def _written_table(sql: str) -> str:
     """Return the table that a statement writes to, or "" if it may be any table."""
     match = _WRITES.match(sql)
     return match[1] if match else ""
 
 
 @lru_cache(maxsize=512)
-def _read(sql: str) -> frozenset[str]:
+def _read_tables(sql: str) -> frozenset[str]:
     """Return the tables that a SELECT statement reads, or an empty set for any other statement."""
     return frozenset(_READS.findall(sql)) if sql.startswith("SELECT") else frozenset()
 
 
-class _Answers:
+class _QueryCache:
     """A cache of query results, each valid until one of its tables is written to.
 
     Every step of a request reads the same rows. `version` is the SQLite `data_version` for which the cache is
     valid.
     """
 
-    _MOST = 256
+    _MAX_ENTRIES = 256
 
     def __init__(self) -> None:
         self.version = 0
-        self._found: dict[Hashable, list[Row]] = {}
+        self._rows: dict[Hashable, list[Row]] = {}
         self._by_table: defaultdict[str, set[Hashable]] = defaultdict(set)
 
     def get(self, query: Hashable) -> list[Row] | None:
-        return self._found.get(query)
+        return self._rows.get(query)
 
-    def keep(self, query: tuple[str, Hashable], rows: list[Row]) -> None:
-        if tables := _read(query[0]):
-            if len(self._found) >= self._MOST:
+    def put(self, query: tuple[str, Hashable], rows: list[Row]) -> None:
+        if tables := _read_tables(query[0]):
+            if len(self._rows) >= self._MAX_ENTRIES:
                 self.clear()
-            self._found[query] = rows
+            self._rows[query] = rows
             for table in tables:
                 self._by_table[table].add(query)
 
-    def forget(self, table: str) -> None:
+    def invalidate(self, table: str) -> None:
         """Drop the results that were read from `table`, or all results if `table` is ""."""
         if not table:
             self.clear()
         for query in self._by_table.pop(table, ()):
-            self._found.pop(query, None)
+            self._rows.pop(query, None)
 
     def clear(self) -> None:
-        self._found.clear()
+        self._rows.clear()
         self._by_table.clear()
 
 
@@ -317,59 +317,59 @@ class StorageErrors:
             raise NodeError(STORAGE_FAILED, f"the node's database cannot be written: {error}") from None
 
 
-class PerThread:
+class PerThreadDatabase:
     """A database for several threads, each of which gets its own connection.
 
     `connect` opens a connection, which is closed when its thread has ended.
     """
 
-    def __init__(self, connect: Callable[[], Database]) -> None:
+    def __init__(self, connect: Callable[[], NodeDatabase]) -> None:
         self._connect = connect
         self._local = threading.local()
 
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
-        return self._own().execute(sql, parameters)
+        return self._thread_database().execute(sql, parameters)
 
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
-        return self._own().rows(sql, parameters)
+        return self._thread_database().rows(sql, parameters)
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        with self._own().transaction():
+        with self._thread_database().transaction():
             yield
 
     @contextmanager
-    def alone(self) -> Iterator[None]:
-        with self._own().alone():
+    def exclusive_transaction(self) -> Iterator[None]:
+        with self._thread_database().exclusive_transaction():
             yield
 
     @property
     def folder(self) -> Path:
-        return self._own().folder
+        return self._thread_database().folder
 
     @contextmanager
-    def steady(self) -> Iterator[None]:
-        with self._own().steady():
+    def cached_reads(self) -> Iterator[None]:
+        with self._thread_database().cached_reads():
             yield
 
     def revision(self) -> object:
         return None  # Each connection has its own counter, so their values cannot be compared.
 
     def scrub(self) -> bool:
-        return self._own().scrub()
+        return self._thread_database().scrub()
 
     def lock(self, role: str = NODE) -> bool:
-        return self._own().lock(role)
+        return self._thread_database().lock(role)
 
-    def hold(self) -> None:
-        self._own().hold()
+    def ensure_lock(self) -> None:
+        self._thread_database().ensure_lock()
 
     def close(self) -> None:
         if (database := self._local.__dict__.pop("database", None)) is not None:
             database.close()
 
-    def _own(self) -> Database:
-        database: Database | None = getattr(self._local, "database", None)
+    def _thread_database(self) -> NodeDatabase:
+        database: NodeDatabase | None = getattr(self._local, "database", None)
         if database is None:
             database = self._local.database = self._connect()
         return database
@@ -378,13 +378,13 @@ class PerThread:
 DATABASE_FILE = "node.sqlite3"
 
 
-def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | None = None) -> Database:
+def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | None = None) -> NodeDatabase:
     """Open the Postgres database at `url`, or DIR/node.sqlite3 if `url` is empty.
 
-    For an additional connection, `hold` is the `Database.hold` method of the connection that has the
-    process's lock. Raises NodeError state_not_private if other users can enter the folder.
+    For an additional connection, `hold` is the `NodeDatabase.ensure_lock` method of the connection that has
+    the process's lock. Raises NodeError state_not_private if other users can enter the folder.
     """
-    private_folder(state_dir)
+    ensure_private_folder(state_dir)
     if not url:
         return SqliteDatabase(state_dir / DATABASE_FILE)
     if not url.startswith(("postgres://", "postgresql://")):
@@ -399,7 +399,7 @@ def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | Non
     return open_postgres(url, state_dir, hold)
 
 
-def private_folder(folder: Path) -> None:
+def ensure_private_folder(folder: Path) -> None:
     """Create `folder` with mode 700. Raises NodeError state_not_private if other users can enter it."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     if stat.S_IMODE(folder.stat().st_mode) & 0o077:

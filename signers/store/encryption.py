@@ -21,8 +21,8 @@ from nacl.utils import random
 from mpc.encoding import Reader, Writer, tagged_hash
 from mpc.errors import EncodingError
 from signers.errors import NodeError
-from signers.input_files import read_private, text_of
-from wire.user_input import TypedError, password_forms, read_text
+from signers.input_files import decode_text, read_private_file
+from wire.user_input import UserInputError, password_forms, read_text
 
 MIN_PASSWORD_LENGTH = 12
 KEY_SIZE = 32
@@ -43,7 +43,7 @@ class KdfCost:
 
 
 @dataclass(frozen=True)
-class Secret:
+class UnlockSecret:
     """The password or key with which the operator unlocks the node. `kind` is `PASSWORD` or `KEY_FILE`.
 
     `earlier` holds the encodings that older releases used for the same password, to decrypt what they sealed.
@@ -62,7 +62,7 @@ class Secret:
 
 
 @dataclass(frozen=True)
-class Place:
+class AssociatedData:
     """The associated data of a sealed record, which binds it to its purpose, node, vault, group and session.
 
     `kind` names the content, for example identity, session, share, pairs or pending pairs. Fields that do not
@@ -84,7 +84,7 @@ class Place:
         return writer.u64(self.epoch).done()
 
     @classmethod
-    def read(cls, reader: Reader) -> "Place":
+    def read(cls, reader: Reader) -> "AssociatedData":
         if reader.u8("version") != _VERSION:
             raise EncodingError("version", "is not known")
         kind, domain, vault_id, group_id, node_id, session_id = (reader.text(128) for _ in range(6))
@@ -102,14 +102,14 @@ class DataKey:
     def __repr__(self) -> str:
         return "DataKey(...)"
 
-    def seal(self, place: Place, plaintext: bytes) -> bytes:
+    def seal(self, place: AssociatedData, plaintext: bytes) -> bytes:
         """Encrypt `plaintext` with `place` as associated data, and with a fresh random nonce of 192 bits."""
         header = place.encode()
         nonce = random(_NONCE_SIZE)
         sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(plaintext, header, nonce, self._key)
         return Writer().variable(header, 1024).fixed(nonce, _NONCE_SIZE).variable(sealed, _MAX_SEALED).done()
 
-    def open(self, place: Place, record: bytes) -> bytes:
+    def open(self, place: AssociatedData, record: bytes) -> bytes:
         """Decrypt a record that was sealed with `place` as associated data.
 
         Raises NodeError: sealed_malformed, sealed_for_another_<part> (kind, domain, vault_id, group_id,
@@ -122,7 +122,7 @@ class DataKey:
             sealed = reader.variable(_MAX_SEALED)
             reader.end()
             header_reader = Reader(header, 1024)
-            stored = Place.read(header_reader)
+            stored = AssociatedData.read(header_reader)
             header_reader.end()
         except EncodingError:
             raise NodeError("sealed_malformed", f"the stored {place.kind} is not a sealed record") from None
@@ -159,36 +159,38 @@ class Keyring:
     sealed_key: bytes
 
     @classmethod
-    def create(cls, secret: Secret, data_key: bytes | None = None, cost: KdfCost | None = None) -> "Keyring":
+    def create(
+        cls, secret: UnlockSecret, data_key: bytes | None = None, cost: KdfCost | None = None
+    ) -> "Keyring":
         """Encrypt `data_key` (32 bytes), or a new random key if it is None, under `secret`."""
         cost = cost or KdfCost()
         salt = random(argon2id.SALTBYTES)
-        key = _derive(secret.kind, secret.value, salt, cost)
+        key = _derive_key(secret.kind, secret.value, salt, cost)
         nonce = random(_NONCE_SIZE)
         sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(
             data_key or random(KEY_SIZE), _keyring_header(secret.kind, cost, salt), nonce, key
         )
         return cls(secret.kind, cost, salt, _check_value(key), nonce, sealed)
 
-    def unlock(self, secret: Secret) -> DataKey:
+    def unlock(self, secret: UnlockSecret) -> DataKey:
         """Decrypt and return the data key.
 
         Raises NodeError: wrong_secret_kind, wrong_password, wrong_key_file, keyring_corrupt.
         """
         return DataKey(self._open(secret))
 
-    def reseal(self, old: Secret, new: Secret, cost: KdfCost | None = None) -> "Keyring":
+    def reseal(self, old: UnlockSecret, new: UnlockSecret, cost: KdfCost | None = None) -> "Keyring":
         """Return a keyring with the same data key under a new secret. Nothing else needs to be encrypted
         again.
         """
         return Keyring.create(new, self._open(old), cost)
 
-    def _open(self, secret: Secret) -> bytes:
+    def _open(self, secret: UnlockSecret) -> bytes:
         if secret.kind != self.kind:
             raise NodeError(
                 "wrong_secret_kind", f"this node is unlocked with a {self.kind}, not a {secret.kind}"
             )
-        keys = (_derive(self.kind, value, self.salt, self.cost) for value in secret.values)
+        keys = (_derive_key(self.kind, value, self.salt, self.cost) for value in secret.values)
         key = next((key for key in keys if sodium.sodium_memcmp(_check_value(key), self.check)), None)
         if key is None:
             code = "wrong_password" if self.kind == PASSWORD else "wrong_key_file"
@@ -203,53 +205,53 @@ class Keyring:
             ) from None
 
 
-def password(text: str, *, new: bool = False) -> Secret:
+def parse_password(text: str, *, new: bool = False) -> UnlockSecret:
     """Normalise a typed password, and return it as a secret. `new` is true if it will be used to encrypt.
 
     Raises NodeError: password_too_short below 12 characters, bad_password.
     """
     try:
         forms = password_forms(text, of_files=True)
-    except TypedError as error:
+    except UserInputError as error:
         raise NodeError("bad_password", f"the password {error}") from None
     # 0.1.0 also counted surrounding spaces, and counted an accented character as two.
     counted = forms[0] if new else unicodedata.normalize("NFD", text)
     if len(counted) < MIN_PASSWORD_LENGTH:
         raise NodeError("password_too_short", f"a password has at least {MIN_PASSWORD_LENGTH} characters")
     value, *earlier = (form.encode() for form in forms)
-    return Secret(PASSWORD, value, tuple(earlier))
+    return UnlockSecret(PASSWORD, value, tuple(earlier))
 
 
-def read_password_file(path: Path, *, new: bool = False) -> Secret:
+def read_password_file(path: Path, *, new: bool = False) -> UnlockSecret:
     """Read a password from the first line of a file that only its owner can read.
 
     If `new` is true, the password will be used to encrypt. It must then be valid UTF-8, or nobody could type
     it. Raises NodeError bad_encoding.
     """
-    data = read_private(path)
+    data = read_private_file(path)
     try:
-        text = text_of(next(iter(data.lstrip(b"\r\n").splitlines()), b""), path.name)
+        text = decode_text(next(iter(data.lstrip(b"\r\n").splitlines()), b""), path.name)
     except NodeError as error:
         if new:
             raise
         # 0.1.0 read such a file in this way, and what it encrypted must still open.
         old = data.decode("utf-8", errors="replace").splitlines()[0]
-        return Secret(PASSWORD, old.encode(), doubt=f"; {error.message}")
-    return password(text, new=new)
+        return UnlockSecret(PASSWORD, old.encode(), doubt=f"; {error.message}")
+    return parse_password(text, new=new)
 
 
-def read_key_file(path: Path) -> Secret:
+def read_key_file(path: Path) -> UnlockSecret:
     """Read a key of 32 bytes in hex from a file. Raises NodeError: file_unreadable, file_not_private,
     bad_key_file.
     """
-    data = read_private(path)
-    text_of(data, path.name)
+    data = read_private_file(path)
+    decode_text(data, path.name)
     if (key := parse_key(data)) is None:
         raise NodeError("bad_key_file", f"{path.name} does not hold 32 bytes in hex")
     return key
 
 
-def parse_key(text: bytes) -> Secret | None:
+def parse_key(text: bytes) -> UnlockSecret | None:
     """Parse the content of a key file or the output of a key command. Return None unless it is 32 bytes in
     hex.
     """
@@ -257,28 +259,28 @@ def parse_key(text: bytes) -> Secret | None:
         value = bytes.fromhex(read_text(text))
     except ValueError:
         return None
-    return Secret(KEY_FILE, value) if len(value) == KEY_SIZE else None
+    return UnlockSecret(KEY_FILE, value) if len(value) == KEY_SIZE else None
 
 
-def make_key_file(path: Path) -> Secret:
+def make_key_file(path: Path) -> UnlockSecret:
     """Create a key file with mode 600, and return its key. An existing file is read and never overwritten."""
     try:
-        write_private(path, random(KEY_SIZE).hex())
+        write_private_text(path, random(KEY_SIZE).hex())
     except NodeError:
         if not path.exists():
             raise
     return read_key_file(path)
 
 
-def write_private(path: Path, text: str) -> None:
+def write_private_text(path: Path, text: str) -> None:
     """Write a line of text to a new file that only its owner can read.
 
     Raises NodeError file_unwritable, also if the file exists.
     """
-    write_new(path, f"{text}\n".encode())
+    write_new_private_file(path, f"{text}\n".encode())
 
 
-def write_new(path: Path, data: bytes) -> None:
+def write_new_private_file(path: Path, data: bytes) -> None:
     """Create a file with mode 600 atomically and durably.
 
     Raises NodeError file_unwritable, also if the file exists, because that may be the only good copy.
@@ -316,7 +318,7 @@ def _rename_to_new(source: Path, path: Path) -> None:
         source.replace(path)
 
 
-def _derive(kind: str, value: bytes, salt: bytes, cost: KdfCost) -> bytes:
+def _derive_key(kind: str, value: bytes, salt: bytes, cost: KdfCost) -> bytes:
     """Derive the key that encrypts the data key: with BLAKE2b from a key file, or with Argon2id from a
     password.
     """

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 from wire.envelope import Envelope
 
@@ -30,13 +30,13 @@ class EvidencePair:
     second: bytes = field(repr=False)
 
 
-class Evidence:
+class EvidenceStore:
     """The `evidence` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def keep(self, session_id: str, kind: str, first: Envelope, second: Envelope) -> None:
+    def add(self, session_id: str, kind: str, first: Envelope, second: Envelope) -> None:
         """Store a pair of envelopes. Only the first pair for each kind, round and sender is kept, as more
         prove nothing new.
         """

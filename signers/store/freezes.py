@@ -1,9 +1,9 @@
 """The vault freezes (`wire/freeze.py`) that this node has received."""
 
-from signers.store.database import Database
-from signers.store.rows import put
+from signers.store.database import NodeDatabase
+from signers.store.rows import upsert
 from wire.canonical_json import canonical_bytes, parse_json
-from wire.freeze import Freeze
+from wire.freeze import SignedFreeze
 
 
 class Freezes:
@@ -12,10 +12,10 @@ class Freezes:
     A lifted freeze stays in the table, so that a replay of it cannot freeze the vault again.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def keep(self, freeze: Freeze) -> bool:
+    def add(self, freeze: SignedFreeze) -> bool:
         """Store a freeze and return True, if it is newer than this holder's last freeze of the vault."""
         row = {
             "vault_id": freeze.vault_id,
@@ -24,13 +24,16 @@ class Freezes:
             "word": canonical_bytes(freeze.to_json()).decode(),
             "lifted": 0,
         }
-        return put(self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time")
+        return upsert(
+            self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time"
+        )
 
-    def standing(self, vault_id: str) -> list[Freeze]:
+    def active(self, vault_id: str) -> list[SignedFreeze]:
         """Return the freezes of the vault that have not been lifted, oldest first."""
         sql = "SELECT word FROM freezes WHERE vault_id = ? AND lifted = 0 ORDER BY time"
         return [
-            Freeze.from_json(parse_json(row[0].encode())) for row in self._database.rows(sql, (vault_id,))
+            SignedFreeze.from_json(parse_json(row[0].encode()))
+            for row in self._database.rows(sql, (vault_id,))
         ]
 
     def lift(self, vault_id: str, requested_at: int) -> None:

@@ -7,12 +7,12 @@ from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.errors import NodeError
 from signers.store.encryption import DataKey
-from signers.store.shares import ShareRecord, share_place
+from signers.store.shares import ShareRecord, share_associated_data
 from wire.intent import ExpectedKey
 
 
 @dataclass(frozen=True)
-class RootKey:
+class HeldRootKey:
     """A root key from a verified certificate (R3).
 
     `public_key` and `chain_code` are in hex, and `xpub` is the root extended public key.
@@ -39,14 +39,14 @@ class HeldKey:
     participants: int
     index: int
     certificate_hash: str
-    root_keys: tuple[RootKey, ...]
+    root_keys: tuple[HeldRootKey, ...]
 
 
-def root_keys(certificate: Certificate) -> tuple[RootKey, ...]:
+def root_keys(certificate: Certificate) -> tuple[HeldRootKey, ...]:
     """Return the root key of each curve in a verified certificate."""
     xpubs = certificate.statement.root_extended_public_keys()
     return tuple(
-        RootKey(result.curve, xpubs[result.curve], result.root_key.hex(), result.chain_code.hex())
+        HeldRootKey(result.curve, xpubs[result.curve], result.root_key.hex(), result.chain_code.hex())
         for result in certificate.statement.curves
     )
 
@@ -61,7 +61,7 @@ def open_share(record: ShareRecord, node_id: str, data_key: DataKey) -> KeyShare
 
     Raises NodeError as `DataKey.open` does, or bad_share_set if they do not match.
     """
-    encoded = data_key.open(share_place(record, node_id), record.sealed)
+    encoded = data_key.open(share_associated_data(record, node_id), record.sealed)
     try:
         share = KeyShare.parse(encoded)
         certificate = Certificate.parse(record.certificate)
@@ -73,7 +73,7 @@ def open_share(record: ShareRecord, node_id: str, data_key: DataKey) -> KeyShare
     return share
 
 
-def held_key(record: ShareRecord, node_id: str, data_key: DataKey) -> HeldKey:
+def load_held_key(record: ShareRecord, node_id: str, data_key: DataKey) -> HeldKey:
     """Decrypt and verify a certified share, and return the public facts about its key.
 
     Raises NodeError as `open_share` does.

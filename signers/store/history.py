@@ -7,23 +7,23 @@ need to verify it.
 
 from dataclasses import replace
 
-from signers.coordinator.responses import DecreeDocuments
-from signers.store.database import Database
+from signers.coordinator.responses import HistoryDocuments
+from signers.store.database import NodeDatabase
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import Intent
 
 # The node keeps this many of each vault's newest requests, which is more than eight months of a daily
 # Refresh.
-MAX_KEPT = 256
+MAX_HISTORY_PER_VAULT = 256
 
 
-class History:
+class RequestHistory:
     """The `history` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def keep(self, documents: DecreeDocuments, *, proved: bool) -> None:
+    def save(self, documents: HistoryDocuments, *, proved: bool) -> None:
         """Store a request. `proved` is False for a request that creates shares, until its certificate has
         arrived.
         """
@@ -36,15 +36,15 @@ class History:
         self._database.execute(
             """DELETE FROM history WHERE vault_id = ? AND digest NOT IN (SELECT digest FROM history
             WHERE vault_id = ? ORDER BY request_id DESC LIMIT ?)""",
-            (intent.vault_id, intent.vault_id, MAX_KEPT),
+            (intent.vault_id, intent.vault_id, MAX_HISTORY_PER_VAULT),
         )
 
-    def certified(self, digest: str, certificate: bytes) -> None:
+    def mark_certified(self, digest: str, certificate: bytes) -> None:
         """Mark a request that has created its shares as proved, with its encoded and verified final
         certificate.
         """
         for documents in self.get([digest]):
-            self.keep(replace(documents, certificate=certificate), proved=True)
+            self.save(replace(documents, certificate=certificate), proved=True)
 
     def digests(self) -> list[str]:
         """Return the digests of the proved requests, newest first."""
@@ -61,7 +61,7 @@ class History:
         intents = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())
         return [intent for intent in intents if intent.type in types]
 
-    def get(self, digests: list[str]) -> list[DecreeDocuments]:
+    def get(self, digests: list[str]) -> list[HistoryDocuments]:
         """Return the stored requests in the order of `digests`, and skip unknown digests."""
         documents = []
         for digest in digests:
@@ -70,10 +70,10 @@ class History:
         return documents
 
 
-def _encode(documents: DecreeDocuments) -> str:
+def _encode(documents: HistoryDocuments) -> str:
     return canonical_bytes(documents.to_json()).decode()
 
 
-def _decode(text: str) -> DecreeDocuments:
+def _decode(text: str) -> HistoryDocuments:
     data = text.encode()
-    return DecreeDocuments.from_json(parse_json(data, max_bytes=len(data)), "history")
+    return HistoryDocuments.from_json(parse_json(data, max_bytes=len(data)), "history")

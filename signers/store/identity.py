@@ -12,13 +12,13 @@ from mpc.base58 import b58decode
 from mpc.encoding import HASH_SIZE
 from mpc.errors import EncodingError
 from signers.errors import NodeError
-from signers.store.encryption import DataKey, Place
+from signers.store.encryption import AssociatedData, DataKey
 from wire.holder_card import NODE_ID_PREFIX, HolderCard, fingerprint_words, identity_hash, node_id
 
 SECRET_SIZE = 64
 
 
-class Identity:
+class NodeIdentity:
     """The unlocked identity: an Ed25519 signing key and an X25519 encryption key."""
 
     def __init__(self, secret: bytes) -> None:
@@ -34,7 +34,7 @@ class Identity:
         return f"Identity({self.node_id})"
 
     @classmethod
-    def generate(cls) -> "Identity":
+    def generate(cls) -> "NodeIdentity":
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:
@@ -51,12 +51,12 @@ class Identity:
 
     def sealed(self, data_key: DataKey) -> bytes:
         """Return both private keys, encrypted under the data key."""
-        return data_key.seal(_place(self.node_id), self.secret())
+        return data_key.seal(_associated_data(self.node_id), self.secret())
 
     @classmethod
-    def open(cls, data_key: DataKey, own_id: str, sealed: bytes) -> "Identity":
+    def open(cls, data_key: DataKey, own_id: str, sealed: bytes) -> "NodeIdentity":
         """Decrypt the stored identity of the node `own_id`. Raises NodeError as `DataKey.open` does."""
-        return cls(data_key.open(_place(own_id), sealed))
+        return cls(data_key.open(_associated_data(own_id), sealed))
 
     def card(self, kind: str, version: int = 1) -> HolderCard:
         """Return a signed holder card without passkeys. `kind` is "api" or "service" (R1, R7)."""
@@ -78,14 +78,14 @@ class Fingerprint:
     words: str
 
     @classmethod
-    def of(cls, signing_key: bytes, encryption_key: bytes) -> "Fingerprint":
+    def from_keys(cls, signing_key: bytes, encryption_key: bytes) -> "Fingerprint":
         return cls(
             node_id(signing_key, encryption_key),
             identity_hash(signing_key, encryption_key).hex(),
             fingerprint_words(signing_key, encryption_key),
         )
 
-    def lines(self) -> str:
+    def format(self) -> str:
         """Return the three forms on three labelled lines, for a terminal."""
         grouped = " ".join(self.hex[at : at + 4] for at in range(0, len(self.hex), 4))
         return f"node id      {self.node_id}\nfingerprint  {grouped}\nwords        {self.words}"
@@ -107,5 +107,5 @@ def check_node_id(text: str) -> None:
         raise NodeError("bad_node_id", f"{text[:80]} is not a node id: copy all of it")
 
 
-def _place(own_id: str) -> Place:
-    return Place("identity", own_id)
+def _associated_data(own_id: str) -> AssociatedData:
+    return AssociatedData("identity", own_id)

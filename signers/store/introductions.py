@@ -1,22 +1,22 @@
 """Stored introductions (`wire/introduction.py`): signed statements that a holder has pinned another node."""
 
-from signers.store.database import Database, Row
+from signers.store.database import NodeDatabase, Row
 from signers.store.rows import insert
 from wire.canonical_json import canonical_bytes, parse_json
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 
 
-class Introductions:
+class IntroductionStore:
     """The `introductions` table, with this node's own introductions and those that it has received.
 
     `signers/checks/introduced_nodes.py` decides on every check which of them count.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
-        self._kept = 0
+        self._added_count = 0
 
-    def keep(self, introduction: Introduction, *, delivered: bool = True) -> bool:
+    def add(self, introduction: SignedIntroduction, *, delivered: bool = True) -> bool:
         """Store an introduction, and return whether it is new. `delivered` says whether the coordinator has
         it.
         """
@@ -28,15 +28,15 @@ class Introductions:
             "delivered": int(delivered),
         }
         new = insert(self._database, "introductions", row, once=True)
-        self._kept += new
+        self._added_count += new
         return new
 
-    def of(self, digest: str) -> list[Introduction]:
+    def for_request(self, digest: str) -> list[SignedIntroduction]:
         """Return the introductions for a request."""
         sql = "SELECT word FROM introductions WHERE digest = ? ORDER BY node_id, introducer"
-        return [_word(row) for row in self._database.rows(sql, (digest,))]
+        return [_parse_row(row) for row in self._database.rows(sql, (digest,))]
 
-    def all(self) -> dict[str, list[str]]:
+    def introducers_by_node(self) -> dict[str, list[str]]:
         """Return, for each introduced node id, the ids of all holders who have introduced it."""
         sql = "SELECT DISTINCT node_id, introducer FROM introductions ORDER BY node_id, introducer"
         introducers: dict[str, list[str]] = {}
@@ -55,8 +55,8 @@ class Introductions:
 
     def revision(self) -> int:
         """Return a value that changes whenever this process stores a new introduction."""
-        return self._kept
+        return self._added_count
 
 
-def _word(row: Row) -> Introduction:
-    return Introduction.from_json(parse_json(row[0].encode()))
+def _parse_row(row: Row) -> SignedIntroduction:
+    return SignedIntroduction.from_json(parse_json(row[0].encode()))

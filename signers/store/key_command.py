@@ -13,16 +13,16 @@ import subprocess
 import time
 
 from signers.errors import NodeError
-from signers.store.encryption import Secret, parse_key
+from signers.store.encryption import UnlockSecret, parse_key
 
 # This is long enough to log in to a KMS on the other side of the world and fetch the key.
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 _MAX_OUTPUT = 4096
 # This matches keys and tokens, in hex or base64, that the command's error output may quote.
 _SECRET = re.compile(r"[0-9A-Za-z+=]{32,}")
 
 
-def read_key(command: str) -> Secret:
+def run_key_command(command: str) -> UnlockSecret:
     """Run `command`, and return the key that it prints. Raises NodeError: bad_key_command,
     key_command_failed, bad_key.
     """
@@ -48,7 +48,7 @@ def read_key(command: str) -> Secret:
         raise NodeError("key_command_failed", f"{name} cannot be started: {reason}") from None
     with process:
         try:
-            output, errors = _read(process, name)
+            output, errors = _read_output(process, name)
         except BaseException:
             os.killpg(process.pid, signal.SIGKILL)
             raise
@@ -63,12 +63,12 @@ def read_key(command: str) -> Secret:
     return key
 
 
-def _read(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
+def _read_output(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
     """Wait for the process to exit, and return its standard output and the end of its error output.
 
     Raises NodeError: key_command_failed after the timeout, bad_key for too much output.
     """
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     output, errors = bytearray(), bytearray()
     with selectors.DefaultSelector() as selector:
         for stream, buffer in ((process.stdout, output), (process.stderr, errors)):
@@ -77,7 +77,7 @@ def _read(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
         while selector.get_map():
             ready = selector.select(max(0.0, deadline - time.monotonic()))
             if time.monotonic() > deadline:
-                raise NodeError("key_command_failed", f"{name} gave no key within {PATIENCE_S:.0f} s")
+                raise NodeError("key_command_failed", f"{name} gave no key within {TIMEOUT_S:.0f} s")
             for event, _ in ready:
                 if data := os.read(event.fd, _MAX_OUTPUT):
                     event.data.extend(data)
@@ -89,5 +89,5 @@ def _read(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
     try:
         process.wait(max(0.0, deadline - time.monotonic()))
     except subprocess.TimeoutExpired:
-        raise NodeError("key_command_failed", f"{name} did not end within {PATIENCE_S:.0f} s") from None
+        raise NodeError("key_command_failed", f"{name} did not end within {TIMEOUT_S:.0f} s") from None
     return bytes(output), bytes(errors)

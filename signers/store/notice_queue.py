@@ -5,7 +5,7 @@ A notice outlives the request that caused it.
 
 from dataclasses import dataclass
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 from wire.intent import MAX_LIFETIME_MS
 
@@ -20,7 +20,7 @@ _HOUR_MS = 3600 * 1000
 
 
 @dataclass(frozen=True)
-class Notice:
+class HolderNotice:
     """One queued notice.
 
     `key` consists of the kind, a space and the name of the event. Each key is sent once, and the `letters`
@@ -36,16 +36,16 @@ class Notice:
         return self.key.partition(" ")[0]
 
 
-class Notices:
+class NoticeQueue:
     """The `notices` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def has(self, key: str) -> bool:
         return bool(self._database.rows("SELECT 1 FROM notices WHERE key = ?", (key,)))
 
-    def add(self, notice: Notice) -> bool:
+    def add(self, notice: HolderNotice) -> bool:
         """Queue a notice. Return False if its event was queued before."""
         if self.has(notice.key):
             return False
@@ -55,12 +55,12 @@ class Notices:
         self._database.execute(sql, (f"{notice.kind} %", f"{notice.kind} %", _MAX_KEPT))
         return True
 
-    def next_due(self, now: int) -> Notice | None:
+    def next_due(self, now: int) -> HolderNotice | None:
         """Return the newest due notice of the most urgent kind that has budget left."""
         source = """notices WHERE time > ? AND NOT EXISTS (SELECT 1 FROM letters
             WHERE letters.digest = notices.key AND (sent_at > 0 OR due_at > ?)) ORDER BY time DESC"""
         # A holder who sets up a channel later is not notified of requests that have long expired.
-        unsent = select(self._database, Notice, source, now - MAX_LIFETIME_MS, now)
+        unsent = select(self._database, HolderNotice, source, now - MAX_LIFETIME_MS, now)
         for kind, budget in _PER_HOUR.items():
             notice = next((each for each in unsent if each.kind == kind), None)
             if notice is not None and self._sent_since(kind, now - _HOUR_MS) < budget:

@@ -2,16 +2,16 @@
 
 from dataclasses import dataclass
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.requests import ASK, OPEN, PEER, RULE, RequestRecord
 from signers.store.rows import insert, select
 
 # A request allows this many guesses at its code, of 1,000,000 possible codes.
-MAX_TRIES = 3
+MAX_CODE_ATTEMPTS = 3
 
 
 @dataclass(frozen=True)
-class Letter:
+class NotificationRecord:
     """The delivery state of one notification. `digest` is the request's digest, or the key of a notice.
 
     `sent_at` is in Unix milliseconds, or 0 if the notification is not sent yet. `due_at` is the earliest time
@@ -29,15 +29,18 @@ class Letter:
     answered: int = 1
 
 
-class Letters:
+class NotificationLog:
     """The `letters` table, which has at most one notification for each request or notice."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def get(self, digest: str) -> Letter:
+    def get(self, digest: str) -> NotificationRecord:
         """Return the delivery state for a request, or an empty record if no delivery was attempted yet."""
-        return next(iter(select(self._database, Letter, "letters WHERE digest = ?", digest)), Letter(digest))
+        return next(
+            iter(select(self._database, NotificationRecord, "letters WHERE digest = ?", digest)),
+            NotificationRecord(digest),
+        )
 
     def next_due(self, now: int) -> RequestRecord | None:
         """Return the oldest request that waits for the holder and whose notification is due, or None."""
@@ -56,30 +59,30 @@ class Letters:
         sql = "SELECT COUNT(*) FROM letters WHERE sent_at > ? AND digest NOT LIKE ?"
         return int(self._database.rows(sql, (time, "% %"))[0][0])
 
-    def sent(self, digest: str, time: int) -> None:
-        self._begin(digest)
+    def mark_sent(self, digest: str, time: int) -> None:
+        self._ensure_row(digest)
         self._database.execute("UPDATE letters SET sent_at = ? WHERE digest = ?", (time, digest))
 
-    def failed(self, digest: str, due_at: int) -> None:
+    def mark_failed(self, digest: str, due_at: int) -> None:
         """Count a failed delivery, and schedule the retry for `due_at`."""
-        self._begin(digest)
+        self._ensure_row(digest)
         sql = "UPDATE letters SET failures = failures + 1, due_at = ? WHERE digest = ?"
         self._database.execute(sql, (due_at, digest))
 
-    def use_try(self, digest: str) -> bool:
+    def use_code_attempt(self, digest: str) -> bool:
         """Use up one attempt at the confirmation code. Return False if none is left, or if no code was sent.
 
         Call this before comparing the code, so that a crash cannot give an extra attempt.
         """
         sql = "UPDATE letters SET tries = tries + 1 WHERE digest = ? AND sent_at > 0 AND tries < ?"
-        return self._database.execute(sql, (digest, MAX_TRIES)) == 1
+        return self._database.execute(sql, (digest, MAX_CODE_ATTEMPTS)) == 1
 
-    def answer(self, digest: str, text: str) -> None:
+    def set_code_feedback(self, digest: str, text: str) -> None:
         """Store the feedback on the last typed code, for the coordinator to show to the holder."""
         self._database.execute("UPDATE letters SET answer = ?, answered = 0 WHERE digest = ?", (text, digest))
 
-    def _begin(self, digest: str) -> None:
-        insert(self._database, "letters", vars(Letter(digest)), once=True)
+    def _ensure_row(self, digest: str) -> None:
+        insert(self._database, "letters", vars(NotificationRecord(digest)), once=True)
 
 
 # The feedback on a code is sent to the coordinator as a refusal with this code.

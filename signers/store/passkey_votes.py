@@ -2,36 +2,36 @@
 
 from dataclasses import dataclass
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.requests import IS_OPEN, STRENGTH
-from signers.store.rows import put
+from signers.store.rows import upsert
 from wire.approval import DECISIONS
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.passkey_approval import PasskeyApproval
 
 
 @dataclass(frozen=True)
-class KeptVote:
+class StoredPasskeyVote:
     """A stored passkey vote. `code` says why this node refuses it, and is "" for an accepted vote."""
 
     vote: PasskeyApproval
     code: str
 
 
-class PasskeyVotes:
+class PasskeyVoteStore:
     """The tables of passkey votes, and of the signature counters of this holder's passkeys."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def keep(self, vote: PasskeyApproval, code: str = "") -> bool:
+    def save(self, vote: PasskeyApproval, code: str = "") -> bool:
         """Store a vote, and return whether anything changed. `code` is the reason if the vote is refused.
 
         A stronger decision replaces a weaker one (R13), and an accepted vote replaces a refused one.
         """
         digest, text = vote.digest.hex(), canonical_bytes(vote.to_json()).decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[vote.decision]]
-        return put(
+        return upsert(
             self._database,
             "passkey_votes",
             "digest, node_id",
@@ -52,26 +52,26 @@ class PasskeyVotes:
         """Delete the refused votes on a closed request, so that they cannot fill the disk."""
         self._database.execute("DELETE FROM passkey_votes WHERE digest = ? AND code <> ''", (digest,))
 
-    def good(self, digest: str) -> list[PasskeyApproval]:
+    def accepted(self, digest: str) -> list[PasskeyApproval]:
         """Return the accepted votes on a request."""
         sql = "SELECT vote FROM passkey_votes WHERE digest = ? AND code = '' ORDER BY node_id"
-        return [_vote(row[0]) for row in self._database.rows(sql, (digest,))]
+        return [_parse_vote(row[0]) for row in self._database.rows(sql, (digest,))]
 
-    def of(self, digest: str, node_id: str) -> KeptVote | None:
+    def get(self, digest: str, node_id: str) -> StoredPasskeyVote | None:
         """Return one holder's vote on a request, accepted or refused, or None."""
         sql = "SELECT vote, code FROM passkey_votes WHERE digest = ? AND node_id = ?"
         rows = self._database.rows(sql, (digest, node_id))
-        return KeptVote(_vote(rows[0][0]), rows[0][1]) if rows else None
+        return StoredPasskeyVote(_parse_vote(rows[0][0]), rows[0][1]) if rows else None
 
-    def open_of(self, node_id: str) -> list[KeptVote]:
+    def for_open_requests(self, node_id: str) -> list[StoredPasskeyVote]:
         """Return one holder's votes on all open requests, accepted or refused."""
         rows = self._database.rows(
             f"SELECT vote, code FROM passkey_votes WHERE node_id = ? AND {IS_OPEN} ORDER BY digest",  # noqa: S608
             (node_id,),
         )
-        return [KeptVote(_vote(vote), code) for vote, code in rows]
+        return [StoredPasskeyVote(_parse_vote(vote), code) for vote, code in rows]
 
-    def counter_fell(self, vote: PasskeyApproval, counter: int) -> bool:
+    def record_counter(self, vote: PasskeyApproval, counter: int) -> bool:
         """Record a passkey's signature counter, and return whether it is lower than in an earlier vote (R9).
 
         A lower counter suggests a cloned passkey. An authenticator without a counter always reports 0.
@@ -82,9 +82,9 @@ class PasskeyVotes:
         if rows and vote.time <= rows[0][1]:
             return False
         row = {"credential_id": credential_id, "counter": counter, "time": vote.time}
-        put(self._database, "passkey_counters", "credential_id", row)
+        upsert(self._database, "passkey_counters", "credential_id", row)
         return bool(rows) and counter < rows[0][0]
 
 
-def _vote(text: str) -> PasskeyApproval:
+def _parse_vote(text: str) -> PasskeyApproval:
     return PasskeyApproval.from_json(parse_json(text.encode()))

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 
 
 class PeerProtocols:
     """The `peer_protocols` table, which protects against a downgrade to an older protocol."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, protocol: str, node_ids: Iterable[str]) -> None:

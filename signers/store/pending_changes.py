@@ -7,7 +7,7 @@ the change, or when its holder lifts the restriction.
 
 from dataclasses import dataclass
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 from wire.intent import POLICY_CHANGE, Intent
 
@@ -37,7 +37,7 @@ class PendingChange:
 class PendingChanges:
     """The `pending_changes` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, intent: Intent, new_policy: str, main_group_id: str) -> None:
@@ -65,7 +65,7 @@ class PendingChanges:
     def all(self) -> list[PendingChange]:
         return select(self._database, PendingChange, "pending_changes ORDER BY request_id")
 
-    def verified(self, intent: Intent) -> None:
+    def clear_verified(self, intent: Intent) -> None:
         """End the restriction of a verified change, and of earlier requests for the same outcome."""
         sql = "DELETE FROM pending_changes WHERE vault_id = ? AND outcome = ?"
         self._database.execute(sql, (intent.vault_id, _outcome(intent)))

@@ -6,15 +6,15 @@ The node remembers a removed pin, because other holders could still introduce th
 from dataclasses import dataclass
 from typing import Annotated
 
-from signers.errors import Refusal
-from signers.store.database import Database
+from signers.errors import RefusalError
+from signers.store.database import NodeDatabase
 from signers.store.encryption import DataKey
-from signers.store.rows import columns, insert, put, select
-from wire.holder_card import KINDS, HolderCard
+from signers.store.rows import columns, insert, select, upsert
+from wire.holder_card import NODE_KINDS, HolderCard
 from wire.record import Id, OptionalHash, Record, Time, text
 
 # This is the type of free text that an operator has written.
-Words = Annotated[str, text(max_length=1 << 16, empty=True)]
+OperatorNote = Annotated[str, text(max_length=1 << 16, empty=True)]
 
 # These are the labels for the kinds of node (R1).
 RUN_BY = {"api": "run by its holder", "service": "run by the service"}
@@ -31,10 +31,10 @@ class Pin(Record):
     node_id: Id
     signing_key: OptionalHash
     encryption_key: OptionalHash
-    kind: Annotated[str, text(choices=KINDS)]
-    label: Words
-    checked_how: Words
-    pinned_by: Words
+    kind: Annotated[str, text(choices=NODE_KINDS)]
+    label: OperatorNote
+    checked_how: OperatorNote
+    pinned_by: OperatorNote
     pinned_at: Time
 
     def matches(self, card: HolderCard) -> bool:
@@ -63,17 +63,17 @@ _COLUMNS = columns(Pin)
 _UNPINNED = ""
 
 
-class Pins:
+class PinStore:
     """The `pins` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, pin: Pin, data_key: DataKey) -> None:
         """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal."""
         sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
         with self._database.transaction():
-            put(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
+            upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
             self._database.execute(sql, (_UNPINNED, pin.node_id))
 
     def remove(self, node_id: str) -> None:
@@ -94,14 +94,14 @@ class Pins:
         return select(self._database, Pin, "pins ORDER BY pinned_at, node_id")
 
     def get(self, node_id: str, data_key: DataKey) -> Pin | None:
-        """Return the pin of a node after verifying its MAC, or None. Raises Refusal pin_tampered."""
+        """Return the pin of a node after verifying its MAC, or None. Raises RefusalError pin_tampered."""
         rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM pins WHERE node_id = ?", (node_id,))  # noqa: S608
         if not rows:
             return None
         *values, mac = rows[0]
         pin = Pin(*values)
         if pin.mac(data_key) != mac:
-            raise Refusal(
+            raise RefusalError(
                 "pin_tampered", f"the pin of {node_id} was not written by this node's operator: pin it again"
             )
         return pin

@@ -3,9 +3,9 @@
 import json
 from dataclasses import dataclass
 
-from signers.store.database import Database
-from signers.store.rows import put
-from wire.policy_statement import PolicyStatement
+from signers.store.database import NodeDatabase
+from signers.store.rows import upsert
+from wire.policy_statement import SignedPolicyStatement
 
 
 @dataclass(frozen=True)
@@ -16,14 +16,14 @@ class PolicyStatus:
     (`signers/checks/policy_enforcement.py`).
     """
 
-    statement: PolicyStatement
+    statement: SignedPolicyStatement
     gaps: tuple[str, ...]
 
 
 class PolicyStatuses:
     """The `policy_status` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def save(self, status: PolicyStatus) -> None:
@@ -32,7 +32,7 @@ class PolicyStatuses:
             "statement": status.statement.encode().decode(),
             "gaps": json.dumps(status.gaps),
         }
-        put(self._database, "policy_status", "vault_id", row)
+        upsert(self._database, "policy_status", "vault_id", row)
 
     def get(self, vault_id: str) -> PolicyStatus | None:
         rows = self._database.rows(
@@ -40,4 +40,4 @@ class PolicyStatuses:
         )
         if not rows:
             return None
-        return PolicyStatus(PolicyStatement.parse(rows[0][0].encode()), tuple(json.loads(rows[0][1])))
+        return PolicyStatus(SignedPolicyStatement.parse(rows[0][0].encode()), tuple(json.loads(rows[0][1])))

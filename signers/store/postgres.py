@@ -14,18 +14,18 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
 from signers.errors import NodeError
-from signers.store.database import API, NODE, Row, StorageErrors, TakenOver
+from signers.store.database import API, NODE, LockTakenOver, Row, StorageErrors
 
 # All nodes on a Postgres server can use the same lock numbers, because each node has its own database.
 _ADVISORY_LOCKS = {NODE: 0x71756F72, API: 0x71756F73}
-_ALONE = 0x71756F74
+_EXCLUSIVE_LOCK = 0x71756F74
 
 
 class PostgresDatabase:
     """The node's database on one psycopg connection in autocommit mode, which reconnects after it has broken.
 
-    `connect` opens a connection, and `folder` is the node's folder on this machine. `hold` is called after
-    each connect to confirm that the process still has its lock, so that a new connection is never used
+    `connect` opens a connection, and `folder` is the node's folder on this machine. `ensure_lock` is called
+    after each connect to confirm that the process still has its lock, so that a new connection is never used
     without it. Raises NodeError database_unreachable.
     """
 
@@ -41,8 +41,8 @@ class PostgresDatabase:
         self._connection = self._open()
         self._locked: set[str] = set()
         # These are the backend process id and start time of the session that holds the advisory locks.
-        self._holder: tuple[int, datetime] | None = None
-        self._holding = threading.Lock()
+        self._lock_session: tuple[int, datetime] | None = None
+        self._ensure_lock_mutex = threading.Lock()
         self._depth = 0
 
     @property
@@ -51,12 +51,12 @@ class PostgresDatabase:
 
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
         with self._session() as session, session.cursor() as cursor:
-            cursor.execute(_postgres(sql).encode(), parameters)
+            cursor.execute(_to_postgres(sql).encode(), parameters)
             return cursor.rowcount
 
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
         with self._session() as session, session.cursor() as cursor:
-            cursor.execute(_postgres(sql).encode(), parameters)
+            cursor.execute(_to_postgres(sql).encode(), parameters)
             return cursor.fetchall()
 
     @contextmanager
@@ -73,16 +73,16 @@ class PostgresDatabase:
                 self._depth -= 1
 
     @contextmanager
-    def alone(self) -> Iterator[None]:
+    def exclusive_transaction(self) -> Iterator[None]:
         with self.transaction():
-            self.rows("SELECT pg_advisory_xact_lock(?)", (_ALONE,))
+            self.rows("SELECT pg_advisory_xact_lock(?)", (_EXCLUSIVE_LOCK,))
             yield
 
     def revision(self) -> object:
         return None  # Postgres does not tell a session whether others have written.
 
     @contextmanager
-    def steady(self) -> Iterator[None]:
+    def cached_reads(self) -> Iterator[None]:
         yield  # Nothing is cached: every query goes to the server.
 
     def scrub(self) -> bool:
@@ -96,11 +96,11 @@ class PostgresDatabase:
         Raises NodeError database_pooled if a connection pooler shares the session with other processes.
         """
         with self._session():
-            if not self._take(role):
+            if not self._try_advisory_lock(role):
                 return False
         self._locked.add(role)
-        self._holder = self._session_id()
-        if self._is_shared():
+        self._lock_session = self._session_id()
+        if self._is_pooled():
             raise NodeError(
                 "database_pooled",
                 "a connection pooler stands before the node's database, so two processes could be the node: "
@@ -108,11 +108,11 @@ class PostgresDatabase:
             )
         return True
 
-    def hold(self) -> None:
+    def ensure_lock(self) -> None:
         """Run a query, so that a broken connection is reopened and its locks are taken again. Raises
-        TakenOver.
+        LockTakenOver.
         """
-        with self._holding:
+        with self._ensure_lock_mutex:
             self.rows("SELECT 1")
 
     def close(self) -> None:
@@ -139,28 +139,28 @@ class PostgresDatabase:
         return self._connection.closed
 
     def _reopen(self) -> None:
-        """Open a new connection and take the advisory locks again. Raises TakenOver if another process has
-        them.
+        """Open a new connection and take the advisory locks again. Raises LockTakenOver if another process
+        has them.
         """
         broken, self._connection = self._connection, self._open()
         try:
             if self._locked:
-                self._end_holder()
-            if not all(self._take(role) for role in self._locked):
-                raise TakenOver
-            self._holder = self._session_id()
+                self._terminate_lock_session()
+            if not all(self._try_advisory_lock(role) for role in self._locked):
+                raise LockTakenOver
+            self._lock_session = self._session_id()
         except BaseException:
             # A connection without the locks must not be used.
             self._connection.close()
             self._connection = broken
             raise
 
-    def _end_holder(self) -> None:
+    def _terminate_lock_session(self) -> None:
         """Terminate the session that had the locks. If only the network broke, the server still keeps it."""
         query = """SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity
             WHERE (pid, backend_start) = (%s, %s)"""
         with StorageErrors(psycopg.OperationalError):
-            self._connection.execute(query, self._holder)
+            self._connection.execute(query, self._lock_session)
 
     def _session_id(self) -> tuple[int, datetime] | None:
         query = "SELECT pid, backend_start FROM pg_stat_activity WHERE pid = pg_backend_pid()"
@@ -184,23 +184,23 @@ class PostgresDatabase:
                 raise
         return connection
 
-    def _take(self, role: str) -> bool:
+    def _try_advisory_lock(self, role: str) -> bool:
         query = "SELECT pg_try_advisory_lock(%s)"
         with StorageErrors(psycopg.OperationalError):
             row = self._connection.execute(query, (_ADVISORY_LOCKS[role],)).fetchone()
         return bool(row and row[0])
 
-    def _is_shared(self) -> bool:
+    def _is_pooled(self) -> bool:
         """Return whether a connection pooler hands this session, with its locks, to other clients."""
-        process = self._process(self._connection)
+        process = self._backend_pid(self._connection)
         if process == self._connection.info.backend_pid:
             return False
         # A proxy is in front of the server. In session mode each client still has its own backend process.
         with self._open() as other:
-            return self._process(other) == process
+            return self._backend_pid(other) == process
 
     @staticmethod
-    def _process(connection: "psycopg.Connection[Any]") -> int:
+    def _backend_pid(connection: "psycopg.Connection[Any]") -> int:
         row = connection.execute("SELECT pg_backend_pid()").fetchone()
         return int(row[0]) if row else 0
 
@@ -210,11 +210,11 @@ def open_postgres(url: str, folder: Path, hold: Callable[[], None] | None = None
 
     Raises NodeError: bad_database_url, database_unreachable.
     """
-    _check_address(url)
+    _check_url(url)
     return PostgresDatabase(lambda: psycopg.connect(url), folder, hold)
 
 
-def _check_address(url: str) -> None:
+def _check_url(url: str) -> None:
     """Refuse a URL with an unescaped password, which libpq would read as a host or port and print in an
     error.
     """
@@ -231,5 +231,5 @@ def _check_address(url: str) -> None:
         )
 
 
-def _postgres(sql: str) -> str:
+def _to_postgres(sql: str) -> str:
     return sql.replace("?", "%s").replace("SERIAL", "BIGSERIAL").replace(" BLOB", " BYTEA")

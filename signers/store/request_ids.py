@@ -5,7 +5,7 @@ refusal. These rows are never deleted or reopened, so the coordinator can neithe
 id that the holder has seen, nor start a request that it has reported as cancelled.
 """
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 
 # A request that was closed in one of these states may still run. A Failed request can be retried, and with
@@ -15,10 +15,10 @@ MAY_REOPEN = ("Failed", "AwaitingApproval")
 _MIN_PREFIX = 8
 
 
-class RequestIds:
+class RequestIdBindings:
     """The `request_ids` table. All digests are in hex."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def bind(self, request_id: str, digest: str) -> bool:

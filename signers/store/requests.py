@@ -4,10 +4,10 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from functools import lru_cache
 
-from signers.coordinator.responses import Documents
-from signers.store.database import Database
-from signers.store.rows import put, select
-from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, Approval
+from signers.coordinator.responses import RequestDocuments
+from signers.store.database import NodeDatabase
+from signers.store.rows import select, upsert
+from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, NodeApproval
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import Intent
 from wire.vault_policy import VaultPolicy, policy_hash
@@ -25,7 +25,7 @@ SUCCEEDED = "succeeded"
 OPERATOR, RULE, PASSKEY, CODE, PEER = "operator", "rule", "passkey", "code", "peer"
 # If the coordinator presents more open requests than this, the node ignores the rest.
 MAX_OPEN_REQUESTS = 500
-MAX_KEPT_BYTES = 64 << 20
+MAX_OPEN_BYTES = 64 << 20
 # R13: only a stronger decision can replace a stored one, so a replaced decision never comes back.
 STRENGTH = {APPROVE: 0, WITHDRAW: 1, REJECT: 2}
 
@@ -35,8 +35,8 @@ class RequestRecord:
     """A request as this node has stored it.
 
     `digest` is in hex. The fields from `intent` to `new_policy` are canonical JSON texts, or "" if they do
-    not apply. `proofs` holds the certificates and governance changes (`Documents.proofs`) while the request
-    is open.
+    not apply. `proofs` holds the certificates and governance changes (`RequestDocuments.encode_proofs`) while
+    the request is open.
 
     `verdict` is `ASK`, `AUTO`, `NOTICE`, or `REFUSED` with `code` and `message`. `state` is `OPEN`, or the
     state in which the coordinator closed the request. `attempt` is the highest attempt that this node has
@@ -62,25 +62,25 @@ class RequestRecord:
     result: str = ""
     received_at: int = 0
 
-    def documents(self) -> Documents:
+    def documents(self) -> RequestDocuments:
         """Return the documents that the coordinator presented, without the decisions."""
-        proofs = parse_json(self.proofs.encode(), max_bytes=MAX_KEPT_BYTES) if self.proofs else _NO_PROOFS
+        proofs = parse_json(self.proofs.encode(), max_bytes=MAX_OPEN_BYTES) if self.proofs else _NO_PROOFS
         texts = {name: getattr(self, name) for name in _TEXTS}
-        return Documents.from_json({**texts, "decisions": [], **proofs}, "request")
+        return RequestDocuments.from_json({**texts, "decisions": [], **proofs}, "request")
 
 
 _TEXTS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
 _NO_PROOFS: dict[str, list[str]] = {"certificates": [], "decrees": []}
 
 
-class Requests:
+class RequestStore:
     """The `requests` and `decisions` tables."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         # This is an upper bound on the text size of all open requests. It is valid while the database has
         # this revision.
-        self._at_most = 0
+        self._size_upper_bound = 0
         self._revision: object = None
 
     def save(self, record: RequestRecord) -> None:
@@ -88,8 +88,8 @@ class Requests:
         again.
         """
         row = {**vars(record), "refusal_sent": 0}
-        put(self._database, "requests", "digest", row, keep=("state", "attempt", "result"))
-        self._at_most += sum(len(row[name]) for name in (*_TEXTS, "proofs"))
+        upsert(self._database, "requests", "digest", row, keep=("state", "attempt", "result"))
+        self._size_upper_bound += sum(len(row[name]) for name in (*_TEXTS, "proofs"))
 
     def get(self, digest: str) -> RequestRecord | None:
         return next(iter(select(self._database, RequestRecord, "requests WHERE digest = ?", digest)), None)
@@ -101,7 +101,7 @@ class Requests:
         source = "requests WHERE state = ? ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, OPEN)
 
-    def policy(self, hash: bytes) -> VaultPolicy | None:
+    def find_policy(self, hash: bytes) -> VaultPolicy | None:
         """Return the vault policy with this hash, if a stored request contains it, or else None."""
         rows = self._database.rows(
             """SELECT policy FROM requests WHERE policy <> '' UNION SELECT new_policy FROM requests
@@ -128,22 +128,22 @@ class Requests:
         )
         return [row[0] for row in rows]
 
-    def fewer_than(self, count: int, size: int) -> bool:
+    def is_below_limits(self, count: int, size: int) -> bool:
         """Return whether fewer than `count` requests are open, and their texts are shorter than `size` in
         total.
         """
         if self._database.rows("SELECT COUNT(*) FROM requests WHERE state = ?", (OPEN,))[0][0] >= count:
             return False
         revision = self._database.revision()
-        if revision is None or revision != self._revision or self._at_most >= size:
+        if revision is None or revision != self._revision or self._size_upper_bound >= size:
             # This query reads all their texts, so it runs only if the upper bound is stale or too high.
             rows = self._database.rows(
                 """SELECT SUM(LENGTH(intent) + LENGTH(manifest) + LENGTH(source_manifest) + LENGTH(policy)
                 + LENGTH(new_policy) + LENGTH(proofs)) FROM requests WHERE state = ?""",
                 (OPEN,),
             )
-            self._at_most, self._revision = int(rows[0][0] or 0), revision
-        return self._at_most < size
+            self._size_upper_bound, self._revision = int(rows[0][0] or 0), revision
+        return self._size_upper_bound < size
 
     def close(self, digest: str, state: str) -> None:
         """Record the state in which the coordinator closed a request, or delete it if this node had no part
@@ -204,7 +204,7 @@ class Requests:
 
     # Decisions
 
-    def add_decision(self, approval: Approval, origin: str) -> bool:
+    def add_decision(self, approval: NodeApproval, origin: str) -> bool:
         """Store a holder's decision, and return whether anything changed.
 
         A rejection or withdrawal replaces an approval, but never the other way round (R13).
@@ -212,7 +212,7 @@ class Requests:
         digest, text = approval.digest.hex(), canonical_bytes(approval.to_json()).decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[approval.decision]]
         marks = ", ".join("?" * len(weaker)) or "''"
-        return put(
+        return upsert(
             self._database,
             "decisions",
             "digest, node_id",
@@ -228,19 +228,19 @@ class Requests:
             parameters=weaker,
         )
 
-    def decisions(self, digest: str) -> list[Approval]:
+    def decisions(self, digest: str) -> list[NodeApproval]:
         rows = self._database.rows(
             "SELECT approval FROM decisions WHERE digest = ? ORDER BY node_id", (digest,)
         )
-        return [_approval(text) for (text,) in rows]
+        return [_parse_approval(text) for (text,) in rows]
 
-    def own_decision(self, digest: str, node_id: str) -> Approval | None:
+    def own_decision(self, digest: str, node_id: str) -> NodeApproval | None:
         """Return the decision of this node's own holder or rule, or None. `node_id` is this node's id."""
         rows = self._database.rows(
             "SELECT approval FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?",
             (digest, node_id, PEER),
         )
-        return _approval(rows[0][0]) if rows else None
+        return _parse_approval(rows[0][0]) if rows else None
 
     def approved_intents(self, vault_id: str, type: str, node_id: str) -> list[Intent]:
         """Return the vault's intents of one type that this node has approved and not withdrawn."""
@@ -252,14 +252,14 @@ class Requests:
         )
         return [intent for (text,) in rows if (intent := Intent.parse(text.encode())).type == type]
 
-    def decided_by(self, digest: str, node_id: str) -> str:
+    def decision_origin(self, digest: str, node_id: str) -> str:
         """Return the origin of this node's own decision, such as `OPERATOR` or `RULE`, or "" if there is
         none.
         """
         sql = "SELECT origin FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?"
         return next((str(origin) for (origin,) in self._database.rows(sql, (digest, node_id, PEER))), "")
 
-    def take_over(self, digest: str, node_id: str, origin: str) -> None:
+    def replace_rule_origin(self, digest: str, node_id: str, origin: str) -> None:
         """Change the origin of a rule's approval to `origin`, because the holder has now confirmed it."""
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin = ?"
         self._database.execute(sql, (origin, digest, node_id, RULE))
@@ -271,6 +271,6 @@ class Requests:
 
 
 @lru_cache(maxsize=256)
-def _approval(text: str) -> Approval:
+def _parse_approval(text: str) -> NodeApproval:
     """Parse a stored decision. The result is cached, because every step of a request reads its decisions."""
-    return Approval.from_json(parse_json(text.encode()))
+    return NodeApproval.from_json(parse_json(text.encode()))

@@ -5,7 +5,7 @@ from dataclasses import fields
 from functools import lru_cache
 from typing import Any, TypeVar
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 
 T = TypeVar("T")
 
@@ -20,7 +20,7 @@ def columns(record: type[Any]) -> str:
     return _columns[record]
 
 
-def select(database: Database, record: type[T], source: str, *parameters: Any) -> list[T]:
+def select(database: NodeDatabase, record: type[T], source: str, *parameters: Any) -> list[T]:
     """Run a SELECT, and return its rows as instances of the dataclass `record`.
 
     `source` is the SQL after FROM: the table name with any further clauses.
@@ -30,13 +30,13 @@ def select(database: Database, record: type[T], source: str, *parameters: Any) -
     return [record(*row) for row in database.rows(sql, parameters)]
 
 
-def insert(database: Database, table: str, row: Mapping[str, Any], *, once: bool = False) -> bool:
+def insert(database: NodeDatabase, table: str, row: Mapping[str, Any], *, once: bool = False) -> bool:
     """Insert a row. With `once`, a conflicting row is left as it is and the result is False."""
     return _insert(database, table, row, "ON CONFLICT DO NOTHING" if once else "") == 1
 
 
-def put(
-    database: Database,
+def upsert(
+    database: NodeDatabase,
     table: str,
     key: str,
     row: Mapping[str, Any],
@@ -51,18 +51,21 @@ def put(
     `key` is a comma-separated list of columns. An update leaves the columns in `keep` alone, and happens only
     if the SQL condition `where` is true. `parameters` holds the values for that condition.
     """
-    return _insert(database, table, row, _changing(tuple(row), key, tuple(keep), where), parameters) == 1
+    return (
+        _insert(database, table, row, _on_conflict_update(tuple(row), key, tuple(keep), where), parameters)
+        == 1
+    )
 
 
 @lru_cache(maxsize=128)
-def _changing(names: tuple[str, ...], key: str, keep: tuple[str, ...], where: str) -> str:
-    """Return the ON CONFLICT clause for `put`."""
+def _on_conflict_update(names: tuple[str, ...], key: str, keep: tuple[str, ...], where: str) -> str:
+    """Return the ON CONFLICT clause for `upsert`."""
     changes = (f"{name} = excluded.{name}" for name in names if name not in (*key.split(", "), *keep))
     return f"ON CONFLICT ({key}) DO UPDATE SET {', '.join(changes)}{' WHERE ' if where else ''}{where}"
 
 
 def _insert(
-    database: Database, table: str, row: Mapping[str, Any], conflict: str, parameters: Sequence[Any] = ()
+    database: NodeDatabase, table: str, row: Mapping[str, Any], conflict: str, parameters: Sequence[Any] = ()
 ) -> int:
     marks = ", ".join("?" * len(row))
     sql = f"INSERT INTO {table} ({', '.join(row)}) VALUES ({marks}) {conflict}"  # noqa: S608

@@ -1,7 +1,7 @@
 """The schema of a node's database, as a list of numbered migration steps.
 
-`Store` migrates the database whenever it opens it. A released step is never changed: add a new step at the
-end instead. All programs of a node share one database, so it always has the tables of all of them.
+`NodeStore` migrates the database whenever it opens it. A released step is never changed: add a new step at
+the end instead. All programs of a node share one database, so it always has the tables of all of them.
 """
 
 from collections.abc import Sequence
@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from product import VERSION
 from signers.errors import NodeError
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 
 
 @dataclass(frozen=True)
-class Step:
+class SchemaStep:
     """One migration step. `since` is the first release that has it.
 
     If `only_adds` is true, software that does not know the step may keep using the database. That allows a
@@ -261,21 +261,21 @@ _OWN_KNOWLEDGE = (
 _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
 _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 STEPS = (
-    Step("0.1.0", _RELEASED, only_adds=True),
-    Step("0.2.0", (_HISTORY,), only_adds=True),
-    Step("0.2.0", _BY_STATE, only_adds=True),
-    Step("0.2.0", (_LETTERS,), only_adds=True),
-    Step("0.2.0", (_SLOTS,), only_adds=True),
-    Step("0.2.0", (_FREEZES,), only_adds=True),
-    Step("0.2.0", _PAYMENTS, only_adds=True),
-    Step("0.2.0", (_INTRODUCTIONS,), only_adds=True),
-    Step("0.2.0", _BY_DELIVERY, only_adds=True),
-    Step("0.2.0", _PENDING_PAIRS, only_adds=True),
-    Step("0.3.0", _SIGNED_REQUESTS, only_adds=True),
-    Step("0.3.0", _REQUEST_IDS, only_adds=True),
-    Step("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
-    Step("0.3.0", (_PAGE_SESSIONS,), only_adds=True),
-    Step("0.3.0", (_BY_EXTERNAL_ID,), only_adds=True),
+    SchemaStep("0.1.0", _RELEASED, only_adds=True),
+    SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
+    SchemaStep("0.2.0", _BY_STATE, only_adds=True),
+    SchemaStep("0.2.0", (_LETTERS,), only_adds=True),
+    SchemaStep("0.2.0", (_SLOTS,), only_adds=True),
+    SchemaStep("0.2.0", (_FREEZES,), only_adds=True),
+    SchemaStep("0.2.0", _PAYMENTS, only_adds=True),
+    SchemaStep("0.2.0", (_INTRODUCTIONS,), only_adds=True),
+    SchemaStep("0.2.0", _BY_DELIVERY, only_adds=True),
+    SchemaStep("0.2.0", _PENDING_PAIRS, only_adds=True),
+    SchemaStep("0.3.0", _SIGNED_REQUESTS, only_adds=True),
+    SchemaStep("0.3.0", _REQUEST_IDS, only_adds=True),
+    SchemaStep("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
+    SchemaStep("0.3.0", (_PAGE_SESSIONS,), only_adds=True),
+    SchemaStep("0.3.0", (_BY_EXTERNAL_ID,), only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.
@@ -283,18 +283,18 @@ _STEPS_TABLE = """CREATE TABLE IF NOT EXISTS schema_steps (
     number BIGINT PRIMARY KEY, since TEXT NOT NULL, only_adds BIGINT NOT NULL)"""
 
 
-def bring_forward(database: Database, steps: Sequence[Step] = STEPS) -> None:
+def migrate(database: NodeDatabase, steps: Sequence[SchemaStep] = STEPS) -> None:
     """Apply the migration steps that the database lacks, each in its own transaction.
 
     Raises NodeError store_too_new, and changes nothing, if the database has a step that only newer software
     can work with.
     """
-    with database.alone():
-        applied = _taken(database, len(steps))
+    with database.exclusive_transaction():
+        applied = _count_applied_steps(database, len(steps))
     for number, step in enumerate(steps[applied:], start=applied + 1):
-        with database.alone():
+        with database.exclusive_transaction():
             # Another process of the node may have applied the step in the meantime.
-            if _taken(database, len(steps)) < number:
+            if _count_applied_steps(database, len(steps)) < number:
                 for statement in step.statements:
                     database.execute(statement)
                 database.execute(
@@ -303,7 +303,7 @@ def bring_forward(database: Database, steps: Sequence[Step] = STEPS) -> None:
                 )
 
 
-def _taken(database: Database, known: int) -> int:
+def _count_applied_steps(database: NodeDatabase, known: int) -> int:
     """Return the number of applied steps. `known` is the number of steps that this software knows.
 
     Raises NodeError store_too_new.

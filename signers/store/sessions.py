@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from signers.store.database import Database, Row
+from signers.store.database import NodeDatabase, Row
 from signers.store.rows import columns, insert
 from wire.envelope import ROUND_MESSAGE, Envelope
 
@@ -14,7 +14,7 @@ MAX_SESSIONS = 48
 # the coordinator has reported the end.
 RUNNING, WAITING, FINISHED, ABORTED, CLOSED = "running", "waiting", "finished", "aborted", "closed"
 # A session accepts messages and certificates only in these states.
-GOES_ON = (RUNNING, WAITING)
+ACTIVE_STATES = (RUNNING, WAITING)
 
 
 @dataclass(frozen=True)
@@ -41,12 +41,12 @@ class SessionRecord:
     compute_us: int = 0
 
 
-class Sessions:
+class SessionStore:
     """The `sessions`, `outgoing` and `incoming` tables. Callers group the writes of a step in one
     transaction.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def create(self, record: SessionRecord) -> None:
@@ -55,13 +55,13 @@ class Sessions:
     def get(self, session_id: str) -> SessionRecord | None:
         return next(iter(self._where("session_id = ?", session_id)), None)
 
-    def listed(self) -> list[SessionRecord]:
+    def not_closed(self) -> list[SessionRecord]:
         """Return the sessions that are not closed, newest first. Each sync asks about these."""
-        return self._where("state IN (?, ?, ?, ?)", *GOES_ON, FINISHED, ABORTED)
+        return self._where("state IN (?, ?, ?, ?)", *ACTIVE_STATES, FINISHED, ABORTED)
 
-    def going_on(self) -> list[SessionRecord]:
+    def active(self) -> list[SessionRecord]:
         """Return the sessions that still accept messages: the running and the waiting ones."""
-        return [record for record in self.listed() if record.state in GOES_ON]
+        return [record for record in self.not_closed() if record.state in ACTIVE_STATES]
 
     def running_in_vault(self, vault_id: str) -> SessionRecord | None:
         return next(iter(self._where("vault_id = ? AND state = ?", vault_id, RUNNING)), None)
@@ -75,11 +75,11 @@ class Sessions:
         changed = self._database.execute(
             """UPDATE sessions SET round = ?, sealed = ?, compute_us = compute_us + ?
             WHERE session_id = ? AND round = ? AND state IN (?, ?)""",
-            (to_round, sealed, compute_us, session_id, from_round, *GOES_ON),
+            (to_round, sealed, compute_us, session_id, from_round, *ACTIVE_STATES),
         )
         return changed == 1
 
-    def wait(self, session_id: str, code: str, message: str) -> bool:
+    def set_waiting(self, session_id: str, code: str, message: str) -> bool:
         """Set a running session to waiting, so that another ceremony of the vault can run (R24).
 
         Its protocol state is kept, and no longer contains a secret. Return whether the session was running.
@@ -90,7 +90,7 @@ class Sessions:
         )
         return changed == 1
 
-    def note(self, session_id: str, code: str, message: str) -> bool:
+    def record_fault(self, session_id: str, code: str, message: str) -> bool:
         """Record a fault that does not end the session. Return whether its code differs from the last one."""
         changed = self._database.execute(
             "UPDATE sessions SET code = ?, message = ? WHERE session_id = ? AND code <> ?",
@@ -105,7 +105,7 @@ class Sessions:
         changed = self._database.execute(
             """UPDATE sessions SET state = ?, code = ?, message = ?, sealed = NULL
             WHERE session_id = ? AND state IN (?, ?)""",
-            (state, code, message, session_id, *GOES_ON),
+            (state, code, message, session_id, *ACTIVE_STATES),
         )
         return changed == 1
 
@@ -116,7 +116,7 @@ class Sessions:
         """
         changed = self._database.execute(
             "UPDATE sessions SET round = ? WHERE session_id = ? AND state IN (?, ?)",
-            (round, session_id, *GOES_ON),
+            (round, session_id, *ACTIVE_STATES),
         )
         return changed == 1 and self.leave(session_id, FINISHED)
 
@@ -129,7 +129,7 @@ class Sessions:
         for table in ("outgoing", "incoming"):
             self._database.execute(f"DELETE FROM {table} WHERE session_id = ?", (session_id,))  # noqa: S608
 
-    def ask_again(self, session_id: str) -> None:
+    def resume_polling(self, session_id: str) -> None:
         """Ask about a closed session again until it ends, because the coordinator offers it once more."""
         self._database.execute(
             "UPDATE sessions SET state = ? WHERE session_id = ? AND state = ?", (FINISHED, session_id, CLOSED)
@@ -142,11 +142,11 @@ class Sessions:
         slot = {"type": envelope.type, "round": envelope.round, "recipient": envelope.recipient}
         insert(self._database, "outgoing", {"session_id": session_id, **slot, "envelope": envelope.encode()})
 
-    def withdraw(self, session_id: str) -> None:
+    def drop_undelivered(self, session_id: str) -> None:
         """Delete the session's outgoing messages that have not been delivered."""
         self._database.execute("DELETE FROM outgoing WHERE session_id = ? AND delivered = 0", (session_id,))
 
-    def keep_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
+    def save_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
         """Store processed envelopes, so that another one of the same sender and round is evidence (R22)."""
         for envelope in envelopes:
             place = {"session_id": session_id, "round": envelope.round, "sender": envelope.sender}
@@ -171,9 +171,9 @@ class Sessions:
     def _where(self, condition: str, *values: str) -> list[SessionRecord]:
         names = columns(SessionRecord)
         sql = f"SELECT {names} FROM sessions WHERE {condition} ORDER BY started_at DESC, session_id"  # noqa: S608
-        return [_record(row) for row in self._database.rows(sql, values)]
+        return [_record_from_row(row) for row in self._database.rows(sql, values)]
 
 
-def _record(row: Row) -> SessionRecord:
+def _record_from_row(row: Row) -> SessionRecord:
     record = SessionRecord(*row)
     return replace(record, dealers=tuple(str(record.dealers).split()), sealed=record.sealed or b"")

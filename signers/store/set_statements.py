@@ -1,18 +1,18 @@
 """Signed statements of this node and its peers that a share set was abandoned or erased (R26, R28)."""
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 from wire.canonical_json import canonical_bytes, parse_json
-from wire.share_set_statement import ABANDONED, SetStatement
+from wire.share_set_statement import ABANDONED, SignedSetStatement
 
 
-class Statements:
+class SetStatementStore:
     """The `statements` table. Callers must verify a signature before they store the statement."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def add(self, statement: SetStatement, *, own: bool) -> None:
+    def add(self, statement: SignedSetStatement, *, own: bool) -> None:
         """Store a node's first statement about a set and state. With `own`, queue it for delivery."""
         row = {
             "session_id": statement.session_id.hex(),
@@ -31,12 +31,12 @@ class Statements:
         )
         return frozenset(row[0] for row in rows)
 
-    def abandoned_in(self, group_id: str) -> list[SetStatement]:
+    def abandoned_in(self, group_id: str) -> list[SignedSetStatement]:
         """Return all statements that a share set of the group was abandoned, newest first."""
         rows = self._database.rows(
             "SELECT statement FROM statements WHERE group_id = ? AND state = ?", (group_id, ABANDONED)
         )
-        statements = [SetStatement.from_json(parse_json(row[0].encode())) for row in rows]
+        statements = [SignedSetStatement.from_json(parse_json(row[0].encode())) for row in rows]
         return sorted(
             statements, key=lambda statement: (-statement.epoch, -statement.time, statement.node_id)
         )

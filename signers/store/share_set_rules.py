@@ -26,7 +26,7 @@ PREPARED, ACTIVATED, FINAL, ABANDONED, ERASED = "prepared", "activated", "final"
 
 
 @dataclass(frozen=True)
-class HeldSet:
+class HeldShareSet:
     """The facts about one of this node's share sets that the rules need.
 
     `digest` and `session_id` (hex) name the request and the ceremony that created the set. `base` is the
@@ -45,26 +45,26 @@ class HeldSet:
 
 
 @dataclass(frozen=True)
-class Roster:
+class CeremonyRoster:
     """The node ids of a ceremony: all participants, and those of them who receive shares of the new set."""
 
     participants: frozenset[str]
     holders: frozenset[str]
 
 
-def conflicting(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
+def conflicting(held: Iterable[HeldShareSet], group_id: str, epoch: int) -> tuple[HeldShareSet, ...]:
     """Return the group's sets that conflict with a new set of this epoch: those of this epoch or later."""
     return tuple(
         share_set for share_set in held if share_set.group_id == group_id and share_set.epoch >= epoch
     )
 
 
-def is_superseded(held: Iterable[HeldSet], group_id: str, epoch: int) -> bool:
+def is_superseded(held: Iterable[HeldShareSet], group_id: str, epoch: int) -> bool:
     """Return whether the group already has a certified set of this epoch or a later one."""
     return any(share_set.state in (FINAL, ERASED) for share_set in conflicting(held, group_id, epoch))
 
 
-def may_start(held: Collection[HeldSet], group_id: str, epoch: int, *, fresh: bool) -> bool:
+def may_start(held: Collection[HeldShareSet], group_id: str, epoch: int, *, fresh: bool) -> bool:
     """Return whether the node may send the first message of a ceremony, once it has abandoned the sets of
     `to_abandon`.
 
@@ -76,19 +76,19 @@ def may_start(held: Collection[HeldSet], group_id: str, epoch: int, *, fresh: bo
     return not (fresh and must_be_void(held, group_id, epoch))
 
 
-def to_abandon(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
+def to_abandon(held: Iterable[HeldShareSet], group_id: str, epoch: int) -> tuple[HeldShareSet, ...]:
     """Return the sets to abandon durably before the node starts a ceremony or adopts a certificate."""
     return tuple(share_set for share_set in conflicting(held, group_id, epoch) if share_set.state == PREPARED)
 
 
-def must_be_void(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
+def must_be_void(held: Iterable[HeldShareSet], group_id: str, epoch: int) -> tuple[HeldShareSet, ...]:
     """Return the activated sets that round 0 must prove void before the node continues a new ceremony."""
     return tuple(
         share_set for share_set in conflicting(held, group_id, epoch) if share_set.state == ACTIVATED
     )
 
 
-def is_void(of_set: Roster, joining: Collection[str], abandoned_by: Collection[str]) -> bool:
+def is_void(of_set: CeremonyRoster, joining: Collection[str], abandoned_by: Collection[str]) -> bool:
     """Return whether an activated set is void, so that the node need not wait for its certificate.
 
     `of_set` is the roster of the set's ceremony, `joining` holds the participants of the new ceremony, and
@@ -99,7 +99,7 @@ def is_void(of_set: Roster, joining: Collection[str], abandoned_by: Collection[s
     return of_set.holders <= {*joining, *abandoned_by}
 
 
-def may_prepare(held: Collection[HeldSet], group_id: str, epoch: int, void: Collection[str]) -> bool:
+def may_prepare(held: Collection[HeldShareSet], group_id: str, epoch: int, void: Collection[str]) -> bool:
     """Return whether the node may store its new share and sign `prepared`. `void` holds the session ids of
     void sets.
     """
@@ -108,7 +108,7 @@ def may_prepare(held: Collection[HeldSet], group_id: str, epoch: int, void: Coll
     return all(share_set.session_id in void for share_set in must_be_void(held, group_id, epoch))
 
 
-def may_activate(held: Collection[HeldSet], session_id: str) -> bool:
+def may_activate(held: Collection[HeldShareSet], session_id: str) -> bool:
     """Return whether the node may sign `activated`, now that it has all `prepared` signatures."""
     candidate = of_session(held, session_id)
     if candidate is None or candidate.state != PREPARED:
@@ -116,7 +116,7 @@ def may_activate(held: Collection[HeldSet], session_id: str) -> bool:
     return not is_superseded(held, candidate.group_id, candidate.epoch)
 
 
-def may_adopt(held: Collection[HeldSet], session_id: str) -> bool:
+def may_adopt(held: Collection[HeldShareSet], session_id: str) -> bool:
     """Return whether the node may make a set final, given its valid final certificate."""
     candidate = of_session(held, session_id)
     if candidate is None or candidate.state not in (PREPARED, ACTIVATED):
@@ -131,15 +131,15 @@ def may_adopt(held: Collection[HeldSet], session_id: str) -> bool:
     return all(share_set.state != ACTIVATED for share_set in later)
 
 
-def newest(held: Iterable[HeldSet], group_id: str) -> HeldSet | None:
+def newest(held: Iterable[HeldShareSet], group_id: str) -> HeldShareSet | None:
     """Return the group's newest final set on this node, which is the one that it signs with, or None."""
     final = [share_set for share_set in held if share_set.group_id == group_id and share_set.state == FINAL]
     return max(final, key=lambda share_set: (share_set.epoch, share_set.attempt), default=None)
 
 
 def to_erase(
-    held: Iterable[HeldSet], group_id: str, epoch: int, session_id: str, retires: Iterable[RetiredSets]
-) -> tuple[HeldSet, ...]:
+    held: Iterable[HeldShareSet], group_id: str, epoch: int, session_id: str, retires: Iterable[RetiredSets]
+) -> tuple[HeldShareSet, ...]:
     """Return the sets that a new final set makes obsolete, and whose shares must be erased.
 
     `group_id`, `epoch` and `session_id` come from the new set's verified certificate. Obsolete are only the
@@ -148,7 +148,7 @@ def to_erase(
     """
     retired = {share_set.group_id: share_set.epoch for share_set in retires}
 
-    def worthless(share_set: HeldSet) -> bool:
+    def worthless(share_set: HeldShareSet) -> bool:
         if share_set.group_id == group_id and (
             share_set.epoch > epoch or (share_set.epoch == epoch and share_set.state == FINAL)
         ):
@@ -162,6 +162,6 @@ def to_erase(
     return tuple(filter(worthless, others))
 
 
-def of_session(held: Iterable[HeldSet], session_id: str) -> HeldSet | None:
+def of_session(held: Iterable[HeldShareSet], session_id: str) -> HeldShareSet | None:
     """Return the set that the ceremony `session_id` created, or None."""
     return next((share_set for share_set in held if share_set.session_id == session_id), None)

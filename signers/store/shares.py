@@ -4,16 +4,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from mpc.session import SessionContext
-from signers.store.database import Database
-from signers.store.encryption import Place
-from signers.store.rows import insert, put, select
-from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldSet
+from signers.store.database import NodeDatabase
+from signers.store.encryption import AssociatedData
+from signers.store.rows import insert, select, upsert
+from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldShareSet
 
-__all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "Shares"]
+__all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "ShareStore"]
 
 
 @dataclass(frozen=True)
-class ShareRecord(HeldSet):
+class ShareRecord(HeldShareSet):
     """This node's stored share of one share set.
 
     `sealed` is the encrypted share, and is empty once erased. `certificate` is encoded, and is empty until
@@ -29,7 +29,7 @@ class ShareRecord(HeldSet):
     erase_at: int = 0
 
     @classmethod
-    def made_in(cls, context: SessionContext, vault_id: str, group_id: str, state: str) -> "ShareRecord":
+    def for_ceremony(cls, context: SessionContext, vault_id: str, group_id: str, state: str) -> "ShareRecord":
         """Return the record for the set that a ceremony creates, still without share and certificate."""
         return cls(
             group_id=group_id,
@@ -64,13 +64,13 @@ class Quarantine:
     since: int
 
 
-class Shares:
+class ShareStore:
     """The tables of share sets, pairwise ECDSA secrets and quarantines.
 
     A set's row outlives its share, because its epoch must never be used again (R26).
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, record: ShareRecord) -> None:
@@ -125,7 +125,7 @@ class Shares:
         """Return the certified sets whose share is not erased yet, including retired sets."""
         return self._where("state = ?", FINAL)
 
-    def final_of(self, group_id: str) -> list[ShareRecord]:
+    def final_of_group(self, group_id: str) -> list[ShareRecord]:
         """Return one group's certified sets whose share is not erased yet, including retired sets."""
         return self._where("state = ? AND group_id = ?", FINAL, group_id)
 
@@ -169,7 +169,7 @@ class Shares:
 
     # Erasure
 
-    def retire(self, sets: Iterable[HeldSet], erase_at: int) -> None:
+    def retire(self, sets: Iterable[HeldShareSet], erase_at: int) -> None:
         """Schedule the shares of these sets for erasure at `erase_at`. A set that is already scheduled keeps
         its time.
         """
@@ -179,11 +179,11 @@ class Shares:
                 (erase_at, each.session_id),
             )
 
-    def end_waiting_by(self, latest: int) -> None:
+    def cap_grace_period(self, latest: int) -> None:
         """Move every scheduled erasure that is later than `latest` forward to that time."""
         self._database.execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", (latest, latest))
 
-    def due(self, now: int) -> list[ShareRecord]:
+    def due_for_erasure(self, now: int) -> list[ShareRecord]:
         """Return the sets whose scheduled time of erasure has come."""
         states = PREPARED, ACTIVATED, FINAL, ABANDONED
         return self._where("state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ?", *states, now)
@@ -191,7 +191,7 @@ class Shares:
     def erase(self, session_id: str) -> None:
         """Wipe a share and its pairwise secrets. The certificate stays.
 
-        SQLite overwrites the bytes (secure_delete), and `Database.scrub` empties the write-ahead log that
+        SQLite overwrites the bytes (secure_delete), and `NodeDatabase.scrub` empties the write-ahead log that
         still has them. Postgres keeps them in the dead row until a vacuum, and in its WAL until that is
         recycled. So its disk must be encrypted, and its backups must expire (docs/security.md).
         """
@@ -213,7 +213,7 @@ class Shares:
         """Store a quarantine. Return False if the vault and role already have one of the same or a later
         epoch.
         """
-        return put(
+        return upsert(
             self._database,
             "quarantine",
             "vault_id, role",
@@ -226,7 +226,7 @@ class Shares:
         """End a vault's quarantine at the operator's request. Return False if there was none."""
         return bool(self._database.execute("DELETE FROM quarantine WHERE vault_id = ?", (vault_id,)))
 
-    def outgrow_quarantine(self, vault_id: str, role: str, epoch: int) -> None:
+    def lift_older_quarantine(self, vault_id: str, role: str, epoch: int) -> None:
         """End a quarantine because the node has received a newer set than the missing one (R30)."""
         self._database.execute(
             "DELETE FROM quarantine WHERE vault_id = ? AND role = ? AND epoch < ?", (vault_id, role, epoch)
@@ -237,11 +237,11 @@ class Shares:
         return select(self._database, ShareRecord, source, *values)
 
 
-def share_place(record: ShareRecord, node_id: str, kind: str = "share") -> Place:
+def share_associated_data(record: ShareRecord, node_id: str, kind: str = "share") -> AssociatedData:
     """Return the associated data for encrypting a share or, with another `kind`, its pairwise secrets.
 
     A record that is copied to another vault, group, epoch, domain, node or session does not decrypt (R2).
     """
-    return Place(
+    return AssociatedData(
         kind, node_id, record.domain, record.vault_id, record.group_id, record.epoch, record.session_id
     )

@@ -5,25 +5,25 @@ A chain executes only one of the transactions that share a conflict key.
 
 from collections.abc import Collection
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.requests import RequestRecord
 from signers.store.rows import insert, select
 
 
-class Slots:
+class SignedNonces:
     """The `slots` table. Each row links a conflict key to the hex digest of a request."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def take(self, slots: Collection[str], digest: str) -> None:
+    def record(self, slots: Collection[str], digest: str) -> None:
         """Record a request's conflict keys. Call this in the transaction before the first signature share is
         sent.
         """
         for slot in slots:
             insert(self._database, "slots", {"slot": slot, "digest": digest}, once=True)
 
-    def taken(self, slots: Collection[str], digest: str) -> list[RequestRecord]:
+    def find_conflicting(self, slots: Collection[str], digest: str) -> list[RequestRecord]:
         """Return the other requests that this node signed for one of these conflict keys, oldest first."""
         if not slots:
             return []

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 
 
@@ -26,17 +26,17 @@ class SignedRequestRecord:
 
 
 @dataclass(frozen=True)
-class Binding:
+class ExternalIdBinding:
     """The payments that this node signed for an external id, and the request in which it first did."""
 
     payments_hash: str
     request_id: str
 
 
-class SignedRequests:
+class SignedRequestStore:
     """The `signed_requests` and `external_ids` tables."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def get(self, digest: str) -> SignedRequestRecord | None:
@@ -57,7 +57,7 @@ class SignedRequests:
                 )
             return insert(self._database, "signed_requests", vars(record), once=True)
 
-    def repeats(self, record: SignedRequestRecord) -> list[str]:
+    def find_repeats(self, record: SignedRequestRecord) -> list[str]:
         """Return the digests of the other intents for the same requester, external id and payments."""
         rows = self._database.rows(
             """SELECT digest FROM signed_requests
@@ -66,10 +66,13 @@ class SignedRequests:
         )
         return [digest for (digest,) in rows]
 
-    def binding(self, record: SignedRequestRecord) -> Binding | None:
+    def binding(self, record: SignedRequestRecord) -> ExternalIdBinding | None:
         """Return the payments to which the record's external id is bound, or None if it is not bound yet."""
         source = "external_ids WHERE requester = ? AND external_id = ?"
-        return next(iter(select(self._database, Binding, source, record.requester, record.external_id)), None)
+        return next(
+            iter(select(self._database, ExternalIdBinding, source, record.requester, record.external_id)),
+            None,
+        )
 
     def bind(self, record: SignedRequestRecord, request_id: str) -> None:
         """Bind the external id for good, unless it is bound already."""

@@ -5,14 +5,14 @@ from collections.abc import Iterable
 from dataclasses import astuple, dataclass
 
 from chains.decoders.effects import Asset
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert
 
 DAY_MS = 24 * 3600 * 1000
 
 
 @dataclass(frozen=True)
-class Payment:
+class SignedPayment:
     """The spending of one signed transaction.
 
     `slots` holds its conflict keys (`wire/conflict_keys.py`), and `paid` holds the amount of each asset in
@@ -24,13 +24,13 @@ class Payment:
     paid: tuple[tuple[Asset, int], ...]
 
 
-class Payments:
+class SpendingLog:
     """The `payments` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def add(self, digest: str, vault_id: str, payments: Iterable[Payment]) -> None:
+    def add(self, digest: str, vault_id: str, payments: Iterable[SignedPayment]) -> None:
         """Record the payments of a request, and delete expired ones. Further attempts of the request add
         nothing.
         """
@@ -50,7 +50,7 @@ class Payments:
             }
             insert(self._database, "payments", row, once=True)
 
-    def of_the_day(self, vault_id: str, now: int, except_digest: str) -> list[Payment]:
+    def last_24_hours(self, vault_id: str, now: int, except_digest: str) -> list[SignedPayment]:
         """Return the vault's payments in the 24 hours before `now`, oldest first, except those of one
         request.
         """
@@ -60,7 +60,7 @@ class Payments:
             (vault_id, now - DAY_MS, except_digest),
         )
         return [
-            Payment(
+            SignedPayment(
                 time,
                 frozenset(json.loads(slots)),
                 tuple((Asset(*asset), int(amount)) for asset, amount in json.loads(paid)),

@@ -9,36 +9,36 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 import product
-from signers.errors import NodeError, plain, utc
+from signers.errors import NodeError, format_utc, sanitize
 from signers.store import bans, schema
-from signers.store.anchors import Anchors
+from signers.store.anchors import AnchorStore
 from signers.store.approved_payments import ApprovedPayments
-from signers.store.audit_watch import AuditWords
+from signers.store.audit_watch import AuditStatements
 from signers.store.cards import SeenCards
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.encryption import KdfCost, Keyring
-from signers.store.evidence import Evidence
+from signers.store.evidence import EvidenceStore
 from signers.store.freezes import Freezes
-from signers.store.history import History
-from signers.store.introductions import Introductions
-from signers.store.notice_queue import Notices
-from signers.store.notification_log import Letters
-from signers.store.passkey_votes import PasskeyVotes
+from signers.store.history import RequestHistory
+from signers.store.introductions import IntroductionStore
+from signers.store.notice_queue import NoticeQueue
+from signers.store.notification_log import NotificationLog
+from signers.store.passkey_votes import PasskeyVoteStore
 from signers.store.peer_protocols import PeerProtocols
 from signers.store.pending_changes import PendingChanges
-from signers.store.pins import Pins
+from signers.store.pins import PinStore
 from signers.store.policy_status import PolicyStatuses
-from signers.store.request_ids import RequestIds
-from signers.store.requests import Requests
-from signers.store.rows import insert, put, select
-from signers.store.sessions import Sessions
-from signers.store.set_statements import Statements
-from signers.store.shares import Shares
-from signers.store.signed_nonces import Slots
-from signers.store.signed_requests import SignedRequests
-from signers.store.spending import Payments
-from signers.store.undelivered import Unsent
-from signers.store.waiting_keys import PrivateKeys
+from signers.store.request_ids import RequestIdBindings
+from signers.store.requests import RequestStore
+from signers.store.rows import insert, select, upsert
+from signers.store.sessions import SessionStore
+from signers.store.set_statements import SetStatementStore
+from signers.store.shares import ShareStore
+from signers.store.signed_nonces import SignedNonces
+from signers.store.signed_requests import SignedRequestStore
+from signers.store.spending import SpendingLog
+from signers.store.undelivered import UndeliveredItems
+from signers.store.waiting_keys import WaitingKeyStore
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.holder_card import HolderCard
 from wire.vault_policy import MAX_GRACE_MS
@@ -65,39 +65,39 @@ class LogEntry:
     message: str
 
 
-class Store:
+class NodeStore:
     """All tables of one node. Creating a store migrates its database (`signers/store/schema.py`)."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self.database = database
-        schema.bring_forward(database)
-        self.pins = Pins(database)
-        self.anchors = Anchors(database)
-        self.requests = Requests(database)
-        self.passkeys = PasskeyVotes(database)
+        schema.migrate(database)
+        self.pins = PinStore(database)
+        self.anchors = AnchorStore(database)
+        self.requests = RequestStore(database)
+        self.passkeys = PasskeyVoteStore(database)
         self.cards = SeenCards(database)
-        self.sessions = Sessions(database)
-        self.shares = Shares(database)
+        self.sessions = SessionStore(database)
+        self.shares = ShareStore(database)
         self.bans = bans.Bans(database)
-        self.statements = Statements(database)
-        self.evidence = Evidence(database)
-        self.history = History(database)
-        self.private_keys = PrivateKeys(database)
-        self.audit_words = AuditWords(database)
-        self.letters = Letters(database)
-        self.slots = Slots(database)
+        self.statements = SetStatementStore(database)
+        self.evidence = EvidenceStore(database)
+        self.history = RequestHistory(database)
+        self.private_keys = WaitingKeyStore(database)
+        self.audit_statements = AuditStatements(database)
+        self.notifications = NotificationLog(database)
+        self.signed_nonces = SignedNonces(database)
         self.freezes = Freezes(database)
-        self.payments = Payments(database)
-        self.signed_requests = SignedRequests(database)
-        self.introductions = Introductions(database)
-        self.request_ids = RequestIds(database)
+        self.payments = SpendingLog(database)
+        self.signed_requests = SignedRequestStore(database)
+        self.introductions = IntroductionStore(database)
+        self.request_ids = RequestIdBindings(database)
         self.pending_changes = PendingChanges(database)
         self.approved_payments = ApprovedPayments(database)
         self.policy_status = PolicyStatuses(database)
-        self.notices = Notices(database)
+        self.notices = NoticeQueue(database)
         self.peer_protocols = PeerProtocols(database)
-        self.unsent = Unsent(database)
-        self._high_water = self._written = int(self.setting(HIGH_WATER) or 0)
+        self.unsent = UndeliveredItems(database)
+        self._high_water = self._stored_high_water = int(self.setting(HIGH_WATER) or 0)
 
     def close(self) -> None:
         self.database.close()
@@ -110,7 +110,7 @@ class Store:
         return str(rows[0][0]) if rows else ""
 
     def set_setting(self, name: str, value: str) -> None:
-        put(self.database, "settings", "name", {"name": name, "value": value})
+        upsert(self.database, "settings", "name", {"name": name, "value": value})
 
     # Deleted secrets
 
@@ -134,37 +134,37 @@ class Store:
         Raises NodeError clock_behind if the system clock is far behind the latest time that the node has
         seen.
         """
-        now, mark = clock(), self._mark()
+        now, mark = clock(), self._load_high_water()
         if now < mark - _TOLERATED_STEP_MS:
             raise NodeError(
                 "clock_behind",
-                f"the clock says {utc(now)}, and this node has seen {utc(mark)}: it does nothing but backups."
-                " If the clock is wrong, set it right. If it was wrong before and is right now, run"
-                f" `{product.command('signer')} clock reset` on this node",
+                f"the clock says {format_utc(now)}, and this node has seen {format_utc(mark)}: it does"
+                " nothing but backups. If the clock is wrong, set it right. If it was wrong before and is"
+                f" right now, run `{product.command('signer')} clock reset` on this node",
             )
         now = max(now, mark)
         if now >= self._high_water + _PERSIST_STEP_MS:
-            self._high_water = self._written = now
+            self._high_water = self._stored_high_water = now
             self.set_setting(HIGH_WATER, str(now))
         return now
 
-    def _mark(self) -> int:
+    def _load_high_water(self) -> int:
         """Return the high-water mark: the latest time that any process of this node has seen."""
         stored = int(self.setting(HIGH_WATER) or 0)
         # Another process of this node may have moved the mark. Only the operator's reset moves it back.
-        self._high_water = stored if stored < self._written else max(self._high_water, stored)
-        self._written = stored
+        self._high_water = stored if stored < self._stored_high_water else max(self._high_water, stored)
+        self._stored_high_water = stored
         return self._high_water
 
     def reset_clock(self) -> None:
         """Reset the high-water mark to the system clock, because the operator confirms that the clock is
         right (R15).
         """
-        now, mark = clock(), self._mark()
+        now, mark = clock(), self._load_high_water()
         with self.database.transaction():
             self.set_setting(HIGH_WATER, str(now))
-            self.shares.end_waiting_by(now + MAX_GRACE_MS)
-            self.log("clock_reset", f"the operator set the latest time seen back from {utc(mark)}")
+            self.shares.cap_grace_period(now + MAX_GRACE_MS)
+            self.log("clock_reset", f"the operator set the latest time seen back from {format_utc(mark)}")
 
     # Identity and keyring
 
@@ -174,7 +174,7 @@ class Store:
 
     def card(self) -> HolderCard:
         """Return the node's own holder card, which is public. Raises NodeError not_initialised."""
-        return _card_of(self._identity_row()[1])
+        return _parse_card(self._identity_row()[1])
 
     def replace_card(self, card: HolderCard) -> None:
         """Store the next version of the node's own card. The outbox then sends it to the coordinator.
@@ -182,7 +182,7 @@ class Store:
         Raises NodeError card_changed if another process has changed the card first.
         """
         text, before = canonical_bytes(card.to_json()).decode(), self._identity_row()[1]
-        if _card_of(before).version != card.version - 1 or not (
+        if _parse_card(before).version != card.version - 1 or not (
             self.database.execute("UPDATE identity SET card = ? WHERE id = 1 AND card = ?", (text, before))
         ):
             raise NodeError("card_changed", "the card was changed at the same time: look and try again")
@@ -222,7 +222,7 @@ class Store:
             "nonce": keyring.nonce,
             "sealed_key": keyring.sealed_key,
         }
-        put(self.database, "keyring", "id", row)
+        upsert(self.database, "keyring", "id", row)
 
     def _identity_row(self) -> tuple[str, str, bytes]:
         rows = self.database.rows("SELECT node_id, card, sealed FROM identity WHERE id = 1")
@@ -237,7 +237,7 @@ class Store:
 
         Only the newest `MAX_LOG_ROWS` entries are kept, so that a hostile coordinator cannot fill the disk.
         """
-        entry = LogEntry(clock(), code, plain(message, 2000))
+        entry = LogEntry(clock(), code, sanitize(message, 2000))
         insert(self.database, "log", vars(entry))
         self.database.execute("DELETE FROM log WHERE id <= (SELECT MAX(id) FROM log) - ?", (MAX_LOG_ROWS,))
 
@@ -253,7 +253,7 @@ def clock() -> int:
 
 
 @lru_cache(maxsize=8)
-def _card_of(text: str) -> HolderCard:
+def _parse_card(text: str) -> HolderCard:
     """Parse a card. The result is cached, because parsing verifies a signature and every sync reads the
     node's card.
     """

@@ -7,8 +7,8 @@ key is erased when the operator says so.
 from dataclasses import dataclass, field, replace
 
 from mpc.encoding import tagged_hash
-from signers.store.database import Database
-from signers.store.encryption import DataKey, Place
+from signers.store.database import NodeDatabase
+from signers.store.encryption import AssociatedData, DataKey
 from signers.store.rows import insert, select
 from wire.intent import ExpectedKey
 
@@ -31,20 +31,20 @@ class WaitingKey:
 
     def seal(self, secret: bytes, node_id: str, data_key: DataKey) -> "WaitingKey":
         """Return a copy of this record that contains `secret`, encrypted under the data key."""
-        return replace(self, sealed=data_key.seal(self._place(node_id), secret))
+        return replace(self, sealed=data_key.seal(self._associated_data(node_id), secret))
 
     def open(self, node_id: str, data_key: DataKey) -> bytes:
         """Decrypt and return the secret. Raises NodeError as `DataKey.open` does."""
-        return data_key.open(self._place(node_id), self.sealed)
+        return data_key.open(self._associated_data(node_id), self.sealed)
 
-    def _place(self, node_id: str) -> Place:
-        return Place(f"{self.purpose}-key", node_id, vault_id=self.vault_id, session_id=self.name)
+    def _associated_data(self, node_id: str) -> AssociatedData:
+        return AssociatedData(f"{self.purpose}-key", node_id, vault_id=self.vault_id, session_id=self.name)
 
 
-class PrivateKeys:
+class WaitingKeyStore:
     """The `private_keys` table."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
     def add(self, key: WaitingKey) -> None:
@@ -58,7 +58,7 @@ class PrivateKeys:
         return select(self._database, WaitingKey, "private_keys ORDER BY made_at, name")
 
     def erase(self, name: str) -> bool:
-        """Delete a key, and return whether it existed. The caller must then call `Store.scrub_later`."""
+        """Delete a key, and return whether it existed. The caller must then call `NodeStore.scrub_later`."""
         return self._database.execute("DELETE FROM private_keys WHERE name = ?", (name,)) == 1
 
 

@@ -15,7 +15,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from signers.errors import NodeError
-from signers.threads import in_thread
+from signers.threads import run_in_thread
 from signers.vertex_api import (
     general_endpoints,
     key_endpoints,
@@ -109,7 +109,7 @@ class VertexApp:
             raise VertexError("executor_result", f"this node is busy with {_MAX_RUNNING} calls")
         self._running += 1
         try:
-            return await in_thread(
+            return await run_in_thread(
                 lambda: self._run_guarded(
                     endpoint.path,
                     lambda: self._dispatch(
@@ -126,7 +126,7 @@ class VertexApp:
         async for chunk in request.stream():
             body += chunk
             if len(body) > limit == _MAX_ANONYMOUS_BODY_BYTES and endpoint.access is not AccessLevel.PUBLIC:
-                await in_thread(
+                await run_in_thread(
                     lambda: self._run_guarded(endpoint.path, lambda: self._authenticate(endpoint, api_key))
                 )
                 limit = MAX_BODY_BYTES

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 from dataclasses import dataclass
 
-from signers.threads import start
+from signers.threads import start_thread
 from signers.vertex_api.endpoint import ResponseBody
 from signers.vertex_api.errors import VertexError, bad_params
 from signers.vertex_api.users import VertexCaller
@@ -52,7 +52,7 @@ class AsyncOperations:
                 if not finished:
                     raise VertexError("executor_result", "too many operations of this user are running")
                 del self._operations[finished[0]]
-            self._operations[operation_id] = _AsyncOperation(caller, start(function))
+            self._operations[operation_id] = _AsyncOperation(caller, start_thread(function))
         return operation_id
 
     def poll(self, caller: VertexCaller, operation_id: str, wait_s: int) -> ResponseBody:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, TypeAlias
 
-from signers.rooms.key_store import LocalKey, unknown_key
+from signers.rooms.key_store import RoomKey, unknown_key_error
 from signers.vertex_api.params import VertexParams
 from signers.vertex_api.schemes import ECDSA, VertexScheme
 from signers.vertex_api.service import VertexService
@@ -35,11 +35,11 @@ class VertexRequest:
     caller: VertexCaller
     scheme: VertexScheme = ECDSA
 
-    def get_key(self, key_id: str) -> LocalKey:
+    def get_key(self, key_id: str) -> RoomKey:
         """Return a key of the caller. Raises NodeError unknown_key, also for another user or scheme."""
         key = self.service.keys.get(key_id)
         if (key.owner, key.role) != (self.caller.user_id, self.scheme.name):
-            raise unknown_key()
+            raise unknown_key_error()
         return key
 
 

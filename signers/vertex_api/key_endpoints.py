@@ -3,7 +3,7 @@
 from base64 import b64decode, b64encode
 from typing import Annotated
 
-from signers.rooms.key_store import READY, LocalKey
+from signers.rooms.key_store import READY, RoomKey
 from signers.vertex_api.endpoint import ResponseBody, VertexEndpoint, VertexRequest, endpoint_factory
 from signers.vertex_api.errors import VertexError, bad_params
 from signers.vertex_api.params import (
@@ -147,14 +147,18 @@ def export_private_key(request: VertexRequest, params: ExportPrivateKeyParams) -
 
 def derive_public_key(request: VertexRequest, params: DerivePublicKeyParams) -> ResponseBody:
     """The public key at a path, from this node's own share set."""
-    statement = request.service.keys.share(request.get_key(params.key_id)).statement
+    statement = request.service.keys.load_share(request.get_key(params.key_id)).statement
     key = request.scheme.derive_public_key(statement, params.derivation_path, taproot_tweaks(params.tweak))
     return request.scheme.serialize_public_key(key)
 
 
 def list_keys(request: VertexRequest, params: NoParams) -> ResponseBody:
     """The caller's keys of this scheme, with what their ceremonies wait for."""
-    keys = [key for key in request.service.keys.of(request.caller.user_id) if key.role == request.scheme.name]
+    keys = [
+        key
+        for key in request.service.keys.owned_by(request.caller.user_id)
+        if key.role == request.scheme.name
+    ]
     # A successor is listed only once it is usable, because a client that sees it deletes the old key.
     successors = {key.source: key.key_id for key in keys if key.state == READY}
     return {
@@ -191,7 +195,7 @@ def get_certificate(request: VertexRequest, params: KeyIdParams) -> ResponseBody
 def adopt_certificate(request: VertexRequest, params: AdoptCertificateParams) -> ResponseBody:
     """Make a share usable whose ceremony ended without this party."""
     key = request.get_key(params.key_id)
-    request.service.ceremonies.adopt(key, _decode_base64(params.certificate, "certificate"))
+    request.service.ceremonies.adopt_certificate(key, _decode_base64(params.certificate, "certificate"))
     return {}
 
 
@@ -250,15 +254,15 @@ def endpoints(scheme: VertexScheme) -> tuple[VertexEndpoint, ...]:
     )
 
 
-def _get_key_with_share(request: VertexRequest, key_id: str) -> LocalKey:
+def _get_key_with_share(request: VertexRequest, key_id: str) -> RoomKey:
     """Return a key of the caller that has a usable share. Raises NodeError unknown_key or no_share."""
     key = request.get_key(key_id)
-    request.service.keys.share(key)
+    request.service.keys.load_share(key)
     return key
 
 
 def _validate_parties(
-    request: VertexRequest, key: LocalKey, ids: tuple[str, ...], num_parties: int | None, threshold: int
+    request: VertexRequest, key: RoomKey, ids: tuple[str, ...], num_parties: int | None, threshold: int
 ) -> tuple[str, ...]:
     """Return the ids of all parties, including this party. Raises VertexError bad_n_and_t_params."""
     parties = tuple({*ids, key.party_id})
@@ -280,7 +284,7 @@ def _run_import(
     service.log_event("import", f"key {key.key_id}")
     curves, room = (request.scheme.curve,), service.room(params.relay_address, params.room_uuid)
     imported = service.ceremonies.import_key(key, room, parties, params.threshold, curves, secrets)
-    root_key = service.keys.share(imported).statement.curves[0].root_key
+    root_key = service.keys.load_share(imported).statement.curves[0].root_key
     # Only the caller's own keys are reported, so that nobody learns about the keys of other users.
     duplicates = [
         other.key_id

@@ -14,9 +14,9 @@ from uuid import UUID
 from mpc.xpub import HARDENED
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.settings import RIGHTS
-from wire.fields import Fields, WireError
-from wire.record import Form, Record
-from wire.room import party_keys
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, Record
+from wire.room import parse_party_id
 
 MAX_PARTIES = 100
 # No database stores U+0000, and UTF-8 cannot encode surrogates.
@@ -24,7 +24,7 @@ _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
 
 
 @dataclass(frozen=True, eq=False)
-class ParamType(Form):
+class ParamType(Codec):
     """A record's field type with its JSON Schema, and with other names that clients use for the field."""
 
     schema: Mapping[str, Any] = field(default_factory=dict)
@@ -38,14 +38,14 @@ class VertexParams(Record):
     Every subclass becomes a frozen dataclass, without a repr because parameters include private keys.
     """
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
     def __init_subclass__(cls) -> None:
         dataclass(cls, frozen=True, kw_only=True, repr=False)
 
     @classmethod
     def types(cls) -> dict[str, ParamType]:
-        return {name: cast(ParamType, param_type) for _, name, param_type in cls._forms()}
+        return {name: cast(ParamType, param_type) for _, name, param_type in cls._codecs()}
 
     @classmethod
     def accepted_names(cls) -> dict[str, str]:
@@ -76,7 +76,7 @@ class NoParams(VertexParams):
 def _param_type(parse: Callable[[Any], Any], aliases: tuple[str, ...] = (), **schema: Any) -> ParamType:
     """Return the field type for a parser that raises ValueError, and for the keywords of its JSON Schema."""
 
-    def read(fields: Fields, name: str) -> Any:
+    def read(fields: FieldReader, name: str) -> Any:
         value = fields.take(name)
         try:
             return parse(value)
@@ -133,7 +133,7 @@ def _text_list(value: Any) -> tuple[str, ...]:
 def _party_ids(value: Any) -> tuple[str, ...]:
     ids = _text_list(value)
     for party_id in ids:
-        party_keys(party_id, "")
+        parse_party_id(party_id, "")
     if len(set(ids)) != len(ids):
         raise ValueError("has an id twice")
     return ids

@@ -9,7 +9,7 @@ import secrets
 from collections.abc import Mapping
 from typing import Any
 
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.vertex_api.rules import EXTERNAL, KeyUse, RateRuleCounter, enforce_built_in_rule
@@ -22,7 +22,7 @@ class VertexPolicyStore:
     name that is taken.
     """
 
-    def __init__(self, database: Database, rule_client: RuleServerClient) -> None:
+    def __init__(self, database: NodeDatabase, rule_client: RuleServerClient) -> None:
         self._database, self._rule_client = database, rule_client
         self._rate_counter = RateRuleCounter(database)
 

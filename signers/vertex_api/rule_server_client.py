@@ -18,10 +18,10 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
-from signers.coordinator.transport import unsent_because
-from signers.store.encryption import DataKey, Place
-from signers.store.store import Store
-from signers.threads import start
+from signers.coordinator.transport import classify_network_error
+from signers.store.encryption import AssociatedData, DataKey
+from signers.store.store import NodeStore
+from signers.threads import start_thread
 from signers.vertex_api.errors import VertexError, bad_params
 from signers.vertex_api.rules import KeyUse
 from signers.vertex_api.schemes import ECDSA, decompress_public_key
@@ -36,7 +36,7 @@ _TOTAL_TIMEOUT_S = 15.0
 class RuleServerClient:
     """A client that signs requests to rule servers and verifies their responses."""
 
-    def __init__(self, store: Store, data_key: DataKey, node_id: str) -> None:
+    def __init__(self, store: NodeStore, data_key: DataKey, node_id: str) -> None:
         self._key = _load_signing_key(store, data_key, node_id)
 
     @cached_property
@@ -55,13 +55,13 @@ class RuleServerClient:
         token = jwt.encode(_request_claims(use, request_id), self._key, algorithm="ES256")
         try:
             claims = jwt.decode(
-                start(lambda: self._post(rule["url"], token.encode())).result(_TOTAL_TIMEOUT_S),
+                start_thread(lambda: self._post(rule["url"], token.encode())).result(_TOTAL_TIMEOUT_S),
                 rule["pubkey"],
                 algorithms=[rule["jwt_alg"]],
                 options={"verify_aud": False},
             )
         except urllib3.exceptions.HTTPError as error:
-            raise _denial(rule, f"gave no valid answer ({unsent_because(error)[1]})") from None
+            raise _denial(rule, f"gave no valid answer ({classify_network_error(error)[1]})") from None
         except (jwt.PyJWTError, ValueError, TimeoutError) as error:
             raise _denial(rule, f"gave no valid answer ({str(error) or 'none in time'})") from None
         if claims.get("request_id") != request_id:
@@ -124,9 +124,9 @@ def _denial(rule: Mapping[str, Any], reason: str) -> VertexError:
     return VertexError("policy_validation_failed", f"the server of rule {rule['name']} {reason}")
 
 
-def _load_signing_key(store: Store, data_key: DataKey, node_id: str) -> ec.EllipticCurvePrivateKey:
+def _load_signing_key(store: NodeStore, data_key: DataKey, node_id: str) -> ec.EllipticCurvePrivateKey:
     """Return the node's ES256 key. It is generated on first use and stored encrypted."""
-    associated_data = Place("rule-key", node_id, domain="local")
+    associated_data = AssociatedData("rule-key", node_id, domain="local")
     if not (sealed := store.setting(_SIGNING_KEY_SETTING)):
         scalar = ec.generate_private_key(ec.SECP256R1()).private_numbers().private_value
         sealed = data_key.seal(associated_data, scalar.to_bytes(32, "big")).hex()

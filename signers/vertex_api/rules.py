@@ -11,13 +11,13 @@ from datetime import UTC, datetime, time
 from itertools import chain
 from typing import Annotated, Any
 
-from signers.checks.signing_conditions import Signing
-from signers.errors import utc
-from signers.store.database import Database
+from signers.checks.signing_conditions import SigningConditions
+from signers.errors import format_utc
+from signers.store.database import NodeDatabase
 from signers.vertex_api.errors import VertexError, bad_params
-from wire.fields import Fields, WireError
-from wire.record import Form, integer, integers
-from wire.sign_batch import Batch
+from wire.fields import FieldReader, WireError
+from wire.record import Codec, integer, integers
+from wire.sign_batch import SignBatch
 
 EXTERNAL = "External"
 _FIELDS_BY_TYPE = {
@@ -43,7 +43,7 @@ class KeyUse:
     scheme: str
     party_id: str
     time: int
-    batch: Batch | None = None
+    batch: SignBatch | None = None
     derived_pubkey: bytes = b""
     extra_data: bytes = b""
 
@@ -54,7 +54,7 @@ class RateRuleCounter:
     A thread lock is enough, because only one process serves a node's API.
     """
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         self._lock = threading.Lock()
 
@@ -73,19 +73,19 @@ class RateRuleCounter:
         return use.time
 
 
-def _parse_time_of_day(fields: Fields, name: str) -> time:
+def _parse_time_of_day(fields: FieldReader, name: str) -> time:
     try:
         return datetime.strptime(str(fields.take(name)), "%H:%M").time()  # noqa: DTZ007 - the time is in UTC
     except ValueError:
         raise WireError(fields.path(name), "must be a time like 08:00") from None
 
 
-_TIME_OF_DAY = Form(_parse_time_of_day, lambda value: value.isoformat("minutes"))
+_TIME_OF_DAY = Codec(_parse_time_of_day, lambda value: value.isoformat("minutes"))
 _PositiveCount = Annotated[int, integer(low=1, high=10**7)]
 
 
 @dataclass(frozen=True, kw_only=True)
-class BuiltInRule(Signing):
+class BuiltInRule(SigningConditions):
     """A built-in rule of any type. The default of each field allows everything.
 
     `limit` is the number of uses within `seconds`, or 0 for no limit. `start` and `until` are times of day in
@@ -122,7 +122,7 @@ def enforce_built_in_rule(
         rate_counter.consume(rule_id, use, parsed) if parsed.limit else parsed.next_allowed_time(use.time)
     )
     if allowed_at > use.time or (use.batch and not parsed.allows(use.batch)):
-        until = f" until {utc(allowed_at)}" if allowed_at > use.time else ""
+        until = f" until {format_utc(allowed_at)}" if allowed_at > use.time else ""
         raise VertexError("policy_validation_failed", f"the rule {rule['name']} forbids this{until}")
 
 

@@ -82,7 +82,7 @@ def parse_private_key(scheme: VertexScheme, text: str) -> bytes:
     Raises VertexError bad_request_params, whose message never quotes the key.
     """
     try:
-        key = private_key_formats.read_private_key(text, scheme.curve, ed25519_hex=SCALAR)
+        key = private_key_formats.parse_private_key(text, scheme.curve, ed25519_hex=SCALAR)
     except NodeError as error:
         raise bad_params("private_key", error.message) from None
     if key.chain_code:

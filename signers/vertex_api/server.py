@@ -14,7 +14,7 @@ import product
 from signers.coordinator.transport import is_loopback
 from signers.daemon import log_to_stderr
 from signers.errors import NodeError
-from signers.store.database import API, Database, TakenOver
+from signers.store.database import API, LockTakenOver, NodeDatabase
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.service import VertexService
 
@@ -24,7 +24,7 @@ _RESUME_INTERVAL_S = 10.0
 
 
 def serve(
-    service: VertexService, lock_database: Database, host: str, port: int, tls: tuple[Path, Path] | None
+    service: VertexService, lock_database: NodeDatabase, host: str, port: int, tls: tuple[Path, Path] | None
 ) -> None:
     """Serve the API until the process is stopped.
 
@@ -53,7 +53,7 @@ def serve(
 
 
 def _resume_ceremonies_forever(
-    service: VertexService, lock_database: Database, sleep: Callable[[float], None]
+    service: VertexService, lock_database: NodeDatabase, sleep: Callable[[float], None]
 ) -> None:
     """Periodically finish ceremonies that a crash or a lost message interrupted.
 
@@ -61,9 +61,9 @@ def _resume_ceremonies_forever(
     """
     while True:
         try:
-            lock_database.hold()
+            lock_database.ensure_lock()
             service.ceremonies.resume_all(service.relay_client)
-        except TakenOver as error:
+        except LockTakenOver as error:
             log.error("event=stopped code=%s detail=%s", error.code, error.message)
             os.kill(os.getpid(), signal.SIGTERM)
             return

@@ -4,12 +4,12 @@ from collections.abc import Callable
 from typing import Any
 
 from signers.rooms.ceremonies import RoomCeremonies
-from signers.rooms.join_room import Meeting
-from signers.rooms.key_store import Keys, LocalKey
+from signers.rooms.join_room import RoomJoinParams
+from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import Database, PerThread
-from signers.store.encryption import Secret
-from signers.store.store import Store
+from signers.store.database import NodeDatabase, PerThreadDatabase
+from signers.store.encryption import UnlockSecret
+from signers.store.store import NodeStore
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.policies import VertexPolicyStore
 from signers.vertex_api.rule_server_client import RuleServerClient
@@ -26,20 +26,22 @@ class VertexService:
     The constructor raises NodeError if the secret does not unlock the node's data key.
     """
 
-    def __init__(self, connect: Callable[[], Database], secret: Secret, settings: VertexSettings) -> None:
+    def __init__(
+        self, connect: Callable[[], NodeDatabase], secret: UnlockSecret, settings: VertexSettings
+    ) -> None:
         self.settings = settings
-        self.database = PerThread(connect)
-        self.store = Store(self.database)
+        self.database = PerThreadDatabase(connect)
+        self.store = NodeStore(self.database)
         self.data_key = self.store.keyring().unlock(secret)
         self.node_id = self.store.card().node_id
-        self.keys = Keys(self.database, self.data_key, domain=DOMAIN, holder=self.node_id)
+        self.keys = RoomKeyStore(self.database, self.data_key, domain=DOMAIN, holder=self.node_id)
         self.ceremonies = RoomCeremonies(self.keys, self.store.now, allow_single=settings.single_holder)
         self.users = VertexUserStore(self.database, self.data_key)
         self.rule_client = RuleServerClient(self.store, self.data_key, self.node_id)
         self.policies = VertexPolicyStore(self.database, self.rule_client)
         self._relays: dict[str, HttpRelay] = {}
 
-    def authorize(self, caller: VertexCaller, action: str, key: LocalKey, **details: Any) -> None:
+    def authorize(self, caller: VertexCaller, action: str, key: RoomKey, **details: Any) -> None:
         """Raise VertexError policy_validation_failed unless the API key and the policy allow the action.
 
         `details` are the optional fields of KeyUse.
@@ -63,9 +65,9 @@ class VertexService:
         token = self.settings.relay_token if url == self.settings.relay else ""
         return self._relays.setdefault(url, HttpRelay(url, token))
 
-    def room(self, relay_address: str | None, room_id: str) -> Meeting:
+    def room(self, relay_address: str | None, room_id: str) -> RoomJoinParams:
         """Return the room on an allowed relay in which a ceremony runs, with the ceremony's timeout."""
-        return Meeting(self.allowed_relay(relay_address), room_id, self.settings.patience)
+        return RoomJoinParams(self.allowed_relay(relay_address), room_id, self.settings.patience)
 
     def log_event(self, code: str, message: str) -> None:
         """Write an event to the node's log, where the operator can look it up."""

@@ -18,28 +18,28 @@ from typing import Annotated
 from urllib.parse import urlsplit
 
 from mpc.signing import MAX_ITEMS
-from signers.checks.toml_file import MAX_FILE_BYTES, Table, read_toml, texts
+from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, read_toml, text_list
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
-from wire.record import Form, integer, text
+from wire.record import Codec, integer, text
 
 API_FILE = "api.toml"
 SIGN, REFRESH, RESHARE, IMPORT, EXPORT = RIGHTS = ("sign", "refresh", "reshare", "import", "export")
 OFF, ENCRYPTED, PLAINTEXT = "off", "encrypted", "plaintext"
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _Urls = Annotated[
-    tuple[str, ...], Form(lambda fields, name: tuple(map(check_url, texts().read(fields, name))))
+    tuple[str, ...], Codec(lambda fields, name: tuple(map(check_url, text_list().read(fields, name))))
 ]
 
 
 @dataclass(frozen=True)
-class VertexSettings(Table):
+class VertexSettings(TomlTable):
     """The contents of api.toml. The attributes are named after its keys, which are described above."""
 
-    relay: Annotated[str, Form(lambda fields, name: check_url(fields.text(name)))]
+    relay: Annotated[str, Codec(lambda fields, name: check_url(fields.text(name)))]
     relay_token: Annotated[str, text(max_length=MAX_FILE_BYTES, empty=True)] = ""
     other_relays: _Urls = ()
-    rights: Annotated[tuple[str, ...], texts(RIGHTS)] = (SIGN, REFRESH, RESHARE)
+    rights: Annotated[tuple[str, ...], text_list(RIGHTS)] = (SIGN, REFRESH, RESHARE)
     rule_servers: _Urls = ()
     bare_digests: bool = False
     share_backup: Annotated[str, text(choices=(OFF, ENCRYPTED, PLAINTEXT))] = OFF

@@ -9,9 +9,9 @@ from mpc.encoding import Reader, Writer, parse_record
 from mpc.errors import EncodingError, MPCError
 from mpc.keyshare import MAX_KEY_SHARE_BYTES, KeyShare
 from signers.errors import NodeError
-from signers.rooms.key_store import LocalKey
-from signers.rooms.party import SECRET_SIZE, Party
-from signers.store.encryption import Place
+from signers.rooms.key_store import RoomKey
+from signers.rooms.party import SECRET_SIZE, RoomParty
+from signers.store.encryption import AssociatedData
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.schemes import VertexScheme
 from signers.vertex_api.service import DOMAIN, VertexService
@@ -19,13 +19,15 @@ from signers.vertex_api.service import DOMAIN, VertexService
 _MAX_BACKUP_BYTES = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 64
 
 
-def create_share_backup(service: VertexService, key: LocalKey, *, encrypted: bool) -> bytes:
+def create_share_backup(service: VertexService, key: RoomKey, *, encrypted: bool) -> bytes:
     """Serialize a key share. The result is a secret. Raises NodeError no_share.
 
     An encrypted backup is sealed with the node's data key, and only its owner can restore it, on this node.
     """
-    share = service.keys.share(key)
-    writer = Writer().u8(1, "version").u8(key.exported).fixed(service.keys.party(key).secret, SECRET_SIZE)
+    share = service.keys.load_share(key)
+    writer = (
+        Writer().u8(1, "version").u8(key.exported).fixed(service.keys.load_party(key).secret, SECRET_SIZE)
+    )
     writer.variable(share.encode(), MAX_KEY_SHARE_BYTES)
     backup = writer.variable(key.certificate, MAX_CERTIFICATE_BYTES).done()
     return service.data_key.seal(_associated_data(service, key.owner), backup) if encrypted else backup
@@ -33,16 +35,16 @@ def create_share_backup(service: VertexService, key: LocalKey, *, encrypted: boo
 
 def restore_share_backup(
     service: VertexService, owner: str, scheme: VertexScheme, backup: bytes, *, encrypted: bool
-) -> LocalKey:
+) -> RoomKey:
     """Store the share in a backup as a new key.
 
     Raises VertexError bad_request_params unless the backup holds a valid share for this scheme.
     """
 
-    def parse(reader: Reader) -> tuple[int, Party, KeyShare, Certificate]:
+    def parse(reader: Reader) -> tuple[int, RoomParty, KeyShare, Certificate]:
         if reader.u8("version") != 1:
             raise EncodingError("version", "is not known")
-        exported, party = reader.u8("exported"), Party(reader.fixed(SECRET_SIZE, "party"))
+        exported, party = reader.u8("exported"), RoomParty(reader.fixed(SECRET_SIZE, "party"))
         share = KeyShare.parse(reader.variable(MAX_KEY_SHARE_BYTES, "share"))
         encoded = reader.variable(MAX_CERTIFICATE_BYTES, "certificate")
         return exported, party, share, Certificate.parse(encoded)
@@ -63,10 +65,10 @@ def restore_share_backup(
     keys = service.keys
     with service.database.transaction():
         key = keys.create(scheme.name, owner, service.store.now(), party=party)
-        key = keys.change(key, exported=exported, share=keys.seal(key, "share", share.encode()))
+        key = keys.update(key, exported=exported, share=keys.seal(key, "share", share.encode()))
         return keys.activate(key, certificate)
 
 
-def _associated_data(service: VertexService, owner: str) -> Place:
+def _associated_data(service: VertexService, owner: str) -> AssociatedData:
     # The encryption is bound to the owner, so that other users of this node cannot restore the backup.
-    return Place("share-backup", service.node_id, domain=DOMAIN, group_id=owner)
+    return AssociatedData("share-backup", service.node_id, domain=DOMAIN, group_id=owner)

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Any
 
-from chains.decoders.blind_signing import opaque
+from chains.decoders.blind_signing import blind_signing_reason
 from mpc.errors import MPCError
 from mpc.message_hash import MESSAGE_HASHES, NO_HASH, hash_message
-from mpc.signing import MAX_MESSAGE, Item, Signature
+from mpc.signing import MAX_MESSAGE, Signature, SigningItem
 from signers.errors import NodeError
-from signers.threads import start_all
+from signers.threads import run_concurrently
 from signers.vertex_api.endpoint import ResponseBody, VertexEndpoint, VertexRequest, endpoint_factory
 from signers.vertex_api.errors import VertexError, bad_params
 from signers.vertex_api.params import (
@@ -26,7 +26,7 @@ from signers.vertex_api.params import (
 )
 from signers.vertex_api.schemes import BIP340, ECDSA, ED25519, VertexScheme, taproot_tweaks
 from signers.vertex_api.settings import SIGN
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 _DIGEST_SIZE = 32
 # No chain signs a 32-byte message with one of these hash functions, so such a message is not a bare digest.
@@ -72,7 +72,7 @@ class _SignTask:
     """One validated message to sign, with the input of the protocol and the details that policies check."""
 
     params: _SignParams
-    protocol_item: Item
+    protocol_item: SigningItem
     policy_details: Mapping[str, Any]
 
 
@@ -96,7 +96,7 @@ def batch_sign(request: VertexRequest, params: BatchSignParams) -> ResponseBody:
             groups.setdefault((item.key_id, item.room_uuid, str(item.relay_address)), {})[position] = task
         except (VertexError, NodeError) as error:
             results[position] = {"Error": VertexError.from_error(error).to_json()}
-    for future in start_all([partial(_sign_group, request, group) for group in groups.values()]):
+    for future in run_concurrently([partial(_sign_group, request, group) for group in groups.values()]):
         results.update(future.result())
     return [results[position] for position in range(len(params.sign_requests))]
 
@@ -139,14 +139,14 @@ def _prepare_task(request: VertexRequest, params: _SignParams) -> _SignTask:
     if algorithm != NO_HASH and scheme is not ECDSA:
         raise bad_params("hash_algo", f"must be {NO_HASH}: {scheme.name} signs the message as it is")
     try:
-        statement = request.service.keys.share(request.get_key(params.key_id)).statement
+        statement = request.service.keys.load_share(request.get_key(params.key_id)).statement
         public_key = scheme.derive_public_key(statement, path, tweaks)
         to_sign = _ecdsa_digest(request, algorithm, params.msg) if scheme is ECDSA else params.msg
     except MPCError as error:
         raise bad_params("derivation_path", str(error)) from None
-    batch = Batch(scheme.name, algorithm, (BatchItem(params.msg, path, tweaks),))
+    batch = SignBatch(scheme.name, algorithm, (BatchItem(params.msg, path, tweaks),))
     details = {"batch": batch, "derived_pubkey": public_key, "extra_data": params.extra_data}
-    return _SignTask(params, Item(to_sign, path, tweaks), details)
+    return _SignTask(params, SigningItem(to_sign, path, tweaks), details)
 
 
 def _ecdsa_digest(request: VertexRequest, algorithm: str, message: bytes) -> bytes:
@@ -157,7 +157,7 @@ def _ecdsa_digest(request: VertexRequest, algorithm: str, message: bytes) -> byt
         raise bad_params("msg", "must be 32 bytes where hash_algo is none")
     # The node cannot see what a digest stands for (R18).
     is_safe = algorithm in _SAFE_FOR_32_BYTES and len(message) == _DIGEST_SIZE
-    blind_reason = "" if is_safe else opaque(message, algorithm)
+    blind_reason = "" if is_safe else blind_signing_reason(message, algorithm)
     if blind_reason and not request.service.settings.bare_digests:
         raise VertexError(
             "policy_validation_failed",

@@ -65,7 +65,7 @@ def revoke_api_key(request: VertexRequest, params: RevokeApiKeyParams) -> Respon
 def delete_user(request: VertexRequest, params: UserIdParams) -> ResponseBody:
     """Delete a user who has no keys."""
     request.service.users.require_user(params.user_id)
-    if request.service.keys.of(params.user_id):
+    if request.service.keys.owned_by(params.user_id):
         raise VertexError("user_has_associated_keys", "delete the user's key shares first")
     request.service.users.delete(params.user_id)
     request.service.log_event("delete_user", f"user {params.user_id}")

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
-from signers.store.database import Database
+from signers.store.database import NodeDatabase
 from signers.store.encryption import DataKey
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.settings import RIGHTS
@@ -36,7 +36,7 @@ class VertexCaller:
 class VertexUserStore:
     """The users and API keys in the node's database. Times are Unix milliseconds."""
 
-    def __init__(self, database: Database, data_key: DataKey) -> None:
+    def __init__(self, database: NodeDatabase, data_key: DataKey) -> None:
         self._database, self._data_key = database, data_key
 
     def create(self, name: str | None, now: int) -> str:

@@ -10,17 +10,17 @@ from hashlib import sha256
 
 from mpc.signing import Signature
 from signers.errors import NodeError
-from signers.rooms.key_store import NEW, Keys, LocalKey
+from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.wallets.chain_key_formats import import_private_key, write_private_key
-from signers.wallets.wallet_shares import Side, address_of, chain_of, statement_of
+from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
+from signers.wallets.wallet_shares import WalletShares, certified_statement, order_chain, wallet_address
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.wallet_order import Invitation, Operation, WalletOrder
+from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 
 @dataclass(frozen=True)
-class Wish:
+class DeviceParams:
     """What the user allows the device to do in a room.
 
     * `message` is the message to sign, or None for no signature.
@@ -40,7 +40,7 @@ class Wish:
 
 
 @dataclass(frozen=True)
-class Outcome:
+class DeviceResult:
     """The result of a ceremony on the device.
 
     `share_set` is the hex certificate hash of the new share set, or of the set that signed or exported.
@@ -53,7 +53,7 @@ class Outcome:
     private_key: str = field(default="", repr=False)
 
 
-class Device:
+class WalletDevice:
     """The wallet operations of one device.
 
     `keys` is a thread-safe key store for the domain `wallet`. `show` displays a line that the user should
@@ -62,50 +62,50 @@ class Device:
 
     def __init__(
         self,
-        keys: Keys,
+        keys: RoomKeyStore,
         relay: HttpRelay,
         timeout_s: float,
-        tell: Callable[[str], None] = lambda words: None,
+        show: Callable[[str], None] = lambda words: None,
     ) -> None:
-        self._relay, self._tell = relay, tell
-        self._side = Side(keys, relay, timeout_s)
+        self._relay, self._show = relay, show
+        self._wallet_shares = WalletShares(keys, relay, timeout_s)
 
-    def new_parties(self, count: int) -> list[str]:
+    def create_parties(self, count: int) -> list[str]:
         """Create `count` parties, and return their IDs for `clientKeygenIds` of a new wallet or a reshare."""
-        return [self._side.create().party_id for _ in range(count)]
+        return [self._wallet_shares.create_party().party_id for _ in range(count)]
 
-    def join(self, room_id: str, params: Wish) -> Outcome:
+    def join(self, room_id: str, params: DeviceParams) -> DeviceResult:
         """Join a room and take part in its operation, if `params` allows it.
 
         Calling this again after a crash resumes the ceremony or returns its result. Raises NodeError or
         CeremonyFailed.
         """
-        invitation = self._invitation(room_id)
+        invitation = self._fetch_invitation(room_id)
         order = invitation.order
-        if order.operation is Operation.SIGN:
+        if order.operation is WalletOperation.SIGN:
             return self._sign(invitation, params)
-        if order.operation is Operation.EXPORT:
+        if order.operation is WalletOperation.EXPORT:
             return self._export(invitation, params)
-        private_key = self._private_key(order, params)
-        new_keys = self._side.resume(order)
+        private_key = self._private_key_to_import(order, params)
+        new_keys = self._wallet_shares.resume(order)
         if not new_keys:
-            keys = self._parties(order)
+            keys = self._invited_parties(order)
             _check_roster(invitation, keys, params)
-            new_keys = self._side.make_shares(invitation, keys, private_key)
-        self._keep(order)
-        share_set = statement_of(new_keys[0]).certificate_hash().hex()
-        return Outcome(order, address_of(order, new_keys[0]), share_set)
+            new_keys = self._wallet_shares.make_shares(invitation, keys, private_key)
+        self._erase_replaced_shares(order)
+        share_set = certified_statement(new_keys[0]).certificate_hash().hex()
+        return DeviceResult(order, wallet_address(order, new_keys[0]), share_set)
 
-    def adopt(self, certificate: bytes) -> str:
+    def adopt_certificate(self, certificate: bytes) -> str:
         """Activate the pending shares that `certificate` is for, and return its hash in hex.
 
         This is needed if a ceremony finished while the device was offline, and its room has expired. The
         coordinator shows the certificate with the ceremony. Raises CeremonyFailed `foreign_certificate`.
         """
-        key, *_ = self._side.adopt(certificate)
-        return statement_of(key).certificate_hash().hex()
+        key, *_ = self._wallet_shares.adopt_certificate(certificate)
+        return certified_statement(key).certificate_hash().hex()
 
-    def _sign(self, invitation: Invitation, params: Wish) -> Outcome:
+    def _sign(self, invitation: RoomInvitation, params: DeviceParams) -> DeviceResult:
         order = invitation.order
         if params.message is None:
             raise NodeError("message_missing", "this room is there to sign: say what, it takes nobody's word")
@@ -114,40 +114,40 @@ class Device:
             raise NodeError(
                 "other_message", "the room is there to sign another message than the one you gave"
             )
-        shares = self._quorum(invitation)
-        signature = self._side.sign(order, shares, params.message)
-        self._keep(order)
-        return Outcome(order, address_of(order, shares[0]), order.share_set, signature)
+        shares = self._select_shares(invitation)
+        signature = self._wallet_shares.sign(order, shares, params.message)
+        self._erase_replaced_shares(order)
+        return DeviceResult(order, wallet_address(order, shares[0]), order.share_set, signature)
 
-    def _export(self, invitation: Invitation, params: Wish) -> Outcome:
+    def _export(self, invitation: RoomInvitation, params: DeviceParams) -> DeviceResult:
         order = invitation.order
-        shares = self._quorum(invitation)
+        shares = self._select_shares(invitation)
         if not params.export or order.recipient not in {key.party_id for key in shares}:
             # Whoever receives the key controls the wallet.
             raise NodeError(
                 "export_refused", "this room is there to export the key: allow it, to yourself only"
             )
-        root = self._side.export(order, shares)
-        private_key = write_private_key(chain_of(order), root) if root else ""
-        return Outcome(order, address_of(order, shares[0]), order.share_set, private_key=private_key)
+        root = self._wallet_shares.export(order, shares)
+        private_key = format_chain_private_key(order_chain(order), root) if root else ""
+        return DeviceResult(order, wallet_address(order, shares[0]), order.share_set, private_key=private_key)
 
-    def _quorum(self, invitation: Invitation) -> list[LocalKey]:
+    def _select_shares(self, invitation: RoomInvitation) -> list[RoomKey]:
         """Return as many of this device's shares as are needed, with the server's, to reach the threshold.
 
         The share of an export's recipient comes first.
         """
         order = invitation.order
-        shares = sorted(self._shares(order), key=lambda key: key.party_id != order.recipient)
-        return shares[: statement_of(shares[0]).context.threshold - len(invitation.server_ids)]
+        shares = sorted(self._require_shares(order), key=lambda key: key.party_id != order.recipient)
+        return shares[: certified_statement(shares[0]).context.threshold - len(invitation.server_ids)]
 
-    def _invitation(self, room_id: str) -> Invitation:
-        text = self._relay.purpose(room_id)
+    def _fetch_invitation(self, room_id: str) -> RoomInvitation:
+        text = self._relay.fetch_purpose(room_id)
         if not text:
             raise NodeError(
                 "no_invitation", "the room does not say what it is for: the signer has not come yet"
             )
         try:
-            invitation = Invitation.parse(text.encode())
+            invitation = RoomInvitation.parse(text.encode())
         except (WireError, CanonicalError) as error:
             raise NodeError(
                 "bad_invitation", f"the room is for nothing that this software knows: {error}"
@@ -156,48 +156,48 @@ class Device:
             raise NodeError("bad_invitation", "the room shows what another room is for")
         return invitation
 
-    def _shares(self, order: WalletOrder) -> list[LocalKey]:
-        shares = self._side.shares(order.wallet_id, order.share_set)
+    def _require_shares(self, order: WalletOrder) -> list[RoomKey]:
+        shares = self._wallet_shares.find_shares(order.wallet_id, order.share_set)
         if not shares:
             raise NodeError("no_share", f"this device holds no share of that set of wallet {order.wallet_id}")
         return shares
 
-    def _parties(self, order: WalletOrder) -> list[LocalKey]:
+    def _invited_parties(self, order: WalletOrder) -> list[RoomKey]:
         """Return this device's parties among those that `order` lists. Raises NodeError `not_invited`."""
-        keys = self._shares(order) if order.share_set else []
-        keys += [key for key in self._side.keys.of("") if key.state == NEW]
+        keys = self._require_shares(order) if order.share_set else []
+        keys += [key for key in self._wallet_shares.keys.owned_by("") if key.state == NEW]
         invited = [key for key in keys if key.party_id in order.client_ids]
         if not invited:
             raise NodeError("not_invited", "none of the wallet's parties is on this device")
         return invited
 
-    def _private_key(self, order: WalletOrder, params: Wish) -> bytes:
+    def _private_key_to_import(self, order: WalletOrder, params: DeviceParams) -> bytes:
         """Return the scalar to import, or b"" if the order is not an import.
 
         Raises NodeError if the user asked for a different operation than the order.
         """
-        imports = order.operation is Operation.IMPORT
+        imports = order.operation is WalletOperation.IMPORT
         if params.message is not None or params.export or bool(params.private_key) != imports:
             raise NodeError(
                 "other_purpose", f"this room is there to {order.operation}, and that is not what you ask"
             )
         if not imports:
             return b""
-        key = import_private_key(chain_of(order), params.private_key, params.ed25519_hex)
-        self._tell(key.shown())
-        owners = {existing.owner for existing in self._side.keys.with_root_key(key.public_key)}
+        key = parse_chain_private_key(order_chain(order), params.private_key, params.ed25519_hex)
+        self._show(key.describe())
+        owners = {existing.owner for existing in self._wallet_shares.keys.with_root_key(key.public_key)}
         for wallet_id in sorted(owners - {order.wallet_id}):
-            self._tell(f"wallet {wallet_id} has it")
+            self._show(f"wallet {wallet_id} has it")
         return key.secret
 
-    def _keep(self, order: WalletOrder) -> None:
+    def _erase_replaced_shares(self, order: WalletOrder) -> None:
         # The wallet signer took part with this share set, so it is active, and the sets that it replaced can
         # be erased (R26).
         if order.share_set:
-            self._side.keep_only(order.wallet_id, order.share_set)
+            self._wallet_shares.erase_superseded(order.wallet_id, order.share_set)
 
 
-def _check_roster(invitation: Invitation, keys: list[LocalKey], params: Wish) -> None:
+def _check_roster(invitation: RoomInvitation, keys: list[RoomKey], params: DeviceParams) -> None:
     """Raise NodeError if the other parties would get enough shares to sign without the user (R1, R32)."""
     order = invitation.order
     everyone = {*order.client_ids, *invitation.server_ids}

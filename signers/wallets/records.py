@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from hashlib import sha256
 
-from signers.errors import Refusal
-from signers.store.database import Database
+from signers.errors import RefusalError
+from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 from wire.user_token import UserToken
 from wire.wallet_order import WalletOrder
@@ -24,13 +24,13 @@ class WalletRecord:
     share_set: str
 
 
-class Book:
+class WalletRecords:
     """The wallet signer's own records, which it needs because the coordinator's are untrusted."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def wallet(self, wallet_id: str) -> WalletRecord | None:
+    def find_wallet(self, wallet_id: str) -> WalletRecord | None:
         return next(
             iter(select(self._database, WalletRecord, "wallets WHERE wallet_id = ?", wallet_id)), None
         )
@@ -43,10 +43,10 @@ class Book:
     def set_share_set(self, wallet_id: str, share_set: str) -> None:
         self._database.execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", (share_set, wallet_id))
 
-    def use_token(self, token: UserToken, order: WalletOrder, limit: int, now: int) -> None:
+    def record_token_use(self, token: UserToken, order: WalletOrder, limit: int, now: int) -> None:
         """Record that `token` starts the ceremony of `order`. Repeating the same order counts once.
 
-        `now` is the Unix time in seconds. Raises `Refusal` `token_used` if the token has already started
+        `now` is the Unix time in seconds. Raises `RefusalError` `token_used` if the token has already started
         `limit` other ceremonies (R32).
         """
         # Use the order's hash instead of the room ID, because the coordinator could reuse a room ID for any
@@ -61,7 +61,7 @@ class Book:
             if order_hash in {stored_hash for (stored_hash,) in started}:
                 return
             if len(started) >= limit:
-                raise Refusal(
+                raise RefusalError(
                     "token_used", f"this token has started {limit} ceremonies, and may start no more"
                 )
             token_key = {"environment_id": token.environment_id, "token_id": token.token_id}

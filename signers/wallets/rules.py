@@ -16,30 +16,30 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
-from signers.checks.toml_file import Id, Table, read_toml, tables, texts
-from signers.errors import NodeError, Refusal
+from signers.checks.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
+from signers.errors import NodeError, RefusalError
 from wire.record import integer
 from wire.user_token import Issuer
-from wire.wallet_order import Operation
+from wire.wallet_order import WalletOperation
 
 SIGN_DIGEST = "sign-digest"
-OPERATIONS = (*Operation, SIGN_DIGEST)
+OPERATIONS = (*WalletOperation, SIGN_DIGEST)
 _MAX_CEREMONIES = 1_000_000
 
 
 @dataclass(frozen=True)
-class EnvironmentRules(Table):
+class EnvironmentRules(TomlTable):
     """The operations and token issuers that the signer accepts for one environment."""
 
-    id: Id
-    operations: Annotated[tuple[str, ...], texts(OPERATIONS)]
+    id: TomlId
+    operations: Annotated[tuple[str, ...], text_list(OPERATIONS)]
     ceremonies_per_token: Annotated[int, integer(low=1, high=_MAX_CEREMONIES)] = 1
-    issuers: Annotated[tuple[Issuer, ...], tables(Issuer, "issuer")] = ()
+    issuers: Annotated[tuple[Issuer, ...], table_list(Issuer, "issuer")] = ()
 
 
 @dataclass(frozen=True)
-class _File(Table):
-    environments: Annotated[tuple[EnvironmentRules, ...], tables(EnvironmentRules, "environment")] = ()
+class _RulesFile(TomlTable):
+    environments: Annotated[tuple[EnvironmentRules, ...], table_list(EnvironmentRules, "environment")] = ()
 
 
 def load_rules(path: Path) -> Mapping[str, EnvironmentRules]:
@@ -47,7 +47,7 @@ def load_rules(path: Path) -> Mapping[str, EnvironmentRules]:
 
     Raises NodeError `bad_policy`, whose message names the invalid entry.
     """
-    parsed = read_toml(path, _File) or _File()
+    parsed = read_toml(path, _RulesFile) or _RulesFile()
     rules = {environment.id: environment for environment in parsed.environments}
     for environment in parsed.environments:
         if rules[environment.id] is not environment:
@@ -56,9 +56,9 @@ def load_rules(path: Path) -> Mapping[str, EnvironmentRules]:
 
 
 def rules_for(rules: Mapping[str, EnvironmentRules], environment_id: str) -> EnvironmentRules:
-    """Return the rules of one environment. Raises `Refusal` `environment_unknown`."""
+    """Return the rules of one environment. Raises `RefusalError` `environment_unknown`."""
     if environment_id not in rules:
-        raise Refusal(
+        raise RefusalError(
             "environment_unknown", f"wallets.toml has no environment {environment_id}: default deny"
         )
     return rules[environment_id]

@@ -13,37 +13,37 @@ from collections.abc import Callable
 from pathlib import Path
 
 from signers import __version__
-from signers.coordinator.transport import BackOff, HttpTransport, TransportError, read_answer
-from signers.errors import NodeError, Refusal
+from signers.coordinator.transport import BackOff, HttpTransport, TransportError, parse_response
+from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.key_store import NEW, Keys, LocalKey
+from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import Relay
-from signers.store.database import TakenOver
-from signers.wallets.authorization import admit, own_wallet, verify_token
-from signers.wallets.records import Book
+from signers.store.database import LockTakenOver
+from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
+from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules, rules_for
-from signers.wallets.sync_messages import Activation, Call, News
-from signers.wallets.wallet_shares import Side
+from signers.wallets.sync_messages import Activation, WalletCeremonyRequest, WalletSyncResponse
+from signers.wallets.wallet_shares import WalletShares
 from wire.canonical_json import Json
 from wire.node_api_limits import MAX_REASON, MAX_WAIT_MS
-from wire.wallet_order import Invitation, Operation, WalletOrder
+from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 log = logging.getLogger("quorate.wallets")
 
 PATH = "/node/v1/wallets"
 # This matches how long the coordinator keeps a ceremony open (R15).
-_PATIENCE_S = 600.0
+_CEREMONY_TIMEOUT_S = 600.0
 _MAX_CEREMONIES = 200
-_FULL_S = 0.5
-_REPORT_S = 60.0
+_AT_CAPACITY_PAUSE_S = 0.5
+_REPORT_TIMEOUT_S = 60.0
 
 
 class WalletSigner:
     """The main loop of the wallet signer. `keys` is a thread-safe key store for the domain `wallet`."""
 
-    def __init__(self, keys: Keys, transport: HttpTransport, relay: Relay, rules_path: Path) -> None:
-        self._side = Side(keys, relay, _PATIENCE_S)
-        self._book = Book(keys.database)
+    def __init__(self, keys: RoomKeyStore, transport: HttpTransport, relay: Relay, rules_path: Path) -> None:
+        self._wallet_shares = WalletShares(keys, relay, _CEREMONY_TIMEOUT_S)
+        self._records = WalletRecords(keys.database)
         self._transport, self._rules_path = transport, rules_path
         self._lock = threading.Lock()
         self._running: set[str] = set()
@@ -52,35 +52,36 @@ class WalletSigner:
     def run(self, sleep: Callable[[float], None], hold: Callable[[], None]) -> None:
         """Poll the coordinator until the process is stopped.
 
-        `hold` confirms that this process still has the database lock (see `Database`). Raises TakenOver.
+        `hold` confirms that this process still has the database lock (see `NodeDatabase`). Raises
+        LockTakenOver.
         """
         back_off = BackOff()
         while True:
             try:
                 hold()
-                self.exchange(MAX_WAIT_MS)
+                self.sync_once(MAX_WAIT_MS)
                 back_off.succeeded()
             except TransportError as error:
                 log.warning("event=unreachable code=%s detail=%s", error.code, error.message)
                 sleep(back_off.next_pause())
-            except TakenOver:
+            except LockTakenOver:
                 raise
             except NodeError as error:
                 log.error("event=stopped code=%s detail=%s", error.code, error.message)
                 sleep(back_off.next_pause())
 
-    def exchange(self, wait_ms: int) -> None:
+    def sync_once(self, wait_ms: int) -> None:
         """Poll the coordinator once, and start a thread for each new ceremony. Raises TransportError."""
         seen = tuple(self._activated)
-        response = self._call(wait_ms, activated=seen)
+        response = self._send_sync(wait_ms, activated=seen)
         self._activated.difference_update(seen)
-        for ceremony_id in response.unreadable:
+        for ceremony_id in response.malformed_ids:
             self._report(
                 ceremony_id, "failed", code="malformed_order", detail="no order that this signer knows"
             )
         for activation in response.activations:
             self._activate(activation)
-        for request in response.calls:
+        for request in response.requests:
             with self._lock:
                 if request.ceremony_id in self._running:
                     continue
@@ -90,18 +91,18 @@ class WalletSigner:
             if full:
                 # The coordinator offers the ceremony again immediately, so pause while other ceremonies
                 # finish.
-                time.sleep(_FULL_S)
+                time.sleep(_AT_CAPACITY_PAUSE_S)
                 return
-            threading.Thread(target=self._serve, args=(request,), daemon=True).start()
+            threading.Thread(target=self._handle_request, args=(request,), daemon=True).start()
 
-    def _serve(self, request: Call) -> None:
+    def _handle_request(self, request: WalletCeremonyRequest) -> None:
         """Authorize and run one ceremony, and report its result to the coordinator."""
         order = request.order
         try:
-            admit(request, load_rules(self._rules_path), self._book, int(time.time()))
-            certificate = self._take_part(request)
+            authorize_ceremony(request, load_rules(self._rules_path), self._records, int(time.time()))
+            certificate = self._run_ceremony(request)
             self._report(request.ceremony_id, "succeeded", certificate=b64encode(certificate).decode())
-        except TakenOver:
+        except LockTakenOver:
             # The ceremony will be offered to the process that took over, and `run` ends this process.
             log.error("event=taken_over room=%s", order.room_id)
         except NodeError as error:
@@ -116,44 +117,50 @@ class WalletSigner:
             with self._lock:
                 self._running.discard(request.ceremony_id)
 
-    def _take_part(self, request: Call) -> bytes:
+    def _run_ceremony(self, request: WalletCeremonyRequest) -> bytes:
         """Run the ceremony with the user's parties. Return the new certificate, or b"" if there is none."""
         order = request.order
-        if order.operation.makes_shares and (new_keys := self._side.resume(order)):
+        if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
             return new_keys[0].certificate
-        old, new = self._parties(order)
+        old, new = self._select_parties(order)
         if order.recipient in {key.party_id for key in old}:
-            raise Refusal("export_refused", "the service is never the one that gets the key")
-        self._side.enter(order, [*old, *new])
+            raise RefusalError("export_refused", "the service is never the one that gets the key")
+        self._wallet_shares.enter_room(order, [*old, *new])
         ids, new_ids = [key.party_id for key in old], [key.party_id for key in new]
         self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
         if order.operation.makes_shares:
-            new_keys = self._side.make_shares(Invitation(order, (*ids, *new_ids)), [*old, *new])
+            new_keys = self._wallet_shares.make_shares(RoomInvitation(order, (*ids, *new_ids)), [*old, *new])
             return new_keys[0].certificate
-        if order.operation is Operation.SIGN:
-            self._side.sign(order, old, request.message)
+        if order.operation is WalletOperation.SIGN:
+            self._wallet_shares.sign(order, old, request.message)
         else:
-            self._side.export(order, old)
+            self._wallet_shares.export(order, old)
         return b""
 
-    def _parties(self, order: WalletOrder) -> tuple[list[LocalKey], list[LocalKey]]:
+    def _select_parties(self, order: WalletOrder) -> tuple[list[RoomKey], list[RoomKey]]:
         """Return the server's parties for `order` as two lists: its current parties, and those that join.
 
-        Only a reshare has parties that join. Raises `Refusal` `wallet_not_active`.
+        Only a reshare has parties that join. Raises `RefusalError` `wallet_not_active`.
         """
-        shares: list[LocalKey] = []
+        shares: list[RoomKey] = []
         if order.share_set:
-            shares = self._side.shares(order.wallet_id, order.share_set)
+            shares = self._wallet_shares.find_shares(order.wallet_id, order.share_set)
             if not shares:
-                raise Refusal("wallet_not_active", "this signer holds no share of that set, or not any more")
-            self._use(order.wallet_id, order.share_set)
-        if order.operation not in (Operation.CREATE, Operation.IMPORT, Operation.RESHARE):
+                raise RefusalError(
+                    "wallet_not_active", "this signer holds no share of that set, or not any more"
+                )
+            self._set_active_share_set(order.wallet_id, order.share_set)
+        if order.operation not in (WalletOperation.CREATE, WalletOperation.IMPORT, WalletOperation.RESHARE):
             return shares, []
         shares = shares[: order.server_shares]
         # A NEW key with a source is left over from an interrupted refresh, and is not a separate party.
-        fresh = [key for key in self._side.keys.of(order.wallet_id) if key.state == NEW and not key.source]
+        fresh = [
+            key
+            for key in self._wallet_shares.keys.owned_by(order.wallet_id)
+            if key.state == NEW and not key.source
+        ]
         missing = order.server_shares - len(shares)
-        fresh += [self._side.create(order.wallet_id) for _ in range(missing - len(fresh))]
+        fresh += [self._wallet_shares.create_party(order.wallet_id) for _ in range(missing - len(fresh))]
         # Fresh parties are the server's current parties in a new wallet, and the joining ones in a reshare.
         fresh = fresh[:missing]
         return (shares, fresh) if order.share_set else (fresh, [])
@@ -161,20 +168,22 @@ class WalletSigner:
     def _activate(self, activation: Activation) -> None:
         """Verify the user's activation of a share set, and erase the sets that it replaces (R26)."""
         try:
-            wallet = self._book.wallet(activation.wallet_id)
-            if wallet is not None and self._side.shares(activation.wallet_id, activation.share_set):
+            wallet = self._records.find_wallet(activation.wallet_id)
+            if wallet is not None and self._wallet_shares.find_shares(
+                activation.wallet_id, activation.share_set
+            ):
                 rules = rules_for(load_rules(self._rules_path), wallet.environment_id)
                 token = verify_token(activation.token, wallet.environment_id, rules, int(time.time()))
-                own_wallet(self._book, activation.wallet_id, token)
-                self._use(activation.wallet_id, activation.share_set)
+                require_wallet_owner(self._records, activation.wallet_id, token)
+                self._set_active_share_set(activation.wallet_id, activation.share_set)
         except NodeError as error:
             # This is harmless, because the first ceremony that uses the share set also activates it.
             log.info("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
         self._activated.add(activation.share_set)
 
-    def _use(self, wallet_id: str, share_set: str) -> None:
-        self._book.set_share_set(wallet_id, share_set)
-        self._side.keep_only(wallet_id, share_set)
+    def _set_active_share_set(self, wallet_id: str, share_set: str) -> None:
+        self._records.set_share_set(wallet_id, share_set)
+        self._wallet_shares.erase_superseded(wallet_id, share_set)
 
     def _report(self, ceremony_id: str, state: str, **fields: Json) -> None:
         """Report a ceremony's state to the coordinator, retrying for up to a minute.
@@ -190,10 +199,10 @@ class WalletSigner:
             "detail": "",
             "party": "",
         }
-        back_off, deadline = BackOff(), time.monotonic() + _REPORT_S
+        back_off, deadline = BackOff(), time.monotonic() + _REPORT_TIMEOUT_S
         while True:
             try:
-                self._call(0, reports=(report | fields,))
+                self._send_sync(0, reports=(report | fields,))
             except TransportError as error:
                 if time.monotonic() < deadline:
                     time.sleep(back_off.next_pause())
@@ -201,7 +210,9 @@ class WalletSigner:
                 log.warning("event=report_lost state=%s code=%s", state, error.code)
             return
 
-    def _call(self, wait_ms: int, *, reports: tuple[Json, ...] = (), activated: tuple[str, ...] = ()) -> News:
+    def _send_sync(
+        self, wait_ms: int, *, reports: tuple[Json, ...] = (), activated: tuple[str, ...] = ()
+    ) -> WalletSyncResponse:
         with self._lock:
             running = sorted(self._running)
         body: dict[str, Json] = {
@@ -211,4 +222,4 @@ class WalletSigner:
             "activated": list(activated),
             "reports": list(reports),
         }
-        return read_answer(self._transport.call(PATH, body, wait_ms / 1000), News.parse)
+        return parse_response(self._transport.call(PATH, body, wait_ms / 1000), WalletSyncResponse.parse)

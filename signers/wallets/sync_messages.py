@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Annotated
 
 from wire.canonical_json import CanonicalError, Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.node_api_limits import MAX_WALLET_ITEMS, MAX_WALLET_MESSAGE
 from wire.record import HexHash, Id, Record, text
 from wire.user_token import MAX_TOKEN
@@ -12,7 +12,7 @@ from wire.wallet_order import WalletOrder
 
 
 @dataclass(frozen=True)
-class Call:
+class WalletCeremonyRequest:
     """A ceremony that a user has requested.
 
     `message` is the text to sign, or "" for other operations. `token` is the user's token.
@@ -34,37 +34,40 @@ class Activation(Record):
 
 
 @dataclass(frozen=True)
-class News:
+class WalletSyncResponse:
     """One response from the coordinator.
 
-    `unreadable` lists the IDs of ceremonies whose order this version cannot parse.
+    `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse.
     """
 
-    calls: tuple[Call, ...]
-    unreadable: tuple[str, ...]
+    requests: tuple[WalletCeremonyRequest, ...]
+    malformed_ids: tuple[str, ...]
     activations: tuple[Activation, ...]
 
     @classmethod
-    def parse(cls, value: Json) -> "News":
+    def parse(cls, value: Json) -> "WalletSyncResponse":
         """Parse the JSON body of a response. Raises WireError."""
-        fields = Fields(value, "answer")
-        parsed = [_call(ceremony) for ceremony in fields.objects("ceremonies", max_length=MAX_WALLET_ITEMS)]
+        fields = FieldReader(value, "answer")
+        parsed = [
+            _parse_ceremony_request(ceremony)
+            for ceremony in fields.objects("ceremonies", max_length=MAX_WALLET_ITEMS)
+        ]
         activated = fields.objects("activations", max_length=MAX_WALLET_ITEMS)
         activations = tuple(map(Activation.from_fields, activated))
         fields.list("errors", max_length=MAX_WALLET_ITEMS)
         fields.integer("server_time")
         fields.end()
-        requests = tuple(entry for entry in parsed if isinstance(entry, Call))
+        requests = tuple(entry for entry in parsed if isinstance(entry, WalletCeremonyRequest))
         return cls(requests, tuple(entry for entry in parsed if isinstance(entry, str)), activations)
 
 
-def _call(fields: Fields) -> Call | str:
+def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | str:
     """Parse one ceremony, or return only its ID if its order cannot be parsed."""
     ceremony_id = fields.identifier("ceremony_id")
     text = fields.text("order", max_length=1 << 16)
     message = fields.text("message", max_length=MAX_WALLET_MESSAGE, empty=True)
     token = fields.text("token", max_length=MAX_TOKEN)
     try:
-        return Call(ceremony_id, WalletOrder.parse(text.encode()), message, token)
+        return WalletCeremonyRequest(ceremony_id, WalletOrder.parse(text.encode()), message, token)
     except (WireError, CanonicalError):
         return ceremony_id

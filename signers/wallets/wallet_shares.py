@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeVar
 
-from chains.wallet_chains import Chain, chain_named
+from chains.wallet_chains import WalletChain, get_wallet_chain
 from mpc.certificate import Certificate, Statement
 from mpc.signing import Signature
 from mpc.xprv import ExtendedPrivateKey
@@ -17,90 +17,92 @@ from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.join_room import Meeting
-from signers.rooms.key_store import BOUND, NEW, READY, Keys, LocalKey
+from signers.rooms.join_room import RoomJoinParams
+from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import Relay
-from signers.threads import start_all
-from wire.room import RoomCall
-from wire.room_session import ran_in
-from wire.wallet_order import ROLE, Invitation, Operation, WalletOrder
+from signers.threads import run_concurrently
+from wire.room import RoomRequest
+from wire.room_session import is_bound_to_room
+from wire.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
 
 T = TypeVar("T")
-_BUSY_S = 10.0
+_BUSY_TIMEOUT_S = 10.0
 
 
-class Side:
+class WalletShares:
     """The wallet shares of one device or wallet signer.
 
     They are stored as keys of the domain `wallet`, with the wallet ID as each key's owner.
     """
 
-    def __init__(self, keys: Keys, relay: Relay, timeout_s: float) -> None:
-        self.keys, self._relay, self._patience_s = keys, relay, timeout_s
+    def __init__(self, keys: RoomKeyStore, relay: Relay, timeout_s: float) -> None:
+        self.keys, self._relay, self._timeout_s = keys, relay, timeout_s
         self._ceremonies = RoomCeremonies(keys, lambda: time.time_ns() // 1_000_000)
 
-    def create(self, wallet_id: str = "") -> LocalKey:
+    def create_party(self, wallet_id: str = "") -> RoomKey:
         """Create a party that has no share yet. Other parties list it by its party ID."""
         return self._ceremonies.create(ROLE, wallet_id)
 
-    def shares(self, wallet_id: str, share_set: str) -> list[LocalKey]:
+    def find_shares(self, wallet_id: str, share_set: str) -> list[RoomKey]:
         """Return the usable shares of the share set whose hex certificate hash is `share_set`."""
         return [
             key
-            for key in self.keys.of(wallet_id)
-            if key.state == READY and statement_of(key).certificate_hash().hex() == share_set
+            for key in self.keys.owned_by(wallet_id)
+            if key.state == READY and certified_statement(key).certificate_hash().hex() == share_set
         ]
 
-    def enter(self, order: WalletOrder, keys: Sequence[LocalKey]) -> None:
+    def enter_room(self, order: WalletOrder, keys: Sequence[RoomKey]) -> None:
         """Register the parties of `keys` in the order's room, without waiting. Raises TransportError."""
         for key in keys:
-            party = self.keys.party(key)
-            self._relay.visit(order.room_id, RoomCall(party.name, party.ticket(order.room_id), -1))
+            party = self.keys.load_party(key)
+            self._relay.poll_room(order.room_id, RoomRequest(party.name, party.ticket(order.room_id), -1))
 
     def make_shares(
-        self, invitation: Invitation, keys: Sequence[LocalKey], private_key: bytes = b""
-    ) -> list[LocalKey]:
+        self, invitation: RoomInvitation, keys: Sequence[RoomKey], private_key: bytes = b""
+    ) -> list[RoomKey]:
         """Run the order's dealing for the parties of `keys`, and return their new shares.
 
         The old shares are not deleted. `private_key` is given only by the side that has the key of an import.
         Raises NodeError or CeremonyFailed.
         """
         for key in keys:
-            self.keys.change(key, owner=invitation.order.wallet_id)
-        return _each(
+            self.keys.update(key, owner=invitation.order.wallet_id)
+        return _run_for_each_key(
             keys,
-            lambda key: _once_free(
-                lambda: self._make(invitation, key, private_key if key == keys[0] else b"")
+            lambda key: _retry_while_busy(
+                lambda: self._run_dealing(invitation, key, private_key if key == keys[0] else b"")
             ),
         )
 
-    def resume(self, order: WalletOrder) -> list[LocalKey]:
+    def resume(self, order: WalletOrder) -> list[RoomKey]:
         """Finish the order's ceremony if it was interrupted, and return the shares that it created here.
 
         The list is empty if the ceremony never started. Raises CeremonyFailed if it was abandoned or is still
         unfinished.
         """
-        unfinished = [key for key in self.keys.of(order.wallet_id) if key.room == order.room_id]
+        unfinished = [key for key in self.keys.owned_by(order.wallet_id) if key.room == order.room_id]
         try:
-            resumed = _each(
-                unfinished, lambda key: self._ceremonies.resume(key, self._relay, self._patience_s)
+            resumed = _run_for_each_key(
+                unfinished, lambda key: self._ceremonies.resume(key, self._relay, self._timeout_s)
             )
         except NodeError as error:
             raise CeremonyFailed("given_up", f"the ceremony was cut off: {error.message}") from None
         if any(key.state != READY for key in resumed):
             raise CeremonyFailed("unfinished", resumed[0].message or "the others have not finished yet")
-        return self.made_in(order)
+        return self.find_shares_from_order(order)
 
-    def made_in(self, order: WalletOrder) -> list[LocalKey]:
+    def find_shares_from_order(self, order: WalletOrder) -> list[RoomKey]:
         """Return the usable shares that the ceremony of `order` created."""
         return [
             key
-            for key in self.keys.of(order.wallet_id)
+            for key in self.keys.owned_by(order.wallet_id)
             if key.state == READY
-            and ran_in(statement_of(key).context, room_id=order.room_id, binding=order.encode())
+            and is_bound_to_room(
+                certified_statement(key).context, room_id=order.room_id, binding=order.encode()
+            )
         ]
 
-    def adopt(self, certificate: bytes) -> list[LocalKey]:
+    def adopt_certificate(self, certificate: bytes) -> list[RoomKey]:
         """Activate and return the pending shares that `certificate` is for.
 
         This is needed if this side missed the end of a ceremony whose room has expired. The certificate comes
@@ -110,58 +112,60 @@ class Side:
         for key in self.keys.all():
             if key.state == BOUND:
                 with suppress(CeremonyFailed):
-                    adopted.append(self._ceremonies.adopt(key, certificate))
+                    adopted.append(self._ceremonies.adopt_certificate(key, certificate))
         if not adopted:
             raise CeremonyFailed("foreign_certificate", "no share waits here for this certificate")
         return adopted
 
-    def sign(self, order: WalletOrder, keys: Sequence[LocalKey], message: str) -> Signature:
+    def sign(self, order: WalletOrder, keys: Sequence[RoomKey], message: str) -> Signature:
         """Sign `message`, whose hash is in `order`, with the shares `keys`.
 
         Raises NodeError or CeremonyFailed.
         """
-        chain = chain_of(order)
+        chain = order_chain(order)
         root = _root_key(order, keys[0])
-        item = chain.item(message, formatted=order.formatted, root=root)
-        results = _each(
-            keys, lambda key: self._ceremonies.sign(key, self._meeting(order), chain.protocol, (item,))
+        item = chain.signing_item(message, formatted=order.formatted, root=root)
+        results = _run_for_each_key(
+            keys, lambda key: self._ceremonies.sign(key, self._join_params(order), chain.protocol, (item,))
         )
         return results[0][0]
 
-    def export(self, order: WalletOrder, keys: Sequence[LocalKey]) -> ExtendedPrivateKey | None:
+    def export(self, order: WalletOrder, keys: Sequence[RoomKey]) -> ExtendedPrivateKey | None:
         """Run an export. Return the root private key on the recipient's side, and None on the other (R19).
 
         Raises NodeError or CeremonyFailed.
         """
-        results = _each(keys, lambda key: self._ceremonies.export(key, self._meeting(order), order.recipient))
+        results = _run_for_each_key(
+            keys, lambda key: self._ceremonies.export(key, self._join_params(order), order.recipient)
+        )
         return next((private_keys[0] for private_keys in results if private_keys), None)
 
-    def keep_only(self, wallet_id: str, share_set: str) -> None:
+    def erase_superseded(self, wallet_id: str, share_set: str) -> None:
         """Erase the wallet's shares that `share_set` has replaced, but not those derived from `share_set`.
 
         This is safe, because all its parties have signed that they hold their shares (R26).
         """
-        active_ids = {key.key_id for key in self.shares(wallet_id, share_set)}
+        active_ids = {key.key_id for key in self.find_shares(wallet_id, share_set)}
 
-        def follows(key: LocalKey) -> bool:
+        def follows(key: RoomKey) -> bool:
             if key.certificate:
-                return statement_of(key).context.previous_certificate_hash.hex() == share_set
+                return certified_statement(key).context.previous_certificate_hash.hex() == share_set
             return not key.source or key.source in active_ids
 
-        for key in self.keys.of(wallet_id):
+        for key in self.keys.owned_by(wallet_id):
             if active_ids and key.key_id not in active_ids and not follows(key):
                 self.keys.delete(key)
 
-    def _make(self, invitation: Invitation, key: LocalKey, private_key: bytes) -> LocalKey:
+    def _run_dealing(self, invitation: RoomInvitation, key: RoomKey, private_key: bytes) -> RoomKey:
         """Run the dealing that the order's operation requires, for one party."""
-        order, join_params = invitation.order, self._meeting(invitation.order)
+        order, join_params = invitation.order, self._join_params(invitation.order)
         party_ids = (*order.client_ids, *invitation.server_ids)
-        if order.operation is Operation.REFRESH:
+        if order.operation is WalletOperation.REFRESH:
             return self._ceremonies.refresh(key, join_params)
-        curves = (chain_of(order).curve,)
-        if order.operation is Operation.CREATE:
+        curves = (order_chain(order).curve,)
+        if order.operation is WalletOperation.CREATE:
             return self._ceremonies.key_gen(key, join_params, party_ids, order.threshold, curves)
-        if order.operation is Operation.IMPORT:
+        if order.operation is WalletOperation.IMPORT:
             dealt = (private_key,) if private_key else ()
             return self._ceremonies.import_key(key, join_params, party_ids, order.threshold, curves, dealt)
         if key.state == NEW:
@@ -170,17 +174,17 @@ class Side:
             )
         return self._ceremonies.reshare(key, join_params, party_ids, order.threshold)
 
-    def _meeting(self, order: WalletOrder) -> Meeting:
+    def _join_params(self, order: WalletOrder) -> RoomJoinParams:
         # The encoded order binds the session to the operation, wallet, share set, message and room (R32).
-        return Meeting(self._relay, order.room_id, self._patience_s, order.encode())
+        return RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode())
 
 
-def _once_free(function: Callable[[], T]) -> T:
+def _retry_while_busy(function: Callable[[], T]) -> T:
     """Call `function`, and retry for a while if an abandoned ceremony still locks the key.
 
     Raises NodeError.
     """
-    deadline = time.monotonic() + _BUSY_S
+    deadline = time.monotonic() + _BUSY_TIMEOUT_S
     while True:
         try:
             return function()
@@ -190,29 +194,29 @@ def _once_free(function: Callable[[], T]) -> T:
             time.sleep(0.05)
 
 
-def statement_of(key: LocalKey) -> Statement:
+def certified_statement(key: RoomKey) -> Statement:
     """Return the statement that all parties signed in the certificate of a usable key."""
     return Certificate.parse(key.certificate).statement
 
 
-def chain_of(order: WalletOrder) -> Chain:
+def order_chain(order: WalletOrder) -> WalletChain:
     """Return the chain of the order's wallet. Raises ChainError."""
-    return chain_named(order.chain, order.address_type, imported=order.imported)
+    return get_wallet_chain(order.chain, order.address_type, imported=order.imported)
 
 
-def address_of(order: WalletOrder, key: LocalKey) -> str:
+def wallet_address(order: WalletOrder, key: RoomKey) -> str:
     """Derive the wallet's address from this side's own share, without trusting the coordinator (R3)."""
-    return chain_of(order).address_of(_root_key(order, key))
+    return order_chain(order).derive_address(_root_key(order, key))
 
 
-def _root_key(order: WalletOrder, key: LocalKey) -> ExtendedPublicKey:
-    result = statement_of(key).result(chain_of(order).curve)
+def _root_key(order: WalletOrder, key: RoomKey) -> ExtendedPublicKey:
+    result = certified_statement(key).result(order_chain(order).curve)
     return ExtendedPublicKey(result.curve, result.root_key, result.chain_code)
 
 
-def _each(keys: Sequence[LocalKey], function: Callable[[LocalKey], T]) -> list[T]:
+def _run_for_each_key(keys: Sequence[RoomKey], function: Callable[[RoomKey], T]) -> list[T]:
     """Call `function` for all keys concurrently, because their parties wait for each other in the room.
 
     If any calls fail, the error of the first failed key is raised.
     """
-    return [future.result() for future in start_all([partial(function, key) for key in keys])]
+    return [future.result() for future in run_concurrently([partial(function, key) for key in keys])]

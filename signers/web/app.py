@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from signers.errors import NodeError, contained
+from signers.errors import NodeError, refuse_on_error
 from signers.web.access_code import persistent_access_code
 from signers.web.forms import parse_form
 from signers.web.rendering import PageRenderer, PageResponse
@@ -20,7 +20,7 @@ from signers.web.request_pages import RequestPages
 from signers.web.sessions import BrowserSession, BrowserSessionStore, split_session_path
 from signers.web.setup_pages import SetupPages
 from signers.web.vault_pages import VaultPages
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
 _STATIC_FOLDER = Path(__file__).with_name("static")
 _STATIC_FILES = {
@@ -50,7 +50,7 @@ class PageApp:
     its code can be used again and its sessions stay valid, also after a restart.
     """
 
-    def __init__(self, node: Node, origins: tuple[str, ...], *, persistent: bool = False) -> None:
+    def __init__(self, node: SignerNode, origins: tuple[str, ...], *, persistent: bool = False) -> None:
         self._node = node
         self._origins = origins
         self._persistent = persistent
@@ -80,7 +80,7 @@ class PageApp:
             return static_file
         renderer = _ANONYMOUS
         try:
-            with contained():
+            with refuse_on_error():
                 if request.method == "POST" and target == "/open":
                     return self._log_in(parse_form(request.body.decode(errors="replace")))
                 session = self._sessions.find(session_name, request.headers["Cookie"])

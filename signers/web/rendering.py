@@ -10,7 +10,7 @@ from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from signers.errors import plain
+from signers.errors import sanitize
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).with_name("templates")),
@@ -21,7 +21,7 @@ TEMPLATES = Environment(
     # An upgrade replaces the files, but a running process must keep the templates that match its code.
     auto_reload=False,
 )
-TEMPLATES.filters["sanitize"] = plain
+TEMPLATES.filters["sanitize"] = sanitize
 for _name in TEMPLATES.list_templates():
     TEMPLATES.get_template(_name)
 

@@ -9,7 +9,7 @@ from signers.store.requests import REFUSED, RequestRecord
 from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import request_status
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from wire.approval import APPROVE, REJECT, WITHDRAW
 from wire.intent import Intent
 
@@ -23,7 +23,7 @@ _DECISION_TEXTS = {
 class RequestPages:
     """The views of requests, for one browser session."""
 
-    def __init__(self, node: Node, renderer: PageRenderer) -> None:
+    def __init__(self, node: SignerNode, renderer: PageRenderer) -> None:
         self._node = node
         self._renderer = renderer
 
@@ -39,7 +39,7 @@ class RequestPages:
         if method == "GET" and not action:
             return self._request_page(record)
         if method == "POST" and action == "approve":
-            summary = request_status.in_short(self._node.store, record)
+            summary = request_status.short_description(self._node.store, record)
             if form.get("shown") != content_hash(record.digest, summary):
                 text = "The description or its warnings have changed: read it again."
                 return self._request_page(record, text, 409)
@@ -50,7 +50,8 @@ class RequestPages:
     def _home_page(self) -> PageResponse:
         store = self._node.store
         records = sorted(
-            store.requests.all(open_only=True), key=lambda record: not request_status.waits(store, record)
+            store.requests.all(open_only=True),
+            key=lambda record: not request_status.waits_for_holder(store, record),
         )
         return self._renderer.render(
             "home.html",
@@ -58,20 +59,20 @@ class RequestPages:
                 (
                     record.digest,
                     record.request_id or record.digest[:16],
-                    request_status.in_a_line(store, record),
+                    request_status.status_line(store, record),
                 )
                 for record in records
             ],
             pin_count=len(store.pins.all()),
             passkey_count=len(store.card().credentials),
-            notifications_enabled=bool(self._node.telling.address),
+            notifications_enabled=bool(self._node.notifier.address),
             has_vaults=bool(store.anchors.all()),
         )
 
     def _request_page(self, record: RequestRecord, message: str = "", status: int = 200) -> PageResponse:
         """Return the page of a request. A `message` replaces its status line."""
         store = self._node.store
-        summary = request_status.in_short(store, record)
+        summary = request_status.short_description(store, record)
         # The page links to the remedy of two refusals: a node that is not pinned, and a vault not yet joined.
         refusal = record.code if record.verdict == REFUSED else ""
         vault_to_join = Intent.parse(record.intent.encode()).vault_id if refusal == "no_anchor" else ""
@@ -81,8 +82,8 @@ class RequestPages:
             digest=record.digest,
             status_line=message or self._status_line(record),
             summary=summary,
-            details=request_status.in_words(store, record),
-            needs_decision=request_status.waits(store, record),
+            details=request_status.full_description(store, record),
+            needs_decision=request_status.waits_for_holder(store, record),
             needs_pin=refusal == "unpinned_node",
             vault_to_join=quote(vault_to_join, safe=""),
             content_hash=content_hash(record.digest, summary),
@@ -90,11 +91,11 @@ class RequestPages:
 
     def _status_line(self, record: RequestRecord) -> str:
         own_decision = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
-        if own_decision and not request_status.waits(self._node.store, record):
+        if own_decision and not request_status.waits_for_holder(self._node.store, record):
             # A signature can be finished before the browser loads the page that follows the click.
             result = f" It has {record.result}." if record.result else ""
             return _DECISION_TEXTS[own_decision.decision] + result
-        status = request_status.status(self._node.store, record)
+        status = request_status.status_text(self._node.store, record)
         return f"{status[:1].upper()}{status[1:]}"
 
     def _decide(self, record: RequestRecord, action: str, reason: str) -> PageResponse:

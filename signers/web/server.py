@@ -9,7 +9,7 @@ from threading import Thread
 
 from signers.web.app import PageApp, PageRequest
 from signers.web.rendering import PageResponse
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
 _SECURITY_HEADERS = {
     "Content-Security-Policy": (
@@ -102,7 +102,9 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
         """Log nothing, because the paths would reveal which requests the operator looks at."""
 
 
-def serve(node: Node, port: int, announce: Callable[[str, str], None], *, persistent: bool = False) -> None:
+def serve(
+    node: SignerNode, port: int, announce: Callable[[str, str], None], *, persistent: bool = False
+) -> None:
     """Serve the page until the process is interrupted. With port 0 the system chooses a free port.
 
     `announce` receives the page's URL and its access code, which is single-use unless the page is persistent.

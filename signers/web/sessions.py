@@ -14,7 +14,7 @@ from hashlib import sha256
 
 from signers.store.rows import insert
 from signers.store.store import clock
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 
 COOKIE_NAME = "quorate_confirm"
 _PATH_PREFIX = re.compile(r"/session/([0-9a-f]{32})(?=/)")
@@ -48,7 +48,7 @@ class BrowserSession:
 class BrowserSessionStore:
     """The sessions in the node's database. Only persistent sessions stay valid after a restart."""
 
-    def __init__(self, node: Node, *, persistent: bool) -> None:
+    def __init__(self, node: SignerNode, *, persistent: bool) -> None:
         self._node = node
         self._database = node.store.database
         self._process_salt = b"" if persistent else secrets.token_bytes(32)

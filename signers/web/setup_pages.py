@@ -7,18 +7,18 @@ import secrets
 from collections.abc import Mapping
 from getpass import getuser
 
-from signers.coordinator.responses import Peer
+from signers.coordinator.responses import ListedPeer
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.store.pins import RUN_BY
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import notification_transport
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from wire.canonical_json import CanonicalError, parse_json
 from wire.fields import WireError
 from wire.holder_card import HolderCard, fingerprint_words
-from wire.passkey_credential import Credential
+from wire.passkey_credential import PasskeyCredential
 
 _UNNAMED_PASSKEY = "A passkey without a name"
 
@@ -29,7 +29,7 @@ class SetupPages:
     `tested_addresses` outlives the request. It holds the address of the last test notification under its MAC.
     """
 
-    def __init__(self, node: Node, renderer: PageRenderer, tested_addresses: dict[str, str]) -> None:
+    def __init__(self, node: SignerNode, renderer: PageRenderer, tested_addresses: dict[str, str]) -> None:
         self._node = node
         self._renderer = renderer
         self._tested_addresses = tested_addresses
@@ -61,7 +61,7 @@ class SetupPages:
                 (peer.name, RUN_BY[peer.card.kind], _fingerprint(peer.card), _peer_hash(peer))
                 for peer in peers
             ],
-            sends_introductions=self._node.introduces,
+            sends_introductions=self._node.can_introduce,
             pins=[(pin.label, pin.checked_how) for pin in self._node.store.pins.all()],
         )
 
@@ -88,13 +88,13 @@ class SetupPages:
         """Ask the holder to confirm the passkey that a link from the coordinator's dashboard carries."""
         credential_json = form.get("credential", "")
         credential = _parse_credential(credential_json)
-        if self._node.store.card().credential(credential.id):
+        if self._node.store.card().find_credential(credential.id):
             return self._passkeys_page(f"{credential.label or 'This passkey'} approves for you already.")
         return self._renderer.render(
             "add_passkey.html",
             label=credential.label or _UNNAMED_PASSKEY,
             rp_id=credential.rp_id,
-            fingerprint=credential.words(),
+            fingerprint=credential.fingerprint_words(),
             credential_json=credential_json,
         )
 
@@ -119,12 +119,14 @@ class SetupPages:
         # The topic is random, because anybody who knows an ntfy topic can read its messages.
         topic = f"quorate-{secrets.token_hex(10)}"
         return self._renderer.render(
-            "notifications.html", enabled=bool(self._node.telling.address), topic=topic
+            "notifications.html", enabled=bool(self._node.notifier.address), topic=topic
         )
 
     def _send_test_notification(self, form: Mapping[str, str]) -> PageResponse:
         address = form.get("address", "").strip()
-        notification_transport.sender(address)(notification_transport.trial(self._node.identity.node_id))
+        notification_transport.make_sender(address)(
+            notification_transport.trial_message(self._node.identity.node_id)
+        )
         # The form carries a MAC instead of a hash, because the address may contain a password.
         address_mac = self._node.data_key.mac("quorate/trial-address/v1", address.encode()).hex()
         self._tested_addresses.clear()
@@ -136,15 +138,15 @@ class SetupPages:
         address = self._tested_addresses.pop(form.get("shown", ""), "")
         if not address:
             raise NodeError("page_too_old", "send the trial message again")
-        self._node.telling.address = address
+        self._node.notifier.address = address
         return self._renderer.redirect("/")
 
     def _disable_notifications(self) -> PageResponse:
-        self._node.telling.address = ""
+        self._node.notifier.address = ""
         return self._renderer.redirect("/messages")
 
 
-def _peer_hash(peer: Peer) -> str:
+def _peer_hash(peer: ListedPeer) -> str:
     """Return the hash of everything that a pin stores. The node id commits to the node's keys (R4)."""
     return content_hash(peer.name, peer.card.node_id, peer.card.kind)
 
@@ -153,9 +155,9 @@ def _fingerprint(card: HolderCard) -> str:
     return fingerprint_words(card.signing_key, card.encryption_key)
 
 
-def _parse_credential(text: str) -> Credential:
+def _parse_credential(text: str) -> PasskeyCredential:
     """Parse a passkey credential from JSON. Raises NodeError bad_passkey."""
     try:
-        return Credential.from_json(parse_json(text.encode()))
+        return PasskeyCredential.from_json(parse_json(text.encode()))
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_passkey", f"this is no passkey of the site: {error}") from None

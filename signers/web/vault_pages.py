@@ -3,16 +3,16 @@
 from collections.abc import Callable, Mapping
 from getpass import getuser
 
-from chains.address_types import KINDS
-from signers.checks.freeze_checks import in_words
-from signers.errors import NodeError, utc
+from chains.address_types import ADDRESS_TYPES
+from signers.checks.freeze_checks import describe_freeze
+from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import governance_status
-from signers.workflow.node import Node
-from wire.address_list import Wanted, address_list
+from signers.workflow.node import SignerNode
+from wire.address_list import AddressQuery, list_addresses
 from wire.fields import WireError
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 _ADDRESSES_PER_PAGE = 5
 
@@ -20,7 +20,7 @@ _ADDRESSES_PER_PAGE = 5
 class VaultPages:
     """The views of vaults, for one browser session."""
 
-    def __init__(self, node: Node, renderer: PageRenderer) -> None:
+    def __init__(self, node: SignerNode, renderer: PageRenderer) -> None:
         self._node = node
         self._renderer = renderer
 
@@ -41,13 +41,13 @@ class VaultPages:
         vaults = [self._vault_context(record.anchor) for record in self._node.store.anchors.all()]
         return self._renderer.render("vaults.html", vaults=vaults, pending_status=governance_status.PENDING)
 
-    def _vault_context(self, anchor: Anchor) -> dict[str, object]:
+    def _vault_context(self, anchor: TrustAnchor) -> dict[str, object]:
         store = self._node.store
         return {
             "id": anchor.vault_id,
-            "fingerprint": anchor.vault_words(),
-            "policy_status": governance_status.of_vault(store, anchor),
-            "freezes": [in_words(freeze) for freeze in store.freezes.standing(anchor.vault_id)],
+            "fingerprint": anchor.vault_fingerprint(),
+            "policy_status": governance_status.vault_status(store, anchor),
+            "freezes": [describe_freeze(freeze) for freeze in store.freezes.active(anchor.vault_id)],
             "pending_changes": [
                 (change.parsed_intent.type, change.request_id, change.digest)
                 for change in store.pending_changes.of_vault(anchor.vault_id)
@@ -67,36 +67,36 @@ class VaultPages:
         root_keys = [key.extended() for key in self._node.anchor(vault_id).root_keys]
         first = form.get("first", "0")
         try:
-            query = Wanted(
+            query = AddressQuery(
                 chain=form.get("chain", "eth"),
                 type=form.get("type", ""),
                 first=int(first) if first.isdecimal() and len(first) < 11 else -1,
                 count=_ADDRESSES_PER_PAGE,
             )
-            addresses = address_list(root_keys, query)["addresses"]
+            addresses = list_addresses(root_keys, query)["addresses"]
         except WireError as error:
             raise NodeError("bad_address", f"{error.field} {error.message}") from None
         exported_at = self._node.store.anchors.exported().get(vault_id)
         return self._renderer.render(
             "addresses.html",
             addresses=addresses,
-            exported_at=utc(exported_at) if exported_at else "",
-            chains=[(chain, chain == query.chain) for chain in KINDS],
+            exported_at=format_utc(exported_at) if exported_at else "",
+            chains=[(chain, chain == query.chain) for chain in ADDRESS_TYPES],
         )
 
     def _join_page(self, vault_id: str) -> PageResponse:
         """Show the trust anchor that the coordinator offers, for comparison with a holder."""
-        anchor = self._node.offered_anchor(vault_id)
+        anchor = self._node.fetch_anchor(vault_id)
         return self._renderer.render(
             "join_vault.html",
             vault_id=vault_id,
-            fingerprint=anchor.vault_words(),
+            fingerprint=anchor.vault_fingerprint(),
             content_hash=content_hash(anchor.encode()),
         )
 
     def _join_vault(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
         """Pin the offered trust anchor if it is still the anchor that the page displayed."""
-        anchor = self._node.offered_anchor(vault_id)
+        anchor = self._node.fetch_anchor(vault_id)
         if content_hash(anchor.encode()) != form.get("shown"):
             raise stale_page_error()
         self._node.pin_anchor(anchor, checked_how=form.get("how", ""), pinned_by=getuser())

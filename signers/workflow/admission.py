@@ -9,32 +9,37 @@ import logging
 
 from mpc.errors import MPCError
 from mpc.signing import EARLY
-from signers.checks import Checks
-from signers.checks.local_policy import Policy
-from signers.checks.request_checks import ENDED
-from signers.coordinator.responses import Start
-from signers.errors import Refusal
+from signers.checks import RequestChecks
+from signers.checks.local_policy import LocalPolicy
+from signers.checks.request_checks import ALREADY_ENDED
+from signers.coordinator.responses import StartOrder
+from signers.errors import RefusalError
 from signers.store.sessions import MAX_SESSIONS
-from signers.store.store import Store
-from signers.workflow.ceremony_runner import Runner
-from signers.workflow.decisions import Decisions
-from signers.workflow.signing_sessions import Signing
+from signers.store.store import NodeStore
+from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.decisions import RequestDecisions
+from signers.workflow.signing_sessions import SigningSessions
 from wire.node_api_limits import MAX_CEREMONIES
 
 log = logging.getLogger("quorate.node")
 
 # Pushed events may fill only half of the capacity. The rest is for the oldest ceremonies, so that these find
 # all their participants. Otherwise each node could be full of ceremonies that another node has skipped.
-_BY_LINES = MAX_CEREMONIES // 2
+_MAX_STARTS_BY_EVENT = MAX_CEREMONIES // 2
 # A pushed start order can get these refusals merely because a sync response was faster.
-_OVERTAKEN = ("stale_attempt", "already_succeeded", ENDED)
+_OVERTAKEN = ("stale_attempt", "already_succeeded", ALREADY_ENDED)
 
 
-class Starting:
+class StartAdmission:
     """The handler of the start orders that one unlocked node receives."""
 
     def __init__(
-        self, store: Store, checks: Checks, decisions: Decisions, runner: Runner, signing: Signing
+        self,
+        store: NodeStore,
+        checks: RequestChecks,
+        decisions: RequestDecisions,
+        runner: CeremonyRunner,
+        signing: SigningSessions,
     ) -> None:
         self._store = store
         self._checks = checks
@@ -43,21 +48,23 @@ class Starting:
         self._signing = signing
         # The three flags say whether skipped start orders may be waiting at the coordinator, whether that was
         # so at the last sync, and whether a session that this sync started still lacks its first round.
-        self._left_out = self._catches_up = self._lacks_round = False
+        self._skipped_orders = self._catching_up = self._lacks_round = False
 
     @property
-    def has_to_ask(self) -> bool:
+    def needs_sync(self) -> bool:
         """Return whether a sync is needed to fetch a start order or first round that was missed on the
         stream.
         """
-        return self._lacks_round or (self._left_out and self._signing.running < _BY_LINES)
+        return self._lacks_round or (
+            self._skipped_orders and self._signing.session_count < _MAX_STARTS_BY_EVENT
+        )
 
-    def asking(self) -> None:
+    def before_sync(self) -> None:
         """Update the flags. Call this just before the node sends a sync request."""
-        self._catches_up, self._lacks_round = self._left_out, False
-        self._left_out = self._signing.running >= _BY_LINES
+        self._catching_up, self._lacks_round = self._skipped_orders, False
+        self._skipped_orders = self._signing.session_count >= _MAX_STARTS_BY_EVENT
 
-    def follow(self, start: Start, policy: Policy, *, asked: bool) -> bool:
+    def handle_start(self, start: StartOrder, policy: LocalPolicy, *, from_sync: bool) -> bool:
         """Check a start order and start its session, or refuse or skip it. Return whether the session
         started.
 
@@ -65,31 +72,31 @@ class Starting:
         """
         digest = start.documents.digest
         if self._store.sessions.get(start.session_id) is not None or self._signing.knows(start.session_id):
-            self._store.sessions.ask_again(start.session_id)
+            self._store.sessions.resume_polling(start.session_id)
             return False
-        if self._signing.running >= _BY_LINES:
-            self._left_out = True
-            if not asked:
+        if self._signing.session_count >= _MAX_STARTS_BY_EVENT:
+            self._skipped_orders = True
+            if not from_sync:
                 return False
-        if len(self._store.sessions.listed()) >= MAX_SESSIONS:
+        if len(self._store.sessions.not_closed()) >= MAX_SESSIONS:
             log.warning("event=too_many_sessions limit=%d", MAX_SESSIONS)
             return False
         try:
-            checked = self._checks.start(self._store.requests.get(digest), start, policy)
+            checked = self._checks.check_start(self._store.requests.get(digest), start, policy)
             runner = self._runner if checked.intent.makes_shares else self._signing
             runner.start(start, checked)
-        except Refusal as refusal:
-            if asked or refusal.code not in _OVERTAKEN:
+        except RefusalError as refusal:
+            if from_sync or refusal.code not in _OVERTAKEN:
                 self._decisions.refuse(digest, refusal)
             else:
-                self._left_out = True
+                self._skipped_orders = True
             return False
         except MPCError as error:
             # A request that no protocol can run is refused like any other. It must not crash the node.
-            self._decisions.refuse(digest, Refusal("bad_session", str(error)))
+            self._decisions.refuse(digest, RefusalError("bad_session", str(error)))
             return False
         # An early session's first round is already complete, and the node has missed the event that carried
         # it.
-        self._lacks_round |= asked and self._catches_up and start.attempt == EARLY
+        self._lacks_round |= from_sync and self._catching_up and start.attempt == EARLY
         log.info("event=session_started session=%s attempt=%d", start.session_id[:16], start.attempt)
         return True

@@ -2,16 +2,16 @@
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
-from signers.coordinator.responses import Beginning
+from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
 from signers.store.anchors import first_anchor
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.intent import Intent
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 
-def anchor_of(vault_id: str, origin: Beginning) -> Anchor:
+def anchor_from_origin(vault_id: str, origin: VaultOrigin) -> TrustAnchor:
     """Return the trust anchor that all holders had when the vault got its key, from the coordinator's
     response.
 

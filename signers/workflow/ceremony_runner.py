@@ -21,25 +21,25 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.keyshare import KeyShare
 from mpc.protocol import Step
 from mpc.session import SessionContext
-from signers.checks import CheckedRequest, Checks
-from signers.coordinator.responses import Ended, PeerAbort, RoundMessages, Start
-from signers.errors import NodeError, Refusal, SessionAbort, plain
-from signers.session_channel import check_same
+from signers.checks import CheckedRequest, RequestChecks
+from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
+from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
+from signers.session_channel import check_no_equivocation
 from signers.store import share_set_rules
 from signers.store.database import STORAGE_FAILED
 from signers.store.encryption import DataKey
 from signers.store.held_keys import expected_keys, open_share
-from signers.store.identity import Identity
-from signers.store.sessions import ABORTED, GOES_ON, RUNNING, SessionRecord
+from signers.store.identity import NodeIdentity
+from signers.store.sessions import ABORTED, ACTIVE_STATES, RUNNING, SessionRecord
 from signers.store.share_set_rules import ACTIVATED, PREPARED
-from signers.store.shares import ShareRecord, share_place
-from signers.store.store import Store
+from signers.store.shares import ShareRecord, share_associated_data
+from signers.store.store import NodeStore
 from signers.store.waiting_keys import import_name
-from signers.workflow.ceremony_state import Ceremony, VaultCeremonies, index_of
+from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony, index_of
 from signers.workflow.ecdsa_setup import PENDING_PAIRS
-from signers.workflow.fault_evidence import keep_evidence, keep_fault
+from signers.workflow.fault_evidence import store_envelope_evidence, store_protocol_evidence
 from signers.workflow.hello_round import HelloRound
-from signers.workflow.share_lifecycle import Settlement, usable_share
+from signers.workflow.share_lifecycle import ShareLifecycle, find_certified_share
 from wire.abort import Abort
 from wire.canonical_json import CanonicalError
 from wire.envelope import Envelope
@@ -51,49 +51,51 @@ DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500
 
 
-class Runner:
+class CeremonyRunner:
     """The runner of one unlocked node's ceremonies that create shares. It is not thread-safe."""
 
-    def __init__(self, store: Store, identity: Identity, data_key: DataKey, checks: Checks) -> None:
+    def __init__(
+        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, checks: RequestChecks
+    ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
-        self._ceremonies = VaultCeremonies(store, identity, data_key)
-        self._settlement = Settlement(store, identity, data_key, self._ceremonies)
-        self._hello = HelloRound(store, checks, self._ceremonies, self._settlement)
+        self._ceremonies = CeremonyCache(store, identity, data_key)
+        self._lifecycle = ShareLifecycle(store, identity, data_key, self._ceremonies)
+        self._hello = HelloRound(store, checks, self._ceremonies, self._lifecycle)
 
     # Starting
 
-    def start(self, start: Start, checked: CheckedRequest) -> None:
+    def start(self, start: StartOrder, checked: CheckedRequest) -> None:
         """Start an attempt, and store its state and first message. The request must have passed
-        `Checks.start`.
+        `RequestChecks.check_start`.
 
-        Raises Refusal.
+        Raises RefusalError.
         """
         context = self._checks.session_context(checked, start)
         if context.session_id().hex() != start.session_id:
-            raise Refusal("session_id_mismatch", "the session id does not follow from the request (R20)")
-        ceremony = self._ceremony(checked, context)
-        self._make_room(ceremony)
+            raise RefusalError("session_id_mismatch", "the session id does not follow from the request (R20)")
+        ceremony = self._new_ceremony(checked, context)
+        self._leave_conflicting(ceremony)
         began = time.perf_counter_ns()
         machine, step = Dealing.start(
             context,
             ceremony.index,
             self._identity.sign,
-            source=ceremony.start_from,
+            source=ceremony.dealing_source,
             share=self._own_share(ceremony),
-            imported=self._brought_keys(ceremony),
-            notes=self._hello.notes(ceremony),
+            imported=self._imported_keys(ceremony),
+            notes=self._hello.build_notes(ceremony),
         )
         sealed = self._ceremonies.seal(ceremony, machine)
         now = self._store.now()
         with self._store.database.transaction():
             # R13: this is checked again, because the operator may have rejected in the meantime. A later
             # rejection aborts the session.
-            self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
+            self._checks.record_vetoes(checked.manifest, checked.source_manifest, checked.digest)
             if not self._store.requests.enter_attempt(context.digest.hex(), start.attempt):  # R20
-                raise Refusal("stale_attempt", "this node already entered this attempt or a later one")
+                raise RefusalError("stale_attempt", "this node already entered this attempt or a later one")
             self._store.sessions.create(
                 SessionRecord(
                     session_id=start.session_id,
@@ -108,13 +110,13 @@ class Runner:
                     compute_us=_micros_since(began),
                 )
             )
-            self._store.history.keep(start.documents.as_decree(), proved=False)
+            self._store.history.save(start.documents.as_history(), proved=False)
             self._ceremonies.queue(start.session_id, ceremony, step)
         ceremony.machine = machine
         self._ceremonies.remember(start.session_id, ceremony)
 
-    def _ceremony(self, checked: CheckedRequest, context: SessionContext) -> Ceremony:
-        return Ceremony(
+    def _new_ceremony(self, checked: CheckedRequest, context: SessionContext) -> LiveCeremony:
+        return LiveCeremony(
             checked.intent,
             checked.manifest,
             checked.source_manifest,
@@ -123,30 +125,33 @@ class Runner:
             index_of(context, self._identity.node_id),
         )
 
-    def _own_share(self, ceremony: Ceremony) -> KeyShare | None:
-        """Decrypt the share that this node deals, or return None if it deals no share. Raises Refusal
+    def _own_share(self, ceremony: LiveCeremony) -> KeyShare | None:
+        """Decrypt the share that this node deals, or return None if it deals no share. Raises RefusalError
         no_share.
         """
         source = ceremony.intent.source
         if source is None or not ceremony.deals:
             return None
-        record = usable_share(self._store, source.group_id, source.certificate_hash)
+        record = find_certified_share(self._store, source.group_id, source.certificate_hash)
         if record is None:
-            raise Refusal("no_share", "this node is to deal, and has no share of the source set")
+            raise RefusalError("no_share", "this node is to deal, and has no share of the source set")
         return open_share(record, self._identity.node_id, self._data_key)
 
-    def _brought_keys(self, ceremony: Ceremony) -> tuple[bytes, ...]:
-        """Decrypt the private keys that this node imports, one per curve. Raises Refusal no_private_key."""
+    def _imported_keys(self, ceremony: LiveCeremony) -> tuple[bytes, ...]:
+        """Decrypt the private keys that this node imports, one per curve.
+
+        Raises RefusalError no_private_key.
+        """
         intent = ceremony.intent
         if intent.importer is None or not ceremony.deals:
             return ()
         waiting = self._store.private_keys.get(import_name(intent.vault_id, intent.expected))
         if waiting is None:
-            raise Refusal("no_private_key", "the private keys that this node was to bring are gone")
+            raise RefusalError("no_private_key", "the private keys that this node was to bring are gone")
         secret = waiting.open(self._identity.node_id, self._data_key)
         return tuple(secret[at : at + SCALAR_SIZE] for at in range(0, len(secret), SCALAR_SIZE))
 
-    def _make_room(self, ceremony: Ceremony) -> None:
+    def _leave_conflicting(self, ceremony: LiveCeremony) -> None:
         """Leave the sessions and abandon the sets that conflict with a new attempt (R24, R26). Raises
         Refusal.
         """
@@ -154,7 +159,7 @@ class Runner:
         held = self._store.shares.of_group(target.group_id)
         fresh = ceremony.intent.source is None
         if not share_set_rules.may_start(held, target.group_id, target.epoch, fresh=fresh):
-            raise Refusal(
+            raise RefusalError(
                 "group_has_key" if fresh else "target_superseded",
                 "this node already activated shares of this group: make a new group"
                 if fresh
@@ -163,14 +168,14 @@ class Runner:
         with self._store.database.transaction():
             older = self._store.sessions.running_in_vault(ceremony.intent.vault_id)
             if older is not None:
-                self._step_aside(older, "superseded", "a later attempt started")
+                self._abort_or_wait(older, "superseded", "a later attempt started")
             for session_id in self._ceremonies.to_abandon(ceremony):
-                self._settlement.abandon(session_id)
+                self._lifecycle.abandon(session_id)
 
-    def _step_aside(self, record: SessionRecord, code: str, message: str) -> None:
+    def _abort_or_wait(self, record: SessionRecord, code: str, message: str) -> None:
         """Abort a session, or set it to waiting if the node is bound to it, in the caller's transaction."""
         if self._ceremonies.stage(record) in (PREPARED, ACTIVATED):
-            self._store.sessions.wait(record.session_id, code, message)
+            self._store.sessions.set_waiting(record.session_id, code, message)
         else:
             self._store.sessions.leave(record.session_id, ABORTED, code, message)
             self._ceremonies.forget(record.session_id)
@@ -183,19 +188,19 @@ class Runner:
         A fault ends the session with a signed ABORT, unless the node is already bound to it.
         """
         record = self._store.sessions.get(messages.session_id)
-        if record is None or record.state not in GOES_ON:
+        if record is None or record.state not in ACTIVE_STATES:
             return False
         try:
             return self._receive(record, messages)
         except ProtocolAbort as error:
-            return self._fault(record, SessionAbort(error.code, error.detail, error.index))
+            return self._handle_fault(record, SessionAbort(error.code, error.detail, error.index))
         except SessionAbort as error:
-            keep_evidence(self._store, record, error)
-            return self._fault(record, error)
+            store_envelope_evidence(self._store, record, error)
+            return self._handle_fault(record, error)
         except (MPCError, NodeError) as error:
             # A check has refused the request by now, or this node's own state cannot be decrypted.
             message = error.message if isinstance(error, NodeError) else str(error)
-            return self._fault(record, SessionAbort(error.code, message), own=True)
+            return self._handle_fault(record, SessionAbort(error.code, message), own=True)
         except BaseException:
             # The state in memory may be ahead of the store. It is dropped, because the store is authoritative
             # (R23).
@@ -209,28 +214,30 @@ class Runner:
         # The deadline is checked here too, because the computer may have slept for hours between two syncs
         # (R15).
         self._check_deadline(record)
-        ceremony = self._ceremonies.of(record)
+        ceremony = self._ceremonies.load(record)
         if messages.round > record.round:
             return False
-        envelopes = self._ceremonies.talk(ceremony).hear(messages.envelopes, messages.round)
+        envelopes = self._ceremonies.session_channel(ceremony).verify_round(
+            messages.envelopes, messages.round
+        )
         if messages.round < record.round:
             self._check_replay(record, envelopes)
             return False
         if len(envelopes) < ceremony.context.size - 1:
             return False
         began = time.perf_counter_ns()
-        machine = self._ceremonies.machine(record, ceremony)
+        machine = self._ceremonies.load_machine(record, ceremony)
         try:
             step = machine.receive({sender: envelope.body for sender, envelope in envelopes.items()})
         except ProtocolAbort as error:
-            keep_fault(self._store, record, error, envelopes)
+            store_protocol_evidence(self._store, record, error, envelopes)
             raise
         if record.round == ROUND_HELLO:
             self._hello.check(ceremony, machine)
-        pending = self._pending(record, ceremony, step)
+        pending = self._check_and_seal_share(record, ceremony, step)
         pairs = b""
         if pending is not None and step.pairs is not None:
-            place = share_place(pending, self._identity.node_id, PENDING_PAIRS)
+            place = share_associated_data(pending, self._identity.node_id, PENDING_PAIRS)
             pairs = self._data_key.seal(place, step.pairs.encode())
         sealed = self._ceremonies.seal(ceremony, machine)
         with self._store.database.transaction():
@@ -245,13 +252,13 @@ class Runner:
                 # A CLI command has ended the session in the meantime.
                 self._ceremonies.forget(record.session_id)
                 return False
-            self._store.sessions.keep_incoming(record.session_id, envelopes.values())
+            self._store.sessions.save_incoming(record.session_id, envelopes.values())
             if pending is not None:
                 self._store.shares.add(pending)
                 if pairs:
                     self._store.shares.add_pending_pairs(record.session_id, pairs)
             elif step.certificate is not None:
-                self._settlement.adopt(record, ceremony, step.certificate)
+                self._lifecycle.adopt(record, ceremony, step.certificate)
                 self._store.sessions.finish(record.session_id, machine.round)
             elif self._store.shares.of_session(record.session_id) is not None:
                 self._activate(ceremony, record.session_id)
@@ -260,7 +267,7 @@ class Runner:
             self._ceremonies.forget(record.session_id)
         return True
 
-    def _activate(self, ceremony: Ceremony, session_id: str) -> None:
+    def _activate(self, ceremony: LiveCeremony, session_id: str) -> None:
         """Mark the set as activated, before the `activated` message is queued. All have signed `prepared`
         (R25).
         """
@@ -277,20 +284,24 @@ class Runner:
         for sender, envelope in envelopes.items():
             stored = self._store.sessions.incoming(record.session_id, envelope.round, sender)
             if stored is not None:
-                check_same(Envelope.parse(stored), envelope)
+                check_no_equivocation(Envelope.parse(stored), envelope)
 
-    def _pending(self, record: SessionRecord, ceremony: Ceremony, step: Step) -> ShareRecord | None:
+    def _check_and_seal_share(
+        self, record: SessionRecord, ceremony: LiveCeremony, step: Step
+    ) -> ShareRecord | None:
         """Run the checks that precede `prepared`, and return the encrypted share to store, if this step has
         one.
 
-        Raises Refusal or SessionAbort.
+        Raises RefusalError or SessionAbort.
         """
         share, target = step.pending, ceremony.intent.target
         if record.round != ROUND_DEAL or (share is None and ceremony.receives):
             return None  # This is another round, or this node's message is a complaint.
         self._checks.check_time(ceremony.intent)  # R15: the expiry is checked again before `prepared`.
         held = self._store.shares.of_group(target.group_id)
-        if not share_set_rules.may_prepare(held, target.group_id, target.epoch, self._hello.void(ceremony)):
+        if not share_set_rules.may_prepare(
+            held, target.group_id, target.epoch, self._hello.find_void_sessions(ceremony)
+        ):
             raise SessionAbort("set_superseded", "this node has another set of this group by now")
         if share is None:
             return None
@@ -299,13 +310,13 @@ class Runner:
         if ceremony.intent.expected and expected_keys(share.statement) != ceremony.intent.expected:
             raise SessionAbort("key_mismatch", "the new set is of another root key or chain code")  # N11
         share.verify()
-        draft = ShareRecord.made_in(ceremony.context, record.vault_id, target.group_id, PREPARED)
-        place = share_place(draft, self._identity.node_id)
+        draft = ShareRecord.for_ceremony(ceremony.context, record.vault_id, target.group_id, PREPARED)
+        place = share_associated_data(draft, self._identity.node_id)
         return replace(draft, sealed=self._data_key.seal(place, share.encode()))
 
     # Faults
 
-    def _fault(self, record: SessionRecord, reason: SessionAbort, *, own: bool = False) -> bool:
+    def _handle_fault(self, record: SessionRecord, reason: SessionAbort, *, own: bool = False) -> bool:
         """Abort a session after a fault, unless the node is bound by what it has signed. Return whether it
         was aborted.
 
@@ -317,7 +328,7 @@ class Runner:
         if stage and reason.code == STORAGE_FAILED:
             raise reason  # Disk space can be freed, and what binds the node is already stored.
         if stage == ACTIVATED or (stage == PREPARED and not reason.blamed and not own):
-            if self._store.sessions.note(record.session_id, reason.code, reason.message[:_MAX_TEXT]):
+            if self._store.sessions.record_fault(record.session_id, reason.code, reason.message[:_MAX_TEXT]):
                 self._store.log(reason.code, f"session {record.session_id} goes on: {reason.message}")
             return False
         self.abort(record, reason)
@@ -325,7 +336,7 @@ class Runner:
 
     # Ending
 
-    def ended(self, ended: Ended) -> bool:
+    def handle_ended(self, ended: EndedCeremony) -> bool:
         """Handle the coordinator's report that a session has ended, and return whether anything changed.
 
         The node trusts only a certificate that verifies. Without one, a session to which it is bound keeps
@@ -334,12 +345,12 @@ class Runner:
         record = self._store.sessions.get(ended.session_id)
         if record is None:
             return False
-        is_active = record.state in GOES_ON
+        is_active = record.state in ACTIVE_STATES
         bound = is_active and self._ceremonies.stage(record) in (PREPARED, ACTIVATED)
         code, message = f"ended_{ended.state}", ended.reason[:_MAX_TEXT]
         if is_active and ended.certificate:
             try:
-                self._settlement.conclude(record, Certificate.parse(ended.certificate))
+                self._lifecycle.adopt_and_finish(record, Certificate.parse(ended.certificate))
                 bound = False
             except (MPCError, NodeError) as error:
                 code, message = "bad_certificate", str(error)[:_MAX_TEXT]
@@ -347,12 +358,12 @@ class Runner:
                     self._store.log(code, f"session {ended.session_id}: {error}")
         self._ceremonies.forget(ended.session_id)
         if bound:
-            return self._store.sessions.wait(ended.session_id, code, message)
+            return self._store.sessions.set_waiting(ended.session_id, code, message)
         with self._store.database.transaction():
             self._store.sessions.close(ended.session_id, code, message)
         return True
 
-    def peer_abort(self, abort: PeerAbort) -> bool:
+    def handle_peer_abort(self, abort: PeerAbort) -> bool:
         """Handle another participant's signed ABORT, after which the ceremony cannot continue.
 
         Return whether a running session was aborted or set to waiting.
@@ -361,34 +372,38 @@ class Runner:
         if record is None or record.state != RUNNING:
             return False
         try:
-            envelope = self._ceremonies.talk(self._ceremonies.of(record)).hear_abort(abort.envelope)
+            envelope = self._ceremonies.session_channel(self._ceremonies.load(record)).verify_abort(
+                abort.envelope
+            )
             reason = Abort.parse(envelope.body)
         except (NodeError, MPCError, CanonicalError, WireError) as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
             return False
-        message = plain(f"participant {envelope.sender} left: {reason.code}: {reason.message}")
+        message = sanitize(f"participant {envelope.sender} left: {reason.code}: {reason.message}")
         with self._store.database.transaction():
-            self._step_aside(record, "peer_aborted", message[:_MAX_TEXT])
+            self._abort_or_wait(record, "peer_aborted", message[:_MAX_TEXT])
         return True
 
     def reject(self, digest: str, reason: str) -> None:
         """Abort the request's ceremonies at once, because the operator has rejected it (R13)."""
-        self._take_back(digest, SessionAbort("rejected", f"the operator of this node rejected: {reason}"))
+        self._abort_request(digest, SessionAbort("rejected", f"the operator of this node rejected: {reason}"))
 
-    def withdrawn(self, digest: str) -> None:
+    def withdraw(self, digest: str) -> None:
         """Abort the request's ceremonies at once, because the operator has withdrawn the approval (R13)."""
-        self._take_back(digest, SessionAbort("withdrawn", "the operator of this node took its approval back"))
+        self._abort_request(
+            digest, SessionAbort("withdrawn", "the operator of this node took its approval back")
+        )
 
-    def _take_back(self, digest: str, reason: SessionAbort) -> None:
-        for record in self._store.sessions.going_on():
+    def _abort_request(self, digest: str, reason: SessionAbort) -> None:
+        for record in self._store.sessions.active():
             if record.digest == digest:
-                self._fault(record, reason, own=True)
+                self._handle_fault(record, reason, own=True)
 
     def abort(self, record: SessionRecord, reason: SessionAbort) -> None:
         """Leave a session, log the reason, and queue a signed ABORT for the others. A prepared set is
         abandoned.
         """
-        talk = self._ceremonies.talk(self._ceremonies.of(record))
+        talk = self._ceremonies.session_channel(self._ceremonies.load(record))
         message = reason.message[:_MAX_TEXT]
         with self._store.database.transaction():
             stage = self._ceremonies.stage(record)
@@ -397,45 +412,47 @@ class Runner:
                     reason.code, f"session {record.session_id} round {record.round}: {reason.message}"
                 )
                 if stage == PREPARED:
-                    self._settlement.abandon(record.session_id)
+                    self._lifecycle.abandon(record.session_id)
                 # A node that has left sends nothing else. An undelivered `prepared` is of no use to anybody
                 # (R13).
-                self._store.sessions.withdraw(record.session_id)
-                self._store.sessions.queue(record.session_id, talk.say_abort(record.round, reason))
+                self._store.sessions.drop_undelivered(record.session_id)
+                self._store.sessions.queue(record.session_id, talk.sign_abort(record.round, reason))
         self._ceremonies.forget(record.session_id)
 
     def enforce_deadlines(self) -> None:
         """Abort or set to waiting the sessions that have run too long, by this node's own clock (R15)."""
-        for record in self._store.sessions.going_on():
+        for record in self._store.sessions.active():
             if record.state == RUNNING and self._store.now() - record.started_at > DEADLINE_MS:
                 if self._ceremonies.stage(record) in (PREPARED, ACTIVATED):
-                    self._store.sessions.wait(record.session_id, "deadline", "not over within 10 minutes")
+                    self._store.sessions.set_waiting(
+                        record.session_id, "deadline", "not over within 10 minutes"
+                    )
                 else:
-                    self.abort(record, _too_late())
+                    self.abort(record, _deadline_error())
 
     def _check_deadline(self, record: SessionRecord) -> None:
         # A node that is bound continues, however late the messages arrive.
         if self._store.now() - record.started_at > DEADLINE_MS and not self._ceremonies.stage(record):
-            raise _too_late()
+            raise _deadline_error()
 
     # Share sets
 
     def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
-        """Carry out a verified Erase, as `Settlement.retire_group` describes."""
-        return self._settlement.retire_group(intent, policy)
+        """Carry out a verified Erase, as `ShareLifecycle.retire_group` describes."""
+        return self._lifecycle.retire_group(intent, policy)
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
-        """Erase the shares whose grace period has ended (R26), as `Settlement.erase_due` describes."""
-        return self._settlement.erase_due(forget)
+        """Erase the shares whose grace period has ended (R26), as `ShareLifecycle.erase_due` describes."""
+        return self._lifecycle.erase_due(forget)
 
-    def known_certificates(self, certificates: Iterable[bytes]) -> bool:
+    def handle_certificates(self, certificates: Iterable[bytes]) -> bool:
         """Handle final certificates that the coordinator sends unasked. Return whether anything changed (R26,
         R30).
         """
-        return self._settlement.known_certificates(certificates)
+        return self._lifecycle.handle_certificates(certificates)
 
 
-def _too_late() -> SessionAbort:
+def _deadline_error() -> SessionAbort:
     return SessionAbort("deadline", "the ceremony did not end within 10 minutes")
 
 

@@ -9,20 +9,20 @@ from mpc.dealing_rules import Source
 from mpc.protocol import BROADCAST, Step
 from mpc.session import SessionContext
 from signers.errors import NodeError, SessionAbort
-from signers.session_channel import Talk, keys_of
+from signers.session_channel import SessionChannel, participant_keys
 from signers.store import share_set_rules
-from signers.store.encryption import DataKey, Place
-from signers.store.identity import Identity
+from signers.store.encryption import AssociatedData, DataKey
+from signers.store.identity import NodeIdentity
 from signers.store.sessions import SessionRecord
-from signers.store.share_set_rules import ACTIVATED, PREPARED, Roster
-from signers.store.store import Store
+from signers.store.share_set_rules import ACTIVATED, PREPARED, CeremonyRoster
+from signers.store.store import NodeStore
 from wire.ceremony_context import dealing_source, session_context
 from wire.intent import Intent
 from wire.manifest import Manifest
 
 
 @dataclass
-class Ceremony:
+class LiveCeremony:
     """The in-memory state of one ceremony. It is rebuilt from the store after a restart.
 
     `source` is the certificate of the share set that deals, or None in a KeyGen or an Import. `index` is this
@@ -48,13 +48,13 @@ class Ceremony:
         return any(dealer.index == self.index for dealer in self.context.dealers)
 
     @property
-    def start_from(self) -> Source:
+    def dealing_source(self) -> Source:
         """Return the source of the key to deal: a new key, an imported key or a share set."""
         return dealing_source(self.intent, self.source)
 
-    def roster(self) -> Roster:
+    def roster(self) -> CeremonyRoster:
         ids = [each.node_id for each in self.context.participants]
-        return Roster(frozenset(ids), frozenset(ids[: self.context.receivers]))
+        return CeremonyRoster(frozenset(ids), frozenset(ids[: self.context.receivers]))
 
     def verify_key(self, node_id: str) -> bytes | None:
         """Return the certified or pinned signing key of a participant, or None for any other node."""
@@ -69,16 +69,16 @@ def index_of(context: SessionContext, node_id: str) -> int:
     raise SessionAbort("not_a_participant", "this node neither deals nor receives in this session")
 
 
-class VaultCeremonies:
+class CeremonyCache:
     """The ceremonies of one unlocked node: a cache in memory, backed by the encrypted state in the store."""
 
-    def __init__(self, store: Store, identity: Identity, data_key: DataKey) -> None:
+    def __init__(self, store: NodeStore, identity: NodeIdentity, data_key: DataKey) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
-        self._live: dict[str, Ceremony] = {}
+        self._live: dict[str, LiveCeremony] = {}
 
-    def of(self, record: SessionRecord) -> Ceremony:
+    def load(self, record: SessionRecord) -> LiveCeremony:
         """Return the ceremony of a stored session, and rebuild it if it is not cached.
 
         Raises NodeError: request_missing, source_missing.
@@ -88,13 +88,13 @@ class VaultCeremonies:
             ceremony = self._live[record.session_id] = self._rebuild(record)
         return ceremony
 
-    def remember(self, session_id: str, ceremony: Ceremony) -> None:
+    def remember(self, session_id: str, ceremony: LiveCeremony) -> None:
         self._live[session_id] = ceremony
 
     def forget(self, session_id: str) -> None:
         self._live.pop(session_id, None)
 
-    def _rebuild(self, record: SessionRecord) -> Ceremony:
+    def _rebuild(self, record: SessionRecord) -> LiveCeremony:
         request = self._store.requests.get(record.digest)
         if request is None:
             raise NodeError("request_missing", "the request of this session is gone from the store")
@@ -104,16 +104,16 @@ class VaultCeremonies:
             Manifest.parse(request.source_manifest.encode()) if request.source_manifest else None
         )
         context = session_context(intent, manifest, source_manifest, record.attempt, record.dealers)
-        return Ceremony(
+        return LiveCeremony(
             intent,
             manifest,
             source_manifest,
-            self._source(intent),
+            self._load_source_certificate(intent),
             context,
             index_of(context, self._identity.node_id),
         )
 
-    def _source(self, intent: Intent) -> Certificate | None:
+    def _load_source_certificate(self, intent: Intent) -> Certificate | None:
         if intent.source is None:
             return None
         source = self._store.anchors.certificate(intent.source.certificate_hash, self._data_key)
@@ -130,11 +130,11 @@ class VaultCeremonies:
         held = self._store.shares.of_session(record.session_id)
         if held is not None:
             return held.state
-        if record.round < ROUND_PREPARED or self.of(record).receives:
+        if record.round < ROUND_PREPARED or self.load(record).receives:
             return ""
         return PREPARED if record.round == ROUND_PREPARED else ACTIVATED
 
-    def to_abandon(self, ceremony: Ceremony) -> list[str]:
+    def to_abandon(self, ceremony: LiveCeremony) -> list[str]:
         """Return the ids of the sessions that conflict with a new attempt and that this node may abandon
         (R26).
         """
@@ -144,9 +144,9 @@ class VaultCeremonies:
             share_set.session_id
             for share_set in share_set_rules.to_abandon(held, target.group_id, target.epoch)
         ]
-        return session_ids + self._dealt(ceremony, PREPARED)
+        return session_ids + self._conflicting_as_dealer(ceremony, PREPARED)
 
-    def to_be_void(self, ceremony: Ceremony) -> list[str]:
+    def to_be_void(self, ceremony: LiveCeremony) -> list[str]:
         """Return the ids of the sessions that conflict with a new attempt and that this node has activated
         (R26).
         """
@@ -156,17 +156,17 @@ class VaultCeremonies:
             share_set.session_id
             for share_set in share_set_rules.must_be_void(held, target.group_id, target.epoch)
         ]
-        return session_ids + self._dealt(ceremony, ACTIVATED)
+        return session_ids + self._conflicting_as_dealer(ceremony, ACTIVATED)
 
-    def _dealt(self, ceremony: Ceremony, stage: str) -> list[str]:
+    def _conflicting_as_dealer(self, ceremony: LiveCeremony, stage: str) -> list[str]:
         """Return the ids of the conflicting sessions at `stage` in which this node only deals.
 
         The node has no share set for them, but the receivers wait for its signatures as for any other
         participant's.
         """
         target, session_ids = ceremony.intent.target, []
-        for record in self._store.sessions.going_on():
-            other = self.of(record)
+        for record in self._store.sessions.active():
+            other = self.load(record)
             group_id, epoch = other.intent.target.group_id, other.context.epoch
             conflicts = group_id == target.group_id and epoch >= target.epoch
             if conflicts and not other.receives and self.stage(record) == stage:
@@ -175,9 +175,9 @@ class VaultCeremonies:
 
     # Protocol state
 
-    def _place(self, ceremony: Ceremony) -> Place:
+    def _associated_data(self, ceremony: LiveCeremony) -> AssociatedData:
         intent, context = ceremony.intent, ceremony.context
-        return Place(
+        return AssociatedData(
             "session",
             self._identity.node_id,
             context.domain,
@@ -187,37 +187,45 @@ class VaultCeremonies:
             context.session_id().hex(),
         )
 
-    def seal(self, ceremony: Ceremony, machine: Dealing) -> bytes:
+    def seal(self, ceremony: LiveCeremony, machine: Dealing) -> bytes:
         """Return the encrypted protocol state to store, or empty bytes if the protocol has finished."""
         # A finished machine has no state left. Its results are the share and the certificate.
-        return b"" if machine.finished else self._data_key.seal(self._place(ceremony), machine.to_bytes())
+        return (
+            b""
+            if machine.finished
+            else self._data_key.seal(self._associated_data(ceremony), machine.to_bytes())
+        )
 
-    def machine(self, record: SessionRecord, ceremony: Ceremony) -> Dealing:
+    def load_machine(self, record: SessionRecord, ceremony: LiveCeremony) -> Dealing:
         """Return the ceremony's protocol state machine, and decrypt it from the store if it is not in memory.
 
         Raises NodeError as `DataKey.open` does, and the errors of `Dealing.from_bytes`.
         """
         if ceremony.machine is None:
-            state = self._data_key.open(self._place(ceremony), record.sealed)
+            state = self._data_key.open(self._associated_data(ceremony), record.sealed)
             ceremony.machine = Dealing.from_bytes(
-                ceremony.context, state, self._identity.sign, source=ceremony.start_from
+                ceremony.context, state, self._identity.sign, source=ceremony.dealing_source
             )
         return ceremony.machine
 
     # Messages
 
-    def talk(self, ceremony: Ceremony) -> Talk:
+    def session_channel(self, ceremony: LiveCeremony) -> SessionChannel:
         """Return the object that signs and verifies the ceremony's envelopes.
 
         All messages are broadcast: the protocol itself encrypts the parts that are for one recipient.
         """
         context = ceremony.context
-        return Talk(
-            context.session_id(), context.protocol, keys_of(context), ceremony.index, self._identity.sign
+        return SessionChannel(
+            context.session_id(),
+            context.protocol,
+            participant_keys(context),
+            ceremony.index,
+            self._identity.sign,
         )
 
-    def queue(self, session_id: str, ceremony: Ceremony, step: Step) -> None:
+    def queue(self, session_id: str, ceremony: LiveCeremony, step: Step) -> None:
         """Sign the messages of a protocol step and store them for delivery, in the caller's transaction."""
         for message in step.outgoing:
-            envelope = self.talk(ceremony).say(message.round, BROADCAST, message.body)
+            envelope = self.session_channel(ceremony).sign_envelope(message.round, BROADCAST, message.body)
             self._store.sessions.queue(session_id, envelope)

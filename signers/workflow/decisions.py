@@ -4,21 +4,21 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
-from signers.checks import CheckedRequest, Checks
+from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.intent_checks import parse_intent
-from signers.checks.local_policy import Policy
-from signers.checks.request_checks import ENDED, WAITING
+from signers.checks.local_policy import LocalPolicy
+from signers.checks.request_checks import ALREADY_ENDED, TEMPORARY_REFUSALS
 from signers.checks.roster import UNPINNED
-from signers.checks.vote_counting import readable_decisions
-from signers.coordinator.responses import Documents
-from signers.errors import NodeError, Refusal, contained, plain
-from signers.store.identity import Identity
+from signers.checks.vote_counting import parse_decisions_leniently
+from signers.coordinator.responses import RequestDocuments
+from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
+from signers.store.identity import NodeIdentity
 from signers.store.request_ids import MAY_REOPEN
 from signers.store.requests import (
     ASK,
     AUTO,
     CODE,
-    MAX_KEPT_BYTES,
+    MAX_OPEN_BYTES,
     MAX_OPEN_REQUESTS,
     NOTICE,
     OPEN,
@@ -28,66 +28,73 @@ from signers.store.requests import (
     RULE,
     RequestRecord,
 )
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.store.undelivered import REFUSAL
 from signers.workflow import notices, request_status
-from signers.workflow.ceremony_runner import Runner
-from signers.workflow.introduction_exchange import Introducing
-from signers.workflow.request_description import describe
-from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
-from wire.intent import DECREE_TYPES, RECOVERY, Intent
+from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.introduction_exchange import IntroductionExchange
+from signers.workflow.request_description import describe_request
+from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
+from wire.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.manifest import Manifest
 
 log = logging.getLogger("quorate.node")
 
 _MAX_REASON = 500
-_UNREAD = Documents("", "", "", "", "")
+_NO_DOCUMENTS = RequestDocuments("", "", "", "", "")
 
 
-class Decisions:
+class RequestDecisions:
     """The service that checks requests, stores the verdicts, and signs this node's decisions."""
 
     def __init__(
-        self, store: Store, identity: Identity, checks: Checks, runner: Runner, introducing: Introducing
+        self,
+        store: NodeStore,
+        identity: NodeIdentity,
+        checks: RequestChecks,
+        runner: CeremonyRunner,
+        introducing: IntroductionExchange,
     ) -> None:
         self._store = store
         self._identity = identity
         self._checks = checks
         self._runner = runner
-        self._introducing = introducing
-        self._seen: object = None
+        self._introductions = introducing
+        self._last_inputs: object = None
 
     # The holder's decisions
 
-    def check(self, record: RequestRecord, policy: Policy) -> CheckedRequest:
-        """Run all checks on a stored request again, with the current rules and time. Raises Refusal."""
+    def check(self, record: RequestRecord, policy: LocalPolicy) -> CheckedRequest:
+        """Run all checks on a stored request again, with the current rules and time. Raises RefusalError."""
         if not record.intent:
-            raise Refusal(record.code, record.message)  # Its text was malformed and is not stored.
-        self._bind(record.documents())
-        checked = self._checks.request(record.documents(), policy)
-        self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
+            raise RefusalError(record.code, record.message)  # Its text was malformed and is not stored.
+        self._bind_request_id(record.documents())
+        checked = self._checks.check_request(record.documents(), policy)
+        self._checks.record_vetoes(checked.manifest, checked.source_manifest, checked.digest)
         return checked
 
-    def approve(self, record: RequestRecord, policy: Policy) -> Approval:
-        """Check a request again, then sign and store the operator's approval. Raises Refusal."""
+    def approve(self, record: RequestRecord, policy: LocalPolicy) -> NodeApproval:
+        """Check a request again, then sign and store the operator's approval. Raises RefusalError."""
         checked = self.check(record, policy)
         if not checked.voter:
-            raise Refusal("no_vote", "this node is only told of this request: there is nothing to approve")
+            raise RefusalError(
+                "no_vote", "this node is only told of this request: there is nothing to approve"
+            )
         # The holder cannot have seen a request that this node fails to describe.
-        with contained():
-            describe(request_status.shown(self._store, record))
+        with refuse_on_error():
+            describe_request(request_status.load_shown_request(self._store, record))
         with self._store.database.transaction():
             # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
             return self._approve(checked, OPERATOR)
 
-    def follow(self, record: RequestRecord, policy: Policy) -> bool:
+    def approve_by_passkey(self, record: RequestRecord, policy: LocalPolicy) -> bool:
         """Approve a request on the holder's passkey vote, if the rules accept that alone. Return whether they
         do (R10).
         """
         try:
             checked = self.check(record, policy)
-        except Refusal as refusal:
+        except RefusalError as refusal:
             self.refuse(record.digest, refusal)
             return False
         if not checked.voter or not checked.by_passkey:
@@ -95,7 +102,7 @@ class Decisions:
         with self._store.database.transaction():
             self._approve(checked, PASSKEY)
             # The coordinator's page does not show this node's warnings.
-            notices.approved_by_rule(self._store, checked.intent)
+            notices.notify_double_payment(self._store, checked.intent)
         return True
 
     def approve_by_code(self, checked: CheckedRequest) -> None:
@@ -104,12 +111,12 @@ class Decisions:
         """
         self._approve(checked, CODE)
 
-    def reject(self, record: RequestRecord, reason: str) -> Approval:
+    def reject(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the holder's rejection, and abort the request's ceremonies.
 
         A rejection ends the request in whatever state it is, and binds this node at once and for ever (R13).
         """
-        decision = self._take_back(record, REJECT, reason)
+        decision = self._sign_objection(record, REJECT, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
             message = "the operator of this node rejected the request"
@@ -117,7 +124,7 @@ class Decisions:
             self._runner.reject(record.digest, reason)
         return decision
 
-    def withdraw(self, record: RequestRecord, reason: str) -> Approval:
+    def withdraw(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Withdraw this node's approval. The node then never takes part, but the others may continue (R13).
 
         Raises NodeError nothing_to_withdraw.
@@ -125,30 +132,30 @@ class Decisions:
         own = self._store.requests.own_decision(record.digest, self._identity.node_id)
         if own is None or own.decision != APPROVE:
             raise NodeError("nothing_to_withdraw", "this node has no approval of this request to take back")
-        decision = self._take_back(record, WITHDRAW, reason)
+        decision = self._sign_objection(record, WITHDRAW, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
             message = "the operator of this node has taken its approval back"
             self._store.requests.refuse(record.digest, "withdrawn", message)
-            self._runner.withdrawn(record.digest)
+            self._runner.withdraw(record.digest)
         return decision
 
-    def _take_back(self, record: RequestRecord, decision: str, reason: str) -> Approval:
+    def _sign_objection(self, record: RequestRecord, decision: str, reason: str) -> NodeApproval:
         """Return a signed rejection or withdrawal of the request."""
-        return Approval(
+        return NodeApproval(
             digest=bytes.fromhex(record.digest),
             decision=decision,
             node_id=self._identity.node_id,
             time=self._store.now(),
-            reason=plain(reason, _MAX_REASON),
+            reason=sanitize(reason, _MAX_REASON),
         ).signed_by(self._identity.sign)
 
     # Requests that the coordinator presents
 
-    def consider(
+    def handle_presented(
         self,
-        documents: Documents,
-        policy: Policy,
+        documents: RequestDocuments,
+        policy: LocalPolicy,
         on_approved: Callable[[CheckedRequest], None] | None = None,
     ) -> bool:
         """Check and store a request that the coordinator presents, and approve it if a rule says so.
@@ -158,16 +165,16 @@ class Decisions:
         """
         stored = self._store.requests.get(documents.digest)
         if stored is not None and stored.manifest:
-            self._shown_again(stored)
+            self._reopen(stored)
             return False
-        if stored is None and not self._room():
+        if stored is None and not self._has_room():
             return False
-        checked = self._judge(documents, policy)
+        checked = self._check_and_record(documents, policy)
         if checked is not None and on_approved is not None:
             on_approved(checked)
         return True
 
-    def _shown_again(self, record: RequestRecord) -> None:
+    def _reopen(self, record: RequestRecord) -> None:
         """Reopen a closed request that the coordinator presents as open, as after a restore from an old dump.
 
         The node must list the request as known again, or the coordinator would present it in every response.
@@ -184,82 +191,87 @@ class Decisions:
                 message = (
                     f"this request has ended ({record.state}) and is shown as open again: make a new one"
                 )
-                self._store.requests.refuse(record.digest, ENDED, message)
-            self._store.unsent.again()
+                self._store.requests.refuse(record.digest, ALREADY_ENDED, message)
+            self._store.unsent.resend_open()
 
-    def refuse(self, digest: str, refusal: Refusal) -> None:
+    def refuse(self, digest: str, refusal: RefusalError) -> None:
         """Log a refusal to take part in a request, and store it so that it is reported to the coordinator."""
         _log_refusal(digest, refusal)
         self._store.log(refusal.code, f"request {digest}: {refusal.message}")
         if self._store.requests.get(digest) is not None:
             self._store.requests.refuse(digest, refusal.code, refusal.message)
-        elif self._room():
-            self._save(digest, _UNREAD, REFUSED, refusal)
+        elif self._has_room():
+            self._save(digest, _NO_DOCUMENTS, REFUSED, refusal)
 
-    def review(self, policy: Policy) -> None:
+    def recheck_refused(self, policy: LocalPolicy) -> None:
         """Check refused requests again if rules, pins, anchors or other inputs have changed, or a wait has
         ended.
         """
         store = self._store
         tables = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
         inputs = (policy, *(each.revision() for each in tables))
-        changed, self._seen = inputs != self._seen, inputs
+        changed, self._last_inputs = inputs != self._last_inputs, inputs
         if not self._store.requests.any_refused():
             return
         # The coordinator must receive a refusal before the node revises it, or it would start the request
         # again.
-        unreported = {each.key[0] for each in self._store.unsent.of(REFUSAL)}
+        unreported = {each.key[0] for each in self._store.unsent.of_kind(REFUSAL)}
         for record in self._store.requests.all():
-            if record.verdict != REFUSED or not record.manifest or record.attempt or record.code == ENDED:
+            if (
+                record.verdict != REFUSED
+                or not record.manifest
+                or record.attempt
+                or record.code == ALREADY_ENDED
+            ):
                 continue
-            is_temporary = record.code in WAITING and record.digest not in unreported
+            is_temporary = record.code in TEMPORARY_REFUSALS and record.digest not in unreported
             if changed or (is_temporary and self._checks.is_due(record, policy)):
-                self._judge(record.documents(), policy)
+                self._check_and_record(record.documents(), policy)
 
-    def _room(self) -> bool:
+    def _has_room(self) -> bool:
         """Return whether another request may be stored. A hostile coordinator must not be able to fill the
         disk.
         """
-        if self._store.requests.fewer_than(MAX_OPEN_REQUESTS, MAX_KEPT_BYTES):
+        if self._store.requests.is_below_limits(MAX_OPEN_REQUESTS, MAX_OPEN_BYTES):
             return True
-        log.warning("event=too_many_requests limit=%d bytes=%d", MAX_OPEN_REQUESTS, MAX_KEPT_BYTES)
+        log.warning("event=too_many_requests limit=%d bytes=%d", MAX_OPEN_REQUESTS, MAX_OPEN_BYTES)
         return False
 
-    def _judge(self, documents: Documents, policy: Policy) -> CheckedRequest | None:
+    def _check_and_record(self, documents: RequestDocuments, policy: LocalPolicy) -> CheckedRequest | None:
         """Check a request and store the verdict. Return the checked request if a rule just approved it."""
         digest = documents.digest
         own = self._store.requests.own_decision(digest, self._identity.node_id)
         try:
-            self._bind(documents)
-            checked = self._checks.request(documents, policy)
+            self._bind_request_id(documents)
+            checked = self._checks.check_request(documents, policy)
             if own is not None and own.decision == REJECT:
-                raise Refusal("rejected", "the operator of this node rejected the request")  # R13
-            presented = readable_decisions(documents.decisions)
-            self._checks.keep_rejections(
+                raise RefusalError("rejected", "the operator of this node rejected the request")  # R13
+            presented = parse_decisions_leniently(documents.decisions)
+            self._checks.record_vetoes(
                 checked.manifest,
                 checked.source_manifest,
                 checked.digest,
                 presented.by_node,
                 presented.by_passkey,
             )
-        except Refusal as refusal:
+        except RefusalError as refusal:
             self._store.log(refusal.code, f"request {digest}: {refusal.message}")
             self._save(digest, documents, REFUSED, refusal)
             _log_refusal(digest, refusal)
             self._notify(digest)
             if refusal.code == UNPINNED:
                 # Other nodes may still need this node's introductions of the new members that it has pinned.
-                self._introducing.consider(documents)
+                self._introductions.sign_introductions(documents)
             return None
         verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
         approves = verdict == AUTO and own is None
         with self._store.database.transaction():
             self._save(digest, documents, verdict)
             if checked.intent.makes_shares:
-                self._introducing.consider(documents)
+                self._introductions.sign_introductions(documents)
             if approves:
                 self._approve(checked, RULE)
-                notices.approved_by_rule(self._store, checked.intent)
+                notices.notify_double_payment(self._store, checked.intent)
             if verdict == NOTICE:
                 self._notify(digest)
                 intent = checked.intent
@@ -277,12 +289,12 @@ class Decisions:
         )
         return checked if approves else None
 
-    def _bind(self, documents: Documents) -> None:
-        """Refuse a request whose id this node has seen with another digest (R10). Raises Refusal."""
-        with contained():
+    def _bind_request_id(self, documents: RequestDocuments) -> None:
+        """Refuse a request whose id this node has seen with another digest (R10). Raises RefusalError."""
+        with refuse_on_error():
             request_id = parse_intent(documents.intent).request_id
         if not self._store.request_ids.bind(request_id, documents.digest):
-            raise Refusal(
+            raise RefusalError(
                 "request_id_reused",
                 f"the coordinator has shown this node another request with the id {request_id}",
             )
@@ -295,20 +307,20 @@ class Decisions:
         # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
         is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
         if record.verdict == NOTICE or (is_recovery and self._holds_share_of(record.vault_id)):
-            notices.takeover(self._store, record)
+            notices.notify_takeover(self._store, record)
 
     def _holds_share_of(self, vault_id: str) -> bool:
         return any(share.vault_id == vault_id for share in self._store.shares.active())
 
-    def _approve(self, checked: CheckedRequest, origin: str) -> Approval:
+    def _approve(self, checked: CheckedRequest, origin: str) -> NodeApproval:
         """Sign and store this node's approval with its `origin`. If the node has already decided, return that
         decision.
         """
         existing = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
         if existing is not None:
-            self._store.requests.take_over(checked.digest.hex(), self._identity.node_id, origin)
+            self._store.requests.replace_rule_origin(checked.digest.hex(), self._identity.node_id, origin)
             return existing
-        approval = Approval(
+        approval = NodeApproval(
             digest=checked.digest,
             decision=APPROVE,
             node_id=self._identity.node_id,
@@ -318,29 +330,31 @@ class Decisions:
         with self._store.database.transaction():
             self._store.requests.add_decision(approval, origin)
             self._store.approved_payments.add(checked.intent, approval.time)
-            if checked.intent.type in DECREE_TYPES:
-                self._restrict(checked.intent)
+            if checked.intent.type in GOVERNANCE_TYPES:
+                self._add_pending_change(checked.intent)
         return approval
 
-    def _restrict(self, intent: Intent) -> None:
+    def _add_pending_change(self, intent: Intent) -> None:
         """Restrict this node by a governance change from the moment of its approval
         (`signers/checks/pending_restrictions.py`).
         """
         record = self._store.requests.get(intent.digest().hex())
-        anchor = self._checks.anchor(intent)
+        anchor = self._checks.load_anchor(intent)
         self._store.pending_changes.add(intent, record.new_policy if record else "", anchor.main_group_id)
 
-    def _save(self, digest: str, documents: Documents, verdict: str, refusal: Refusal | None = None) -> None:
+    def _save(
+        self, digest: str, documents: RequestDocuments, verdict: str, refusal: RefusalError | None = None
+    ) -> None:
         """Store a request with this node's verdict on it."""
         existing = self._store.requests.get(digest)
         to_store, request_id, vault_id, group_id = documents, "", "", ""
         try:
-            with contained():
+            with refuse_on_error():
                 intent = Intent.parse(documents.intent.encode())
                 request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
                 Manifest.parse(documents.manifest.encode())
-        except Refusal:
-            to_store = _UNREAD  # Nobody can approve a malformed request, so its text is not stored.
+        except RefusalError:
+            to_store = _NO_DOCUMENTS  # Nobody can approve a malformed request, so its text is not stored.
         self._store.requests.save(
             RequestRecord(
                 digest=digest,
@@ -352,7 +366,7 @@ class Decisions:
                 source_manifest=to_store.source_manifest,
                 policy=to_store.policy,
                 new_policy=to_store.new_policy,
-                proofs=to_store.proofs(),
+                proofs=to_store.encode_proofs(),
                 verdict=verdict,
                 code=refusal.code if refusal else "",
                 message=refusal.message if refusal else "",
@@ -361,7 +375,7 @@ class Decisions:
         )
 
 
-def _log_refusal(digest: str, refusal: Refusal) -> None:
+def _log_refusal(digest: str, refusal: RefusalError) -> None:
     log.warning(
-        "event=refused digest=%s code=%s detail=%s", digest[:16], refusal.code, plain(refusal.message, 500)
+        "event=refused digest=%s code=%s detail=%s", digest[:16], refusal.code, sanitize(refusal.message, 500)
     )

@@ -6,18 +6,18 @@ from mpc.errors import MPCError
 from mpc.pairs import Pairs, PendingPairs
 from signers.errors import NodeError
 from signers.store.encryption import DataKey
-from signers.store.shares import ShareRecord, share_place
-from signers.store.store import Store
+from signers.store.shares import ShareRecord, share_associated_data
+from signers.store.store import NodeStore
 
 log = logging.getLogger("quorate.node")
 
 PENDING_PAIRS = "pending pairs"
 
 
-class Pairing:
+class PairwiseSetup:
     """The loader of one node's pairwise ECDSA secrets, which finishes their computation when needed."""
 
-    def __init__(self, store: Store, node_id: str, data_key: DataKey) -> None:
+    def __init__(self, store: NodeStore, node_id: str, data_key: DataKey) -> None:
         self._shares = store.shares
         self._node_id = node_id
         self._data_key = data_key
@@ -30,9 +30,11 @@ class Pairing:
 
         Return None if the set has none (R30). Raises NodeError as `DataKey.open` does, or EncodingError.
         """
-        place = share_place(record, self._node_id, "pairs")
+        place = share_associated_data(record, self._node_id, "pairs")
         if pending := self._shares.pending_pairs(record.session_id):
-            encoded = self._data_key.open(share_place(record, self._node_id, PENDING_PAIRS), pending)
+            encoded = self._data_key.open(
+                share_associated_data(record, self._node_id, PENDING_PAIRS), pending
+            )
             pairs = PendingPairs.parse(encoded).finish()
             self._shares.finish_pairs(record.session_id, self._data_key.seal(place, pairs.encode()))
             return pairs

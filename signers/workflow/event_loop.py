@@ -8,28 +8,28 @@ import logging
 import time
 from typing import Protocol
 
-from signers.coordinator.responses import News
-from signers.coordinator.stream_reader import ENDED, Stream
-from signers.coordinator.transport import HttpTransport, Transport, TransportError
+from signers.coordinator.responses import StreamEvent
+from signers.coordinator.stream_reader import STREAM_ENDED, StreamReader
+from signers.coordinator.transport import CoordinatorTransport, HttpTransport, TransportError
 from wire.node_api_limits import MAX_WAIT_MS
 
 log = logging.getLogger("quorate.node")
 
 # These are the timeout for the stream's first event, and the pause before the node tries again to open a
 # stream that did not work.
-_FIRST_LINE_S, _WITHOUT_S = 5.0, 3600.0
+_FIRST_EVENT_TIMEOUT_S, _STREAM_RETRY_S = 5.0, 3600.0
 # These are the intervals between syncs. The coordinator takes a sync as the node's heartbeat. While the node
 # is busy the interval is short, so that a lost event does not delay it for long.
-_QUIET_S, _BUSY_S = 25.0, 2.0
+_IDLE_SYNC_S, _BUSY_SYNC_S = 25.0, 2.0
 # After this many steps in a row without progress, the caller is told to back off.
 _MAX_IDLE = 50
 
 
-class Exchanging(Protocol):
+class SyncingNode(Protocol):
     """The methods of `Node` that the event loop uses."""
 
     @property
-    def transport(self) -> Transport: ...
+    def transport(self) -> CoordinatorTransport: ...
 
     has_more: bool
 
@@ -38,76 +38,81 @@ class Exchanging(Protocol):
 
     def sync_once(self, wait_ms: int) -> bool: ...
 
-    def hear(self, events: list[News]) -> bool: ...
+    def handle_events(self, events: list[StreamEvent]) -> bool: ...
 
 
-class Listening:
+class NodeEventLoop:
     """The event loop of one running node, which chooses between the stream and sync requests."""
 
-    def __init__(self, node: Exchanging) -> None:
+    def __init__(self, node: SyncingNode) -> None:
         self._node = node
-        self._stream: Stream | None = None
-        self._try_at = self._opened_at = self._whole_at = 0.0
+        self._stream: StreamReader | None = None
+        self._next_stream_attempt_at = self._opened_at = self._next_sync_at = 0.0
         self._idle = 0
         # This is true while pushed events bring progress and none of them has asked for a sync.
-        self._lively = False
+        self._events_flowing = False
 
     def step(self) -> bool:
         """Wait for an event or a sync response, and handle it. Raises TransportError.
 
         Return False if there was no progress and the caller should consider backing off.
         """
-        stream = self._stream or self._opened()
+        stream = self._stream or self._open_stream()
         if stream is None:
             return self._node.sync_once(MAX_WAIT_MS)
         try:
-            progressed = self._step(stream)
+            progressed = self._step_with_stream(stream)
         except TransportError as error:
             self._stream = None
-            if error.code != ENDED:
+            if error.code != STREAM_ENDED:
                 raise
             # Every stream ends after a while. Only an early end counts as a failure.
-            return time.monotonic() - self._opened_at > _FIRST_LINE_S
+            return time.monotonic() - self._opened_at > _FIRST_EVENT_TIMEOUT_S
         self._idle = 0 if progressed else self._idle + 1
         return self._idle <= _MAX_IDLE
 
-    def _step(self, stream: Stream) -> bool:
+    def _step_with_stream(self, stream: StreamReader) -> bool:
         """Sync if that is due, or else handle pushed events until it is. Return False after a quick step
         without progress.
         """
         now = time.monotonic()
-        if now >= self._whole_at:
+        if now >= self._next_sync_at:
             progressed = self._node.sync_once(0)
             # After progress the node syncs again at once, to send the results and fetch what follows from
             # them. It does not while it is busy or events are flowing: each sync would overtake an event, and
             # so cause the next sync.
-            busy, self._lively = self._node.busy or self._lively, False
-            self._whole_at = now if progressed and not busy else now + (_BUSY_S if busy else _QUIET_S)
+            busy, self._events_flowing = self._node.busy or self._events_flowing, False
+            self._next_sync_at = (
+                now if progressed and not busy else now + (_BUSY_SYNC_S if busy else _IDLE_SYNC_S)
+            )
             if progressed:
-                self._hear([], now)
+                self._handle_events([], now)
             return progressed
-        events = stream.take(self._whole_at - now)
-        return self._hear(events, now) or time.monotonic() - now > 0.5
+        events = stream.take_events(self._next_sync_at - now)
+        return self._handle_events(events, now) or time.monotonic() - now > 0.5
 
-    def _hear(self, events: list[News], now: float) -> bool:
+    def _handle_events(self, events: list[StreamEvent], now: float) -> bool:
         """Pass events to the node, and bring the next sync forward if needed. Return whether there was
         progress.
         """
-        progressed = self._node.hear(events)
+        progressed = self._node.handle_events(events)
         if self._node.has_more or any(each.look for each in events):
-            self._whole_at, self._lively = now, False
+            self._next_sync_at, self._events_flowing = now, False
         elif progressed:
-            self._whole_at, self._lively = min(self._whole_at, now + _BUSY_S), bool(events)
+            self._next_sync_at, self._events_flowing = (
+                min(self._next_sync_at, now + _BUSY_SYNC_S),
+                bool(events),
+            )
         return progressed
 
-    def _opened(self) -> Stream | None:
+    def _open_stream(self) -> StreamReader | None:
         """Open the event stream and wait for its first event. Return None if no stream is available."""
         transport = self._node.transport
-        if time.monotonic() < self._try_at or not isinstance(transport, HttpTransport):
+        if time.monotonic() < self._next_stream_attempt_at or not isinstance(transport, HttpTransport):
             return None
-        stream = Stream(transport.another().listen())
+        stream = StreamReader(transport.clone().listen())
         try:
-            events = stream.take(_FIRST_LINE_S)
+            events = stream.take_events(_FIRST_EVENT_TIMEOUT_S)
         except TransportError as error:
             if not error.status:
                 raise
@@ -115,7 +120,7 @@ class Listening:
         now = time.monotonic()
         if not events:
             log.info("event=no_stream detail=waiting in calls instead")
-            self._try_at = now + _WITHOUT_S
+            self._next_stream_attempt_at = now + _STREAM_RETRY_S
             return None
-        self._stream, self._opened_at, self._whole_at, self._lively = stream, now, 0.0, False
+        self._stream, self._opened_at, self._next_sync_at, self._events_flowing = stream, now, 0.0, False
         return stream

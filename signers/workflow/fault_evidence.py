@@ -7,25 +7,25 @@ from signers.errors import SessionAbort
 from signers.session_channel import Equivocation, ForeignMessage
 from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW
 from signers.store.sessions import SessionRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from wire.envelope import Envelope
 
 
-def keep_evidence(store: Store, record: SessionRecord, error: SessionAbort) -> None:
+def store_envelope_evidence(store: NodeStore, record: SessionRecord, error: SessionAbort) -> None:
     """Store the pair of envelopes that proves an equivocation or a split view, if `error` has one."""
     if isinstance(error, Equivocation):
-        store.evidence.keep(record.session_id, EQUIVOCATION, error.first, error.second)
+        store.evidence.add(record.session_id, EQUIVOCATION, error.first, error.second)
     elif isinstance(error, ForeignMessage):
         # N05: a message from another session that this node knows is only a replay, and is no evidence.
         own = store.sessions.outgoing(record.session_id, record.round)
         foreign = error.envelope.session_id.hex()
         replayed = foreign != record.session_id and store.sessions.get(foreign) is not None
         if own is not None and not replayed:
-            store.evidence.keep(record.session_id, SPLIT_VIEW, Envelope.parse(own), error.envelope)
+            store.evidence.add(record.session_id, SPLIT_VIEW, Envelope.parse(own), error.envelope)
 
 
-def keep_fault(
-    store: Store, record: SessionRecord, error: ProtocolAbort, envelopes: Mapping[int, Envelope]
+def store_protocol_evidence(
+    store: NodeStore, record: SessionRecord, error: ProtocolAbort, envelopes: Mapping[int, Envelope]
 ) -> None:
     """Store the signed message in which the protocol found a fault, together with this node's own of that
     round.
@@ -39,7 +39,7 @@ def keep_fault(
         return
     split = error.code == "echo_mismatch"
     kind = SPLIT_VIEW if split else FAULT
-    store.evidence.keep(record.session_id, kind, Envelope.parse(own), envelopes[error.index])
+    store.evidence.add(record.session_id, kind, Envelope.parse(own), envelopes[error.index])
     received = [envelopes[error.index]]
     if split and record.round > 0:
         before = (
@@ -47,4 +47,4 @@ def keep_fault(
         )
         received = [Envelope.parse(each) for each in before if each is not None]
     for envelope in received:
-        store.evidence.keep(record.session_id, SEEN, envelope, envelope)
+        store.evidence.add(record.session_id, SEEN, envelope, envelope)

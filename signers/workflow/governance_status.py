@@ -5,14 +5,14 @@ verified.
 """
 
 from signers.store.requests import RequestRecord
-from signers.store.store import Store
-from wire.intent import DECREE_TYPES, POLICY_CHANGE, Intent
-from wire.trust_anchor import Anchor
+from signers.store.store import NodeStore
+from wire.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
+from wire.trust_anchor import TrustAnchor
 
 PENDING = "not verified by this node, which allows only what both the old and the new state allow"
 
 
-def of_vault(store: Store, anchor: Anchor) -> str:
+def vault_status(store: NodeStore, anchor: TrustAnchor) -> str:
     """Return a text that says whether the policy and Main group in the trust anchor bind every signing
     quorum.
     """
@@ -30,26 +30,28 @@ def of_vault(store: Store, anchor: Anchor) -> str:
     return f"enforced by this node, but other nodes may still sign without it: {gaps}"
 
 
-def of_request(store: Store, record: RequestRecord) -> str:
+def change_status(store: NodeStore, record: RequestRecord) -> str:
     """Return the status of the governance change that a request makes, or "" for other types and before any
     approval.
     """
     intent = Intent.parse(record.intent.encode()) if record.intent else None
-    if intent is None or intent.type not in DECREE_TYPES:
+    if intent is None or intent.type not in GOVERNANCE_TYPES:
         return ""
     if store.pending_changes.get(record.digest) is not None:
         return PENDING
     anchor = store.anchors.unauthenticated(intent.vault_id)
     if anchor is not None and _is_current(intent, anchor):
-        return of_vault(store, anchor)
+        return vault_status(store, anchor)
     if store.history.get([record.digest]):
         return "verified by this node, and replaced by a later change"
     return (
-        "not verified by this node" if store.requests.decided_by(record.digest, store.card().node_id) else ""
+        "not verified by this node"
+        if store.requests.decision_origin(record.digest, store.card().node_id)
+        else ""
     )
 
 
-def _is_current(intent: Intent, anchor: Anchor) -> bool:
+def _is_current(intent: Intent, anchor: TrustAnchor) -> bool:
     """Return whether the trust anchor has exactly the policy or Main group that this change sets."""
     if intent.type == POLICY_CHANGE:
         return intent.new_policy_hash == anchor.policy_hash

@@ -3,19 +3,19 @@
 from collections.abc import Iterable
 
 from mpc.dealing import Dealing
-from signers.checks import Checks
+from signers.checks import RequestChecks
 from signers.errors import SessionAbort
 from signers.store import share_set_rules
 from signers.store.share_set_rules import ACTIVATED, FINAL
-from signers.store.store import Store
-from signers.workflow.ceremony_state import Ceremony, VaultCeremonies
-from signers.workflow.share_lifecycle import Settlement
+from signers.store.store import NodeStore
+from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
+from signers.workflow.share_lifecycle import ShareLifecycle
 from wire.approval import APPROVE
 from wire.canonical_json import CanonicalError
-from wire.ceremony_handshake import Notes, SetNote
+from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.fields import WireError
 from wire.intent import Intent
-from wire.share_set_statement import ABANDONED, SetStatement
+from wire.share_set_statement import ABANDONED, SignedSetStatement
 
 # These limits keep the notes below 64 KiB, even in the largest group.
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16
@@ -25,25 +25,25 @@ class HelloRound:
     """The builder of this node's notes for round 0, and the checks of the other participants' notes."""
 
     def __init__(
-        self, store: Store, checks: Checks, ceremonies: VaultCeremonies, settlement: Settlement
+        self, store: NodeStore, checks: RequestChecks, ceremonies: CeremonyCache, settlement: ShareLifecycle
     ) -> None:
         self._store = store
         self._checks = checks
         self._ceremonies = ceremonies
         self._settlement = settlement
 
-    def notes(self, ceremony: Ceremony) -> bytes:
+    def build_notes(self, ceremony: LiveCeremony) -> bytes:
         """Return this node's encoded notes: the decisions, share sets and abandonment statements that it
         knows.
         """
         decisions = self._store.requests.decisions(ceremony.context.digest.hex())
         # Rejections and withdrawals come first, because the start order carries the approvals anyway.
         decisions.sort(key=lambda each: each.decision == APPROVE)
-        groups = _groups(ceremony.intent)
+        groups = _epochs_before(ceremony.intent)
         held = [each for group_id in groups for each in self._store.shares.of_group(group_id)]
         held.sort(key=lambda each: -each.number)
         sets = tuple(
-            SetNote(
+            ShareSetNote(
                 each.group_id,
                 each.epoch,
                 each.attempt,
@@ -54,26 +54,28 @@ class HelloRound:
             for each in held[:_MAX_SETS]
         )
         abandoned = self._store.statements.abandoned_in(ceremony.intent.target.group_id)
-        return Notes(tuple(decisions[:_MAX_DECISIONS]), sets, tuple(abandoned[:_MAX_STATEMENTS])).encode()
+        return HandshakeNotes(
+            tuple(decisions[:_MAX_DECISIONS]), sets, tuple(abandoned[:_MAX_STATEMENTS])
+        ).encode()
 
-    def check(self, ceremony: Ceremony, machine: Dealing) -> None:
+    def check(self, ceremony: LiveCeremony, machine: Dealing) -> None:
         """Check the other participants' notes before any secret is sent. Raises SessionAbort or Refusal."""
         for index, data in machine.notes.items():
             if index == ceremony.index:
                 continue
             try:
-                notes = Notes.parse(data)
+                notes = HandshakeNotes.parse(data)
             except (CanonicalError, WireError) as error:
                 raise SessionAbort("bad_notes", str(error), index) from None
-            new_withdrawal = self._checks.keep_rejections(
+            new_withdrawal = self._checks.record_vetoes(
                 ceremony.manifest, ceremony.source_manifest, ceremony.context.digest, notes.decisions
             )
             if new_withdrawal:
                 # R13: the votes were counted without this withdrawal.
                 raise SessionAbort("withdrawn", "a holder has taken its approval back")
-            self._keep_statements(notes.abandoned)
+            self._store_abandon_statements(notes.abandoned)
             self._check_sets(ceremony, index, notes.sets)
-        void = self.void(ceremony)
+        void = self.find_void_sessions(ceremony)
         for session_id in self._ceremonies.to_be_void(ceremony):
             if session_id not in void:
                 raise SessionAbort(
@@ -82,7 +84,7 @@ class HelloRound:
                     " part in another attempt when a member of that one shows that it abandoned it",
                 )
 
-    def void(self, ceremony: Ceremony) -> set[str]:
+    def find_void_sessions(self, ceremony: LiveCeremony) -> set[str]:
         """Return the session ids of the conflicting sets that this node has activated and that are now void
         (R26).
         """
@@ -93,17 +95,17 @@ class HelloRound:
             abandoned_by = self._store.statements.abandoned_by(session_id)
             if record is None or not abandoned_by:
                 continue
-            if share_set_rules.is_void(self._ceremonies.of(record).roster(), joining, abandoned_by):
+            if share_set_rules.is_void(self._ceremonies.load(record).roster(), joining, abandoned_by):
                 void.add(session_id)
         return void
 
-    def _keep_statements(self, statements: Iterable[SetStatement]) -> None:
+    def _store_abandon_statements(self, statements: Iterable[SignedSetStatement]) -> None:
         """Store the validly signed statements that a participant abandoned one of this node's sessions."""
         for statement in statements:
             record = self._store.sessions.get(statement.session_id.hex())
             if record is None or statement.state != ABANDONED:
                 continue
-            ceremony = self._ceremonies.of(record)
+            ceremony = self._ceremonies.load(record)
             key = ceremony.verify_key(statement.node_id)
             named = (statement.vault_id, statement.group_id, statement.epoch)
             if named != (ceremony.intent.vault_id, ceremony.intent.target.group_id, ceremony.context.epoch):
@@ -111,7 +113,7 @@ class HelloRound:
             if key is not None and statement.verify(key):
                 self._store.statements.add(statement, own=False)
 
-    def _check_sets(self, ceremony: Ceremony, index: int, notes: Iterable[SetNote]) -> None:
+    def _check_sets(self, ceremony: LiveCeremony, index: int, notes: Iterable[ShareSetNote]) -> None:
         """Abort if a participant's share sets show that the group already has a key, or a later epoch.
 
         A later epoch also quarantines this node if it holds an older set of that group.
@@ -123,15 +125,15 @@ class HelloRound:
                     raise SessionAbort(
                         "group_has_key", f"participant {index} already activated shares of this group"
                     )
-            elif note.state == FINAL and note.epoch > _groups(intent).get(note.group_id, note.epoch):
-                self._settlement.behind_peer(intent, note, index)
+            elif note.state == FINAL and note.epoch > _epochs_before(intent).get(note.group_id, note.epoch):
+                self._settlement.quarantine_behind_peer(intent, note, index)
                 raise SessionAbort(
                     "behind_peers",
                     f"participant {index} holds a final set of epoch {note.epoch} of group {note.group_id}",
                 )
 
 
-def _groups(intent: Intent) -> dict[str, int]:
+def _epochs_before(intent: Intent) -> dict[str, int]:
     """Return the epoch that the source and the target group each have before this request, by group id."""
     groups = {intent.target.group_id: intent.target.epoch - 1}
     if intent.source is not None:

@@ -8,18 +8,18 @@ its operator has pinned that peer. Received introductions count only where polic
 import logging
 import time
 
-from signers.checks.introduced_nodes import counts
-from signers.checks.local_policy import Policy
+from signers.checks.introduced_nodes import is_valid_introduction
+from signers.checks.local_policy import LocalPolicy
 from signers.checks.roster import UNPINNED
-from signers.coordinator.responses import Documents
-from signers.coordinator.transport import Transport, TransportError
-from signers.errors import plain
+from signers.coordinator.responses import RequestDocuments
+from signers.coordinator.transport import CoordinatorTransport, TransportError
+from signers.errors import sanitize
 from signers.store.encryption import DataKey
-from signers.store.identity import Identity
-from signers.store.store import Store
+from signers.store.identity import NodeIdentity
+from signers.store.store import NodeStore
 from signers.store.undelivered import INTRODUCTION
 from wire.intent import Intent
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
 from wire.node_api_limits import MAX_INTRODUCTIONS
 
@@ -28,16 +28,16 @@ log = logging.getLogger("quorate.node")
 _PAUSE_S = 60.0
 
 
-class Introducing:
+class IntroductionExchange:
     """The sender and receiver of one unlocked node's introductions."""
 
-    def __init__(self, store: Store, identity: Identity, data_key: DataKey) -> None:
+    def __init__(self, store: NodeStore, identity: NodeIdentity, data_key: DataKey) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._failed_at = float("-inf")
 
-    def consider(self, documents: Documents) -> None:
+    def sign_introductions(self, documents: RequestDocuments) -> None:
         """Sign and queue an introduction for each new holder in a request whom the operator has pinned.
 
         The documents must be well-formed.
@@ -57,38 +57,42 @@ class Introducing:
             pin = self._store.pins.get(card.node_id, self._data_key) if card.node_id not in not_new else None
             if pin is not None and pin.matches(card):
                 keys = card.signing_key, card.encryption_key
-                introduction = Introduction(intent.digest(), card.node_id, *keys, pin.kind, own_id)
-                self._store.introductions.keep(introduction.signed_by(self._identity.sign), delivered=False)
+                introduction = SignedIntroduction(intent.digest(), card.node_id, *keys, pin.kind, own_id)
+                self._store.introductions.add(introduction.signed_by(self._identity.sign), delivered=False)
 
-    def exchange(self, transport: Transport, policy: Policy) -> bool:
+    def exchange(self, transport: CoordinatorTransport, policy: LocalPolicy) -> bool:
         """Send new introductions, and fetch those for requests that wait for a pin. Return whether any was
         new.
 
         A failure is only logged, so that the rest of the node keeps working. The exchange is retried later.
         """
-        undelivered = self._store.unsent.of(INTRODUCTION)[:MAX_INTRODUCTIONS]
+        undelivered = self._store.unsent.of_kind(INTRODUCTION)[:MAX_INTRODUCTIONS]
         removed = self._store.pins.removed() if undelivered else ()
         own = [each for each in undelivered if each.key[1] not in removed]
         refused = self._store.requests.refused_as(UNPINNED)
-        waiting = [digest for digest, vault_id in refused if policy.lets_introduce(vault_id)]
+        waiting = [digest for digest, vault_id in refused if policy.allows_introductions(vault_id)]
         if not (own or waiting) or time.monotonic() - self._failed_at < _PAUSE_S:
             return False
         try:
             received = transport.introduce(
-                [Introduction.parse(each.body[0].encode()) for each in own], waiting
+                [SignedIntroduction.parse(each.body[0].encode()) for each in own], waiting
             )
         except TransportError as error:
             self._failed_at = time.monotonic()
-            log.warning("event=not_introduced code=%s detail=%s", error.code, plain(error.message))
+            log.warning("event=not_introduced code=%s detail=%s", error.code, sanitize(error.message))
             return False
-        self._store.unsent.taken(own)
+        self._store.unsent.mark_delivered(own)
         # Unlike `any`, `sum` processes every introduction.
         return (
-            sum(self._hear(introduction) for introduction in received if introduction.digest.hex() in waiting)
+            sum(
+                self._receive(introduction)
+                for introduction in received
+                if introduction.digest.hex() in waiting
+            )
             > 0
         )
 
-    def _hear(self, introduction: Introduction) -> bool:
+    def _receive(self, introduction: SignedIntroduction) -> bool:
         """Store a received introduction if it is valid for a stored request. Return whether it is new."""
         record = self._store.requests.get(introduction.digest.hex())
         if record is None:
@@ -98,11 +102,11 @@ class Introducing:
         )
         # Every check validates the introductions again. This test only keeps invalid ones from filling the
         # disk.
-        if introduction.node_id not in manifest.node_ids or not counts(
+        if introduction.node_id not in manifest.node_ids or not is_valid_introduction(
             introduction, introduction.digest, source, ()
         ):
             return False
-        if not self._store.introductions.keep(introduction):
+        if not self._store.introductions.add(introduction):
             return False
         introducer, node_id = introduction.introducer, introduction.node_id
         message = f"request {record.digest}: {introducer} has compared and pinned {node_id}"

@@ -13,23 +13,25 @@ from mpc.sealing import KEY_SIZE, public_key
 from mpc.signing import EXPORT as SESSION
 from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
-from signers.private_key_formats import PrivateKey
-from signers.rooms.key_store import Keys
+from signers.private_key_formats import ParsedPrivateKey
+from signers.rooms.key_store import RoomKeyStore
 from signers.store.held_keys import expected_keys
 from signers.store.waiting_keys import EXPORT, IMPORT, WaitingKey, import_name
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from wire.canonical_json import CanonicalError, parse_json
 from wire.envelope import Envelope, EnvelopeError
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.intent import CURVES, ExpectedKey, Intent
-from wire.key_import_export import Recipient
+from wire.key_import_export import ExportRecipient
 from wire.manifest import MAX_PARTICIPANTS
 from wire.wallet_order import DOMAIN as WALLET
 
 MAX_PACKAGE_BYTES = 4 << 20
 
 
-def bring(node: Node, vault_id: str, private_keys: Sequence[PrivateKey]) -> tuple[ExpectedKey, ...]:
+def load_keys_for_import(
+    node: SignerNode, vault_id: str, private_keys: Sequence[ParsedPrivateKey]
+) -> tuple[ExpectedKey, ...]:
     """Store private keys, one for each curve, for an Import into a vault. Return the public keys that the
     request must name.
 
@@ -37,20 +39,22 @@ def bring(node: Node, vault_id: str, private_keys: Sequence[PrivateKey]) -> tupl
     """
     private_keys = sorted(private_keys, key=lambda key: CURVES.index(key.curve))
     keys = tuple(
-        ExpectedKey(key.curve, key.public_key, key.chain_code or _chain_code(node, vault_id, key))
+        ExpectedKey(key.curve, key.public_key, key.chain_code or _derive_chain_code(node, vault_id, key))
         for key in private_keys
     )
-    _keep(node, import_name(vault_id, keys), IMPORT, vault_id, b"".join(key.secret for key in private_keys))
+    _store_key(
+        node, import_name(vault_id, keys), IMPORT, vault_id, b"".join(key.secret for key in private_keys)
+    )
     return keys
 
 
-def _chain_code(node: Node, vault_id: str, key: PrivateKey) -> bytes:
+def _derive_chain_code(node: SignerNode, vault_id: str, key: ParsedPrivateKey) -> bytes:
     # A key without a chain code has had no child keys, so any chain code will do if all holders use the same
     # one.
     return node.data_key.mac("quorate/imported-chain-code/v1", vault_id.encode(), key.secret)
 
 
-def places_of(node: Node, key: PrivateKey) -> list[str]:
+def find_key_uses(node: SignerNode, key: ParsedPrivateKey) -> list[str]:
     """Return a description of each vault, pending Import, API key or wallet on this node that already has
     this key.
     """
@@ -67,20 +71,20 @@ def places_of(node: Node, key: PrivateKey) -> list[str]:
         if each.purpose == IMPORT and key.secret in each.open(node.identity.node_id, node.data_key)
     ]
     for domain, kind in (("local", "key {0.key_id} of this node's API"), (WALLET, "wallet {0.owner}")):
-        keys = Keys(store.database, node.data_key, domain=domain, holder=node.identity.node_id)
+        keys = RoomKeyStore(store.database, node.data_key, domain=domain, holder=node.identity.node_id)
         uses += [f"{kind.format(each)} has it" for each in keys.with_root_key(public)]
     return list(dict.fromkeys(uses))
 
 
-def offer(node: Node, vault_id: str) -> Recipient:
+def create_export_recipient(node: SignerNode, vault_id: str) -> ExportRecipient:
     """Generate and store a key that decrypts one Export of a vault. Return the signed recipient for the
     request.
     """
     private_key = random(KEY_SIZE)
     key = public_key(private_key)
-    _keep(node, key.hex(), EXPORT, vault_id, private_key)
+    _store_key(node, key.hex(), EXPORT, vault_id, private_key)
     card = node.store.card()
-    return Recipient.sign(
+    return ExportRecipient.sign(
         node.identity.sign,
         vault_id=vault_id,
         signing_key=card.signing_key,
@@ -89,12 +93,12 @@ def offer(node: Node, vault_id: str) -> Recipient:
     )
 
 
-def _keep(node: Node, name: str, purpose: str, vault_id: str, secret: bytes) -> None:
+def _store_key(node: SignerNode, name: str, purpose: str, vault_id: str, secret: bytes) -> None:
     key = WaitingKey(name, purpose, vault_id, node.store.now())
     node.store.private_keys.add(key.seal(secret, node.identity.node_id, node.data_key))
 
 
-def forget(node: Node, name: str) -> None:
+def erase_waiting_key(node: SignerNode, name: str) -> None:
     """Erase the waiting key whose name begins with `name`. Raises NodeError unknown_key."""
     matching = [each for each in node.store.private_keys.all() if each.name.startswith(name)]
     if len(matching) != 1:
@@ -104,14 +108,14 @@ def forget(node: Node, name: str) -> None:
         node.store.scrub_later()
 
 
-def open_package(node: Node, package: bytes) -> tuple[ExtendedPrivateKey, ...]:
+def open_export_package(node: SignerNode, package: bytes) -> tuple[ExtendedPrivateKey, ...]:
     """Decrypt the root private keys in an Export's package.
 
     The coordinator gives the package to anybody who may see the request. The keys are returned only if they
     match the intent, and the vault's trust anchor if this node knows it. Raises NodeError: bad_package,
     other_recipient, key_mismatch, bad_share.
     """
-    intent, certificate, envelopes = _read(package)
+    intent, certificate, envelopes = _parse_package(package)
     recipient, source = intent.export, intent.source
     if recipient is None or source is None:
         raise NodeError("bad_package", "its request is no Export")
@@ -128,14 +132,14 @@ def open_package(node: Node, package: bytes) -> tuple[ExtendedPrivateKey, ...]:
     )
     try:
         certificate.verify()
-        sealed = {each.sender: each.body for each in envelopes if _is_holders(each, certificate)}
+        sealed = {each.sender: each.body for each in envelopes if _is_signed_by_holder(each, certificate)}
         private_key = waiting.open(node.identity.node_id, node.data_key)
         return open_export(context, certificate.statement, private_key, sealed)
     except MPCError as error:
         raise NodeError(error.code, str(error)) from None
 
 
-def _is_holders(envelope: Envelope, certificate: Certificate) -> bool:
+def _is_signed_by_holder(envelope: Envelope, certificate: Certificate) -> bool:
     """Return whether a holder of the set signed the envelope, so that a bad share is blamed on the right
     holder.
     """
@@ -147,9 +151,9 @@ def _is_holders(envelope: Envelope, certificate: Certificate) -> bool:
     )
 
 
-def _read(package: bytes) -> tuple[Intent, Certificate, list[Envelope]]:
+def _parse_package(package: bytes) -> tuple[Intent, Certificate, list[Envelope]]:
     try:
-        fields = Fields(parse_json(package, max_bytes=MAX_PACKAGE_BYTES), "package")
+        fields = FieldReader(parse_json(package, max_bytes=MAX_PACKAGE_BYTES), "package")
         intent = Intent.parse(fields.text("intent", max_length=1 << 15).encode())
         certificate = b64decode(fields.text("certificate", max_length=1 << 20), validate=True)
         messages = fields.texts("messages", max_length=MAX_PARTICIPANTS)

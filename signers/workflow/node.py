@@ -6,41 +6,47 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby, islice
 from pathlib import Path
 
-from signers.checks import CheckedRequest, Checks, freeze_checks
-from signers.checks.certificate_chain import read_certificates
-from signers.checks.local_policy import EMPTY, POLICY_FILE, Policy, load_policy
-from signers.coordinator.responses import Answer, Closed, News, Peer
-from signers.coordinator.transport import BackOff, HttpTransport, Transport, TransportError, check_url
-from signers.errors import NodeError, Refusal, plain
+from signers.checks import CheckedRequest, RequestChecks, freeze_checks
+from signers.checks.certificate_chain import parse_certificates
+from signers.checks.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
+from signers.coordinator.responses import ClosedRequest, ListedPeer, NodeSyncResponse, StreamEvent
+from signers.coordinator.transport import (
+    BackOff,
+    CoordinatorTransport,
+    HttpTransport,
+    TransportError,
+    check_url,
+)
+from signers.errors import NodeError, RefusalError, sanitize
 from signers.store import audit_watch, cards
-from signers.store.database import TakenOver, open_database
-from signers.store.encryption import DataKey, KdfCost, Keyring, Secret
-from signers.store.held_keys import HeldKey, held_key
-from signers.store.identity import Identity
+from signers.store.database import LockTakenOver, open_database
+from signers.store.encryption import DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.held_keys import HeldKey, load_held_key
+from signers.store.identity import NodeIdentity
 from signers.store.pending_changes import PendingChange
 from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sessions import RUNNING
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.workflow import anchor_fetch, notices
-from signers.workflow.admission import Starting
-from signers.workflow.ceremony_runner import Runner
-from signers.workflow.decisions import Decisions
-from signers.workflow.event_loop import Listening
-from signers.workflow.group_erasure import Erasing
-from signers.workflow.introduction_exchange import Introducing
-from signers.workflow.notifier import Telling
-from signers.workflow.outbox import CARD_DELIVERED, Outbox
-from signers.workflow.passkey_handler import Following
+from signers.workflow.admission import StartAdmission
+from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.decisions import RequestDecisions
+from signers.workflow.event_loop import NodeEventLoop
+from signers.workflow.group_erasure import EraseHandler
+from signers.workflow.introduction_exchange import IntroductionExchange
+from signers.workflow.notifier import HolderNotifier
+from signers.workflow.outbox import CARD_DELIVERED, SyncOutbox
+from signers.workflow.passkey_handler import PasskeyVoteHandler
 from signers.workflow.policy_sync import PolicySync
-from signers.workflow.restore_upload import HandingBack
-from signers.workflow.signing_sessions import Signing
-from wire.approval import Approval
-from wire.freeze import MAX_REASON, Freeze
+from signers.workflow.restore_upload import RestoreUploader
+from signers.workflow.signing_sessions import SigningSessions
+from wire.approval import NodeApproval
+from wire.freeze import MAX_REASON, SignedFreeze
 from wire.holder_card import HolderCard
 from wire.intent import Intent
-from wire.passkey_credential import Credential
-from wire.trust_anchor import Anchor
+from wire.passkey_credential import PasskeyCredential
+from wire.trust_anchor import TrustAnchor
 
 log = logging.getLogger("quorate.node")
 
@@ -51,56 +57,68 @@ _SUCCEEDED = "Succeeded"
 _SHORT_POLL_MS = 3_000
 # At most this many pushed events, or requests in a response, share a transaction, because CLI commands wait
 # meanwhile.
-_TOGETHER = 32
+_MAX_PER_TRANSACTION = 32
 
 
-def create_node(store: Store, secret: Secret, kind: str, cost: KdfCost | None = None) -> Identity:
+def create_node(
+    store: NodeStore, secret: UnlockSecret, kind: str, cost: KdfCost | None = None
+) -> NodeIdentity:
     """Create a node identity in an empty store, encrypted under `secret`. `kind` is "api" or "service"."""
     if store.initialised:
         raise NodeError("already_initialised", "this folder already holds a node")
-    identity = Identity.generate()
+    identity = NodeIdentity.generate()
     keyring = Keyring.create(secret, cost=cost)
     store.create_identity(identity.card(kind), identity.sealed(keyring.unlock(secret)), keyring)
     return identity
 
 
-def open_store(state_dir: Path, database_url: str = "") -> Store:
-    return Store(open_database(state_dir, database_url))
+def open_store(state_dir: Path, database_url: str = "") -> NodeStore:
+    return NodeStore(open_database(state_dir, database_url))
 
 
-class Node:
+class SignerNode:
     """An unlocked signer node, which wires together the checks, decisions, ceremonies and notifications."""
 
     def __init__(
-        self, store: Store, data_key: DataKey, state_dir: Path, transport: Transport | None = None
+        self,
+        store: NodeStore,
+        data_key: DataKey,
+        state_dir: Path,
+        transport: CoordinatorTransport | None = None,
     ) -> None:
         self.store = store
         self.data_key = data_key
-        self.identity = Identity.open(data_key, *store.sealed_identity())
-        self.checks = Checks(store, data_key)
-        self.runner = Runner(store, self.identity, data_key, self.checks)
-        self.signing = Signing(store, self.identity, data_key, self.checks)
-        self.introducing = Introducing(store, self.identity, data_key)
-        self.decisions = Decisions(store, self.identity, self.checks, self.runner, self.introducing)
-        self.starting = Starting(store, self.checks, self.decisions, self.runner, self.signing)
-        self.following = Following(store, self.checks, self.decisions, self.identity.node_id)
-        self.telling = Telling(store, self.identity, data_key, self.decisions)
-        self.erasing = Erasing(store, self.checks, self.runner, self.signing)
-        self.policy_sync = PolicySync(store, self.identity, data_key, self.checks, self.erasing)
-        self.handing_back = HandingBack(store)
+        self.identity = NodeIdentity.open(data_key, *store.sealed_identity())
+        self.checks = RequestChecks(store, data_key)
+        self.runner = CeremonyRunner(store, self.identity, data_key, self.checks)
+        self.signing = SigningSessions(store, self.identity, data_key, self.checks)
+        self.introduction_exchange = IntroductionExchange(store, self.identity, data_key)
+        self.decisions = RequestDecisions(
+            store, self.identity, self.checks, self.runner, self.introduction_exchange
+        )
+        self.admission = StartAdmission(store, self.checks, self.decisions, self.runner, self.signing)
+        self.passkey_handler = PasskeyVoteHandler(store, self.checks, self.decisions, self.identity.node_id)
+        self.notifier = HolderNotifier(store, self.identity, data_key, self.decisions)
+        self.erase_handler = EraseHandler(store, self.checks, self.runner, self.signing)
+        self.policy_sync = PolicySync(store, self.identity, data_key, self.checks, self.erase_handler)
+        self.restore_uploader = RestoreUploader(store)
         self.policy_path = state_dir / POLICY_FILE
-        self._policy: Policy | None = None
-        # This is true if the last `hear` left something to send or fetch that needs a sync request.
+        self._policy: LocalPolicy | None = None
+        # This is true if the last `handle_events` left something to send or fetch that needs a sync request.
         self.has_more = False
         # A coordinator that pushes events also accepts first-round messages together with an approval.
-        self._listens = False
+        self._has_stream = False
         self._transport = transport
         self._url = ""
 
     @classmethod
     def unlock(
-        cls, store: Store, secret: Secret, state_dir: Path, transport: Transport | None = None
-    ) -> "Node":
+        cls,
+        store: NodeStore,
+        secret: UnlockSecret,
+        state_dir: Path,
+        transport: CoordinatorTransport | None = None,
+    ) -> "SignerNode":
         """Unlock the node in `store` with the operator's password or key.
 
         Raises NodeError: not_initialised, wrong_password, and the other codes of `Keyring.unlock` and
@@ -110,7 +128,7 @@ class Node:
 
     # The operator's actions
 
-    def policy(self) -> Policy:
+    def policy(self) -> LocalPolicy:
         """Read the local rules from policy.toml. Raises NodeError as `load_policy` does."""
         # R11: demo mode depends on the URL that this process talks to, even if the node was enrolled
         # elsewhere since.
@@ -127,7 +145,7 @@ class Node:
             self.store.set_setting(CARD_DELIVERED, str(self.store.card().version))
         return response.name
 
-    def add_passkey(self, credential: Credential) -> HolderCard:
+    def add_passkey(self, credential: PasskeyCredential) -> HolderCard:
         """Add a passkey to this node's card, and return the new card (R7). Raises NodeError."""
         return self._change_card(cards.with_passkey(self.store.card(), credential, self.identity))
 
@@ -146,7 +164,7 @@ class Node:
             self.store.log("card_changed", message)
         return card
 
-    def pin_anchor(self, anchor: Anchor, *, checked_how: str, pinned_by: str) -> None:
+    def pin_anchor(self, anchor: TrustAnchor, *, checked_how: str, pinned_by: str) -> None:
         """Pin a vault's trust anchor that the operator has compared with a holder (R6). Raises NodeError
         anchor_known.
         """
@@ -158,17 +176,17 @@ class Node:
             data_key=self.data_key,
         )
 
-    def offered_anchor(self, vault_id: str) -> Anchor:
+    def fetch_anchor(self, vault_id: str) -> TrustAnchor:
         """Fetch a vault's initial trust anchor from the coordinator, for the operator to compare and pin
         (R6).
 
         Raises TransportError, or NodeError bad_anchor.
         """
         url = self.store.setting("coordinator")
-        origin = HttpTransport(url, self.identity.node_id, self.identity.sign).beginning(vault_id)
-        return anchor_fetch.anchor_of(vault_id, origin)
+        origin = HttpTransport(url, self.identity.node_id, self.identity.sign).fetch_vault_origin(vault_id)
+        return anchor_fetch.anchor_from_origin(vault_id, origin)
 
-    def anchor(self, vault_id: str) -> Anchor:
+    def anchor(self, vault_id: str) -> TrustAnchor:
         """Return this node's trust anchor of a vault, for example for a node that joins. Raises NodeError
         no_anchor.
         """
@@ -178,11 +196,11 @@ class Node:
         return record.anchor
 
     @property
-    def introduces(self) -> bool:
+    def can_introduce(self) -> bool:
         """Return whether this node may introduce the peers that its operator pins to other holders (R5)."""
         return self.store.card().kind != "service" and bool(self.store.shares.active())
 
-    def unpinned_peers(self) -> list[Peer]:
+    def unpinned_peers(self) -> list[ListedPeer]:
         """Fetch the coordinator's list of nodes, without the pinned ones. Raises TransportError."""
         url = self.store.setting("coordinator")
         if not url:
@@ -196,7 +214,7 @@ class Node:
         known = {self.identity.node_id, *(each.node_id for each in self.store.pins.all())}
         return [each for each in peers if each.card.node_id not in known]
 
-    def pin_peers(self, peers: Iterable[Peer], *, checked_how: str, pinned_by: str) -> None:
+    def pin_peers(self, peers: Iterable[ListedPeer], *, checked_how: str, pinned_by: str) -> None:
         """Pin peers whose fingerprints the operator has compared with their holders (R5)."""
         with self.store.database.transaction():
             for name, card in ((peer.name, peer.card) for peer in peers):
@@ -205,18 +223,18 @@ class Node:
                 self.store.pins.add(pin, self.data_key)
 
     def check(self, record: RequestRecord) -> CheckedRequest:
-        """Run all checks on a stored request again, with the current rules and time. Raises Refusal."""
+        """Run all checks on a stored request again, with the current rules and time. Raises RefusalError."""
         return self.decisions.check(record, self.policy())
 
-    def approve(self, record: RequestRecord) -> Approval:
+    def approve(self, record: RequestRecord) -> NodeApproval:
         """Sign and store the operator's approval. `deliver` or the running node sends it later."""
         return self.decisions.approve(record, self.policy())
 
-    def reject(self, record: RequestRecord, reason: str) -> Approval:
+    def reject(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the operator's rejection, which binds this node for ever (R13)."""
         return self.decisions.reject(record, reason)
 
-    def withdraw(self, record: RequestRecord, reason: str) -> Approval:
+    def withdraw(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the withdrawal of this node's approval (R13)."""
         return self.decisions.withdraw(record, reason)
 
@@ -228,44 +246,47 @@ class Node:
                 "restriction_lifted", f"the holder lifted the restriction of request {change.request_id}"
             )
 
-    def freeze(self, vault_id: str, reason: str) -> Freeze:
+    def freeze(self, vault_id: str, reason: str) -> SignedFreeze:
         """Freeze a vault: on this node at once, and on the other nodes when the coordinator passes the freeze
         on.
 
-        Raises Refusal as `freeze_checks.hear` does. If it raises TransportError, the freeze is already in
-        force on this node.
+        Raises RefusalError as `freeze_checks.verify_and_store_freeze` does. If it raises TransportError, the
+        freeze is already in force on this node.
         """
-        unsigned = Freeze(vault_id, self.store.card(), self.store.now(), plain(reason, MAX_REASON))
+        unsigned = SignedFreeze(vault_id, self.store.card(), self.store.now(), sanitize(reason, MAX_REASON))
         freeze = unsigned.signed_by(self.identity.sign)
-        self._hear(freeze)
+        self._accept_freeze(freeze)
         HttpTransport(self.store.setting("coordinator"), self.identity.node_id, self.identity.sign).freeze(
             freeze
         )
         return freeze
 
-    def _hear(self, freeze: Freeze, certificates: Iterable[bytes] = ()) -> bool:
+    def _accept_freeze(self, freeze: SignedFreeze, certificates: Iterable[bytes] = ()) -> bool:
         """Verify, store and log a freeze, and notify the holder of another holder's freeze. Return whether it
         is new.
         """
-        if not freeze_checks.hear(self.store, self.data_key, freeze, read_certificates(certificates)):
+        if not freeze_checks.verify_and_store_freeze(
+            self.store, self.data_key, freeze, parse_certificates(certificates)
+        ):
             return False
-        message = freeze_checks.in_words(freeze)
+        message = freeze_checks.describe_freeze(freeze)
         self.store.log("frozen", message)
         if freeze.card.node_id != self.identity.node_id:
-            notices.vault_frozen(self.store, freeze)
+            notices.notify_vault_frozen(self.store, freeze)
         log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, message)
         return True
 
     def keys(self) -> list[HeldKey]:
         """Return the keys of which this node holds certified shares, from its own store (R3)."""
         return [
-            held_key(record, self.identity.node_id, self.data_key) for record in self.store.shares.active()
+            load_held_key(record, self.identity.node_id, self.data_key)
+            for record in self.store.shares.active()
         ]
 
     # Syncing with the coordinator
 
     @property
-    def transport(self) -> Transport:
+    def transport(self) -> CoordinatorTransport:
         if self._transport is None:
             url = self.store.setting("coordinator")
             if not url:
@@ -278,22 +299,22 @@ class Node:
 
         Raises TransportError.
         """
-        outbox = Outbox.of_operator(self.store)
+        outbox = SyncOutbox.for_operator(self.store)
         response = self.transport.sync(outbox.body(self.store), 0)
         outbox.mark_delivered(self.store, response)
-        self.store.unsent.note()
+        self.store.unsent.flush_marks()
         refused = [error for error in response.errors if error.item.startswith(("decisions[", "cards["))]
         if refused:
             raise TransportError(refused[0].code, refused[0].message)
 
-    def take_in_requests(self) -> None:
+    def fetch_requests(self) -> None:
         """Fetch and check the requests that this node has not seen, and do nothing else. Raises
         TransportError.
         """
-        response = self.transport.sync(Outbox().body(self.store), 0)
+        response = self.transport.sync(SyncOutbox().body(self.store), 0)
         policy = self._current_policy()
         for presented in response.requests:
-            self.decisions.consider(presented.documents, policy)
+            self.decisions.handle_presented(presented.documents, policy)
 
     def sync_once(self, wait_ms: int) -> bool:
         """Do the node's periodic work, send one sync request, and handle the response. Return whether there
@@ -302,85 +323,85 @@ class Node:
         The coordinator may hold the request for up to `wait_ms`. Raises TransportError.
         """
         policy = self._current_policy()
-        self.decisions.review(policy)
-        if introduced := self.introducing.exchange(self.transport, policy):
-            self.decisions.review(policy)
+        self.decisions.recheck_refused(policy)
+        if introduced := self.introduction_exchange.exchange(self.transport, policy):
+            self.decisions.recheck_refused(policy)
         notices.check_expired_changes(self.store)
-        notifying = self.telling.tell(policy)
+        notifying = self.notifier.send_next(policy)
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
-        self.runner.erase_due(self.signing.forget)
-        outbox = Outbox.collect(self.store, self.signing)
+        self.runner.erase_due(self.signing.forget_share)
+        outbox = SyncOutbox.collect(self.store, self.signing)
         if outbox.more or self.policy_sync.has_more:
             wait_ms = 0
         elif notifying or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
-        self.starting.asking()
+        self.admission.before_sync()
         response = self.transport.sync(outbox.body(self.store), wait_ms)
         delivered = outbox.mark_delivered(self.store, response)
-        self.store.unsent.note()
+        self.store.unsent.flush_marks()
         # The rules are read again, because the operator may have tightened them during the long poll.
-        progressed = self._process(response, self._current_policy()) or delivered or introduced
+        progressed = self._handle_sync_response(response, self._current_policy()) or delivered or introduced
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
-        return progressed or (not self._in_ceremony and self.signing.pairing.finish_one())
+        return progressed or (not self._in_ceremony and self.signing.pairwise_setup.finish_one())
 
     @property
     def busy(self) -> bool:
         """Return whether the node has work in progress, so that it should sync at short intervals."""
-        waits = self.telling.goes_on or self.policy_sync.has_more
+        waits = self.notifier.is_sending or self.policy_sync.has_more
         return waits or self.store.requests.any_refused() or self._in_ceremony
 
     @property
     def _in_ceremony(self) -> bool:
-        return bool(self.signing.running) or any(
-            each.state == RUNNING for each in self.store.sessions.listed()
+        return bool(self.signing.session_count) or any(
+            each.state == RUNNING for each in self.store.sessions.not_closed()
         )
 
-    def hear(self, events: Iterable[News]) -> bool:
+    def handle_events(self, events: Iterable[StreamEvent]) -> bool:
         """Handle pushed events, and submit the decisions and messages that other nodes are waiting for.
 
         Return whether there was progress. Raises TransportError.
         """
-        policy, self._listens = self._current_policy(), True
-        progressed = self._take_in(list(events), policy, again=False)
-        with self.store.database.steady():
-            outbox = Outbox.collect(self.store, self.signing)
+        policy, self._has_stream = self._current_policy(), True
+        progressed = self._handle_in_batches(list(events), policy, from_sync=False)
+        with self.store.database.cached_reads():
+            outbox = SyncOutbox.collect(self.store, self.signing)
         urgent = outbox.urgent
-        self.has_more = outbox != urgent or self.starting.has_to_ask
+        self.has_more = outbox != urgent or self.admission.needs_sync
         if not urgent.lists:
             return progressed
-        return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or progressed
+        return urgent.mark_delivered(self.store, self.transport.submit(urgent.urgent_body())) or progressed
 
     def run(self, pause: Callable[[float], None]) -> None:
         """Run the node's main loop for ever. Failed requests are retried with backoff, for which `pause`
         sleeps.
 
-        Raises NodeError not_enrolled at once, and TakenOver.
+        Raises NodeError not_enrolled at once, and LockTakenOver.
         """
-        back_off, event_loop = BackOff(), Listening(self)
+        back_off, event_loop = BackOff(), NodeEventLoop(self)
         _ = self.transport
         while True:
             began = time.monotonic()
             try:
-                self.handing_back.look(self.transport)
+                self.restore_uploader.upload_if_due(self.transport)
                 progressed = event_loop.step()
             except TransportError as error:
-                self.handing_back.site_was_away()
+                self.restore_uploader.note_connection_failure()
                 seconds = back_off.next_pause()
                 log.warning(
                     "event=call_failed code=%s retry_s=%.2f detail=%s",
                     error.code,
                     seconds,
-                    plain(error.message),
+                    sanitize(error.message),
                 )
                 pause(seconds)
                 continue
-            except TakenOver:
+            except LockTakenOver:
                 raise
             except NodeError as error:
                 # The clock is behind (R15), or a pin was tampered with. The node does nothing until that is
                 # fixed.
-                log.error("event=stopped code=%s detail=%s", error.code, plain(error.message))
+                log.error("event=stopped code=%s detail=%s", error.code, sanitize(error.message))
                 pause(back_off.next_pause())
                 continue
             if progressed or time.monotonic() - began > 0.5:
@@ -392,29 +413,31 @@ class Node:
 
     # Handling responses and events
 
-    def _process(self, response: Answer, policy: Policy) -> bool:
+    def _handle_sync_response(self, response: NodeSyncResponse, policy: LocalPolicy) -> bool:
         """Handle all parts of a sync response, in a fixed order. Return whether there was progress."""
         # An Erase is verified against the policy and Main group of its time, so it comes before later
         # updates.
-        progressed = self.erasing.take(response.erasures)
+        progressed = self.erase_handler.handle(response.erasures)
         # Certificates come before `closed`, which may delete the request that names what a certificate
         # retires (R26).
-        progressed = self.runner.known_certificates(response.certificates) or progressed
+        progressed = self.runner.handle_certificates(response.certificates) or progressed
         # Passkey votes come before `closed` too: a rejection that ended the request binds this node for ever
         # (R13).
-        progressed = self.following.take(response.passkeys) or progressed
-        progressed = self.following.follow(policy) or progressed
-        progressed = self.telling.take(response.codes, policy) or progressed
+        progressed = self.passkey_handler.receive(response.passkeys) or progressed
+        progressed = self.passkey_handler.apply_votes(policy) or progressed
+        progressed = self.notifier.verify_codes(response.codes, policy) or progressed
         for shown in response.freezes:
             try:
-                progressed = self._hear(shown.freeze, shown.certificates) or progressed
-            except Refusal as refusal:
-                log.warning("event=freeze_refused code=%s detail=%s", refusal.code, plain(refusal.message))
-        progressed = self._take_in([response], policy, again=True) or progressed
+                progressed = self._accept_freeze(shown.freeze, shown.certificates) or progressed
+            except RefusalError as refusal:
+                log.warning("event=freeze_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
+        progressed = self._handle_in_batches([response], policy, from_sync=True) or progressed
         self._watch_audit(response)
         return progressed
 
-    def _take_in(self, updates: Sequence[Answer], policy: Policy, *, again: bool) -> bool:
+    def _handle_in_batches(
+        self, updates: Sequence[NodeSyncResponse], policy: LocalPolicy, *, from_sync: bool
+    ) -> bool:
         """Handle the requests and ceremonies in `updates`, several in one transaction where possible.
 
         `from_sync` is true for a sync response. A known request in it has been reopened, whereas in a pushed
@@ -422,50 +445,57 @@ class Node:
         """
         progressed = False
         # The order is preserved, because the messages of a first round come right after the start order.
-        for may_share, run in groupby(updates, _is_short):
+        for may_share, run in groupby(updates, _may_share_transaction):
             if not may_share:
                 progressed = (
-                    sum(self._take_part(update, policy, again=again) for update in run) > 0 or progressed
+                    sum(self._handle_update(update, policy, from_sync=from_sync) for update in run) > 0
+                    or progressed
                 )
                 continue
-            while batch := list(islice(run, _TOGETHER)):
+            while batch := list(islice(run, _MAX_PER_TRANSACTION)):
                 # Updates share a transaction, because each commit waits for the disk.
-                with self.signing.written():
-                    self.store.unsent.note()
+                with self.signing.transaction():
+                    self.store.unsent.flush_marks()
                     progressed = (
-                        sum(self._take_part(update, policy, again=again) for update in batch) > 0
+                        sum(self._handle_update(update, policy, from_sync=from_sync) for update in batch) > 0
                         or progressed
                     )
         return progressed
 
-    def _take_part(self, update: Answer, policy: Policy, *, again: bool) -> bool:
+    def _handle_update(self, update: NodeSyncResponse, policy: LocalPolicy, *, from_sync: bool) -> bool:
         """Handle the closed requests, messages, aborts, ends, new requests and start orders of one update."""
         progressed = bool(update.closed)
         if update.closed:
-            self._close(update.closed)
+            self._close_requests(update.closed)
         for messages in update.messages:
             # The read cache is renewed for each round, because the operator may reject or withdraw at any
             # moment (R13).
-            with self.store.database.steady():
+            with self.store.database.cached_reads():
                 progressed = self.signing.receive(messages) or progressed
-                progressed = self._report(messages.session_id, self.runner.receive(messages)) or progressed
+                progressed = (
+                    self._log_progress(messages.session_id, self.runner.receive(messages)) or progressed
+                )
         for abort in update.aborts:
-            progressed = self.signing.peer_abort(abort) or progressed
-            progressed = self._report(abort.session_id, self.runner.peer_abort(abort)) or progressed
+            progressed = self.signing.handle_peer_abort(abort) or progressed
+            progressed = (
+                self._log_progress(abort.session_id, self.runner.handle_peer_abort(abort)) or progressed
+            )
         for ended in update.ended:
-            if self.signing.ended(ended) or self.runner.ended(ended):
-                session, state = ended.session_id[:16], plain(ended.state)
+            if self.signing.handle_ended(ended) or self.runner.handle_ended(ended):
+                session, state = ended.session_id[:16], sanitize(ended.state)
                 log.info("event=ceremony_ended session=%s state=%s", session, state)
                 progressed = True
         for presented in update.requests:
-            if again or self.store.requests.get(presented.documents.digest) is None:
-                on_approved = self.signing.prepare if self._listens else None
-                progressed = self.decisions.consider(presented.documents, policy, on_approved) or progressed
+            if from_sync or self.store.requests.get(presented.documents.digest) is None:
+                on_approved = self.signing.prepare if self._has_stream else None
+                progressed = (
+                    self.decisions.handle_presented(presented.documents, policy, on_approved) or progressed
+                )
         for start in update.starts:
-            progressed = self.starting.follow(start, policy, asked=again) or progressed
+            progressed = self.admission.handle_start(start, policy, from_sync=from_sync) or progressed
         return progressed
 
-    def _close(self, closed_requests: Iterable[Closed]) -> None:
+    def _close_requests(self, closed_requests: Iterable[ClosedRequest]) -> None:
         """Record that the coordinator has closed these requests, and delete what is no longer needed for
         them.
         """
@@ -480,11 +510,13 @@ class Node:
                 self.store.introductions.forget(closed.digest)
                 self.signing.forget_prepared(closed.digest)
 
-    def _note_failed_change(self, closed: Closed) -> None:
+    def _note_failed_change(self, closed: ClosedRequest) -> None:
         """Notify the holder if a governance change that this node approved was closed without success."""
         change = self.store.pending_changes.get(closed.digest)
         if change is not None and closed.state != _SUCCEEDED:
-            notices.change_not_verified(self.store, change, f"the coordinator reports it as {closed.state}")
+            notices.notify_change_not_verified(
+                self.store, change, f"the coordinator reports it as {closed.state}"
+            )
 
     def _note_export(self, digest: str, state: str) -> None:
         """Mark the vault as exported if a successful request was an Export, even if this node did not take
@@ -496,7 +528,7 @@ class Node:
             if intent.export is not None:
                 self.store.anchors.mark_exported(intent.vault_id, self.store.now())
 
-    def _watch_audit(self, response: Answer) -> None:
+    def _watch_audit(self, response: NodeSyncResponse) -> None:
         """Countersign the audit log checkpoint in a sync response, or log an alarm if it contradicts an
         earlier one.
         """
@@ -504,8 +536,8 @@ class Node:
             return
         identity, time = self.identity, self.store.now()
         with self.store.database.transaction():
-            statement = audit_watch.consider(
-                self.store.audit_words,
+            statement = audit_watch.witness_checkpoint(
+                self.store.audit_statements,
                 response.audit,
                 node_id=identity.node_id,
                 sign=identity.sign,
@@ -521,7 +553,7 @@ class Node:
                     message,
                 )
 
-    def _report(self, session_id: str, progressed: bool) -> bool:
+    def _log_progress(self, session_id: str, progressed: bool) -> bool:
         """Log the state of a session if it has progressed, and return `progressed`."""
         record = self.store.sessions.get(session_id)
         if progressed and record is not None:
@@ -531,20 +563,20 @@ class Node:
                 record.state,
                 record.round,
                 record.code or "ok",
-                plain(record.message),
+                sanitize(record.message),
             )
         return progressed
 
     # Local rules
 
-    def _current_policy(self) -> Policy:
+    def _current_policy(self) -> LocalPolicy:
         """Return the local rules from policy.toml. An invalid file allows nothing until it is fixed."""
         try:
             policy = self.policy()
         except NodeError as error:
-            policy = EMPTY
+            policy = DENY_ALL
             if self._policy != policy:
-                log.error("event=policy_refused code=%s detail=%s", error.code, plain(error.message))
+                log.error("event=policy_refused code=%s detail=%s", error.code, sanitize(error.message))
         if policy.demo and (self._policy is None or not self._policy.demo):
             log.warning(
                 "event=demo_policy detail=DEMO: this node approves by itself what a person should (R11). "
@@ -554,9 +586,9 @@ class Node:
         return policy
 
 
-def _is_short(update: Answer) -> bool:
+def _may_share_transaction(update: NodeSyncResponse) -> bool:
     """Return whether an update may share a transaction with others.
 
     One with protocol messages may not, because a ban must be committed by itself (R31).
     """
-    return not update.messages and len(update.requests) <= _TOGETHER
+    return not update.messages and len(update.requests) <= _MAX_PER_TRANSACTION

@@ -5,25 +5,25 @@ The functions here queue the notices, and `signers/workflow/notifier.py` sends t
 
 from signers.checks import freeze_checks
 from signers.checks.delay import DELAYED
-from signers.checks.requesters import requester_of
+from signers.checks.requesters import load_requester
 from signers.checks.roster import UNPINNED
-from signers.errors import utc
-from signers.store.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, Notice
+from signers.errors import format_utc
+from signers.store.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
 from signers.store.pending_changes import PendingChange
 from signers.store.requests import NOTICE, RequestRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.workflow import double_payments, request_status
-from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES, shortened
-from wire.freeze import Freeze
+from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES, truncate
+from wire.freeze import SignedFreeze
 from wire.intent import Intent
 from wire.vault_policy import VaultPolicy
 
 # This setting holds the encrypted address of the holder's notification channel.
-CHANNEL = "channel"
+CHANNEL_SETTING = "channel"
 _HOUR_MS = 3600 * 1000
 
 
-def takeover(store: Store, record: RequestRecord) -> None:
+def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
     """Tell the holder at once about a request that replaces holders or the Main group (R17)."""
     if record.verdict == NOTICE:
         advice = "You have no vote in it. If you did not expect it, call the other holders at once."
@@ -34,35 +34,36 @@ def takeover(store: Store, record: RequestRecord) -> None:
             " call the other holders."
         )
     end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
-    description = request_status.in_short(store, record)
-    text = shortened(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
+    description = request_status.short_description(store, record)
+    text = truncate(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
     # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
     kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
-    store.notices.add(Notice(f"{kind} {record.digest}", text, store.now()))
+    store.notices.add(HolderNotice(f"{kind} {record.digest}", text, store.now()))
 
 
-def approved_by_rule(store: Store, intent: Intent) -> None:
+def notify_double_payment(store: NodeStore, intent: Intent) -> None:
     """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
-    if not store.setting(CHANNEL):
+    if not store.setting(CHANNEL_SETTING):
         return
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
     # If an API client has signed two external ids, it intends two payments.
-    if store.notices.has(key) or requester_of(store, intent.digest().hex()).api_key:
+    if store.notices.has(key) or load_requester(store, intent.digest().hex()).api_key:
         return
-    if messages := double_payments.warnings(store, intent):
+    if messages := double_payments.find_double_payments(store, intent):
         text = (
             f"Your rule has approved request {intent.request_id} of vault {intent.vault_id}.\n{messages[0]}"
         )
-        store.notices.add(Notice(key, text, store.now()))
+        store.notices.add(HolderNotice(key, text, store.now()))
 
 
-def vault_frozen(store: Store, freeze: Freeze) -> None:
+def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
     """Tell the holder that a holder has frozen a vault."""
-    text = f"{freeze_checks.in_words(freeze)} Your node signs nothing for it until a PolicyChange lifts the freeze."
-    store.notices.add(Notice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
+    description = freeze_checks.describe_freeze(freeze)
+    text = f"{description} Your node signs nothing for it until a PolicyChange lifts the freeze."
+    store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
 
 
-def change_not_verified(store: Store, change: PendingChange, reason: str) -> None:
+def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: str) -> None:
     """Tell the holder that a change which this node approved has ended without a proof of its success."""
     text = (
         f"You approved the {change.parsed_intent.type} {change.request_id} of vault {change.vault_id}, and"
@@ -70,24 +71,26 @@ def change_not_verified(store: Store, change: PendingChange, reason: str) -> Non
         " holders whether they approved it. If it really failed, or you no longer want it, run"
         f" `changes lift {change.request_id}` on your node."
     )
-    if store.notices.add(Notice(f"{EVENT} unverified {change.digest}", text, store.now())):
+    if store.notices.add(HolderNotice(f"{EVENT} unverified {change.digest}", text, store.now())):
         store.log("change_not_verified", text)
 
 
-def group_erased(store: Store, intent: Intent, policy: VaultPolicy) -> None:
+def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -> None:
     """Tell the holder that this node has verified an Erase of one of its groups (R16)."""
     text = (
         f"The Main group of vault {intent.vault_id} approved Erase {intent.request_id}. Your node no longer"
         f" uses its shares of group {intent.target.group_id}, and erases them at"
-        f" {utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group, then"
+        f" {format_utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group, then"
         " destroy the backups that contain these shares."
     )
-    store.notices.add(Notice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
+    store.notices.add(HolderNotice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
     store.log("group_retired", text)
 
 
-def check_expired_changes(store: Store) -> None:
+def check_expired_changes(store: NodeStore) -> None:
     """Report the pending changes that have expired, because a coordinator can also stay silent about them."""
     for change in store.pending_changes.all():
         if store.now() >= change.parsed_intent.expires:
-            change_not_verified(store, change, "it expired before your node saw a proof of its success")
+            notify_change_not_verified(
+                store, change, "it expired before your node saw a proof of its success"
+            )

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from chains.decoders.effects import Allow, OwnerChange, Pay, Text
-from signers.errors import plain
+from chains.decoders.effects import AllowanceEffect, OwnerChangeEffect, PaymentEffect, TextEffect
+from signers.errors import sanitize
 from signers.workflow.request_description import ShownRequest
 from wire.summaries.changes import JOINS, LEAVES
-from wire.summaries.documents import Change
-from wire.summaries.effects import MAX_SAID, is_clear, sentence
+from wire.summaries.documents import ChangeRow
+from wire.summaries.effects import MAX_SUMMARY_PHRASES, describe_effect, is_fully_decoded
 from wire.summaries.policy_changes import LOOKALIKE
 
 # ntfy turns a longer message into an attachment, or refuses it.
@@ -22,72 +22,77 @@ _ELLIPSIS = " ..."
 
 
 @dataclass(frozen=True)
-class Letter:
+class NotificationText:
     """The description of a request, short enough for a notification.
 
-    `doubt` says why the request must be approved on the node itself. It is "" if a confirmation code is
-    enough.
+    `node_only_reason` says why the request must be approved on the node itself. It is "" if a confirmation
+    code is enough.
     """
 
     text: str
-    doubt: str
+    node_only_reason: str
 
 
-def letter(request: ShownRequest) -> Letter:
+def build_notification(request: ShownRequest) -> NotificationText:
     """Return the notification text for a request, and the reason, if any, why a confirmation code is not
     enough.
     """
-    summary = request.said
-    effects = list(chain.from_iterable(each.effects for each in request.intent.readings))
+    summary = request.intent_summary
+    effects = list(chain.from_iterable(each.effects for each in request.intent.decoded_payloads))
     details = []
-    if len(effects) > MAX_SAID:
+    if len(effects) > MAX_SUMMARY_PHRASES:
         # The summary leaves out some of the effects.
-        details += [f"* {sentence(each, request.book)}" for each in effects]
-    details += [f"> {line}" for each in effects if isinstance(each, Text) for line in _lines(each.text)]
-    details += [_change(each) for each in summary.changes if not each.alarm]
+        details += [f"* {describe_effect(each, request.book)}" for each in effects]
+    details += [
+        f"> {line}"
+        for each in effects
+        if isinstance(each, TextEffect)
+        for line in _sanitized_lines(each.text)
+    ]
+    details += [_describe_change(each) for each in summary.changes if not each.alarm]
     for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
-        names = [_name(request, each.node_id) for each in summary.members if each.fate == fate]
+        names = [_node_label(request, each.node_id) for each in summary.members if each.fate == fate]
         details += [f"{label}: {', '.join(names)}"] if names else []
     alarms = [each for each in summary.changes if each.alarm]
     cautions = [*request.warnings, *(f"Mind: {each}" for each in summary.cautions)]
-    text = "\n".join([summary.sentence, *map(_change, alarms), *details, *cautions])
+    text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
     node_only_reason = ""
     if len(text.encode()) > _MAX_BYTES:
-        addresses = {each.to for each in effects if isinstance(each, Pay)}
-        addresses |= {each.spender for each in effects if isinstance(each, Allow)}
-        if count := sum(request.book.alike(each) is not None for each in addresses):
+        addresses = {each.to for each in effects if isinstance(each, PaymentEffect)}
+        addresses |= {each.spender for each in effects if isinstance(each, AllowanceEffect)}
+        if count := sum(request.book.find_lookalike(each) is not None for each in addresses):
             cautions.append(f"Mind: {count} of the addresses only look like entries of the address book.")
         node_only_reason, text = (
             "it is too long for this message",
-            _abridged(summary.sentence, cautions, alarms),
+            _abridge(summary.sentence, cautions, alarms),
         )
     if alarms:
         node_only_reason = "less would stand between the key and its misuse"
     elif request.warnings:
         # The warning may be newer than the notification that had the code.
         node_only_reason = "it may be a double payment"
-    elif any(isinstance(each, OwnerChange) for each in effects):
+    elif any(isinstance(each, OwnerChangeEffect) for each in effects):
         node_only_reason = "it changes who controls a Safe"
-    elif not all(map(is_clear, effects)):
+    elif not all(map(is_fully_decoded, effects)):
         node_only_reason = "nobody can tell all that it does"
-    return Letter(text, node_only_reason)
+    return NotificationText(text, node_only_reason)
 
 
-def _abridged(summary: str, cautions: Sequence[str], alarms: Sequence[Change]) -> str:
+def _abridge(summary: str, cautions: Sequence[str], alarms: Sequence[ChangeRow]) -> str:
     """Return the summary and the warnings without the details.
 
     An address book can have 200 new entries, each with an alarm. These come last, and those that do not fit
     are only counted.
     """
     ordered = sorted(alarms, key=lambda each: (each.in_book, LOOKALIKE not in each.after))
-    others = [_change(each) for each in ordered if not each.in_book]
+    others = [_describe_change(each) for each in ordered if not each.in_book]
     warnings = [*others, *dict.fromkeys(cautions)]
-    entries = [_change(each) for each in ordered if each.in_book]
+    entries = [_describe_change(each) for each in ordered if each.in_book]
     end = "This message is shortened. Your node shows the whole request."
     room = _MAX_BYTES - _SUMMARY_BYTES - len(end) - 200
     # Each warning gets an equal part, so that none is lost.
     each_size = min(_WARNING_BYTES, room // max(len(warnings), 1) - 1)
-    lines = [shortened(each, each_size) for each in warnings]
+    lines = [truncate(each, each_size) for each in warnings]
     room -= sum(len(each.encode()) + 1 for each in lines)
     while entries and (room := room - len(entries[0].encode()) - 1) >= 0:
         lines.append(entries.pop(0))
@@ -97,10 +102,10 @@ def _abridged(summary: str, cautions: Sequence[str], alarms: Sequence[Change]) -
             f"LESS STANDS IN THE WAY: {len(entries)} more new or changed entries of the address book"
             + (f", of which {lookalikes} look like a known address." if lookalikes else ".")
         )
-    return "\n".join([shortened(summary, _SUMMARY_BYTES), *lines, end])
+    return "\n".join([truncate(summary, _SUMMARY_BYTES), *lines, end])
 
 
-def shortened(text: str, size: int) -> str:
+def truncate(text: str, size: int) -> str:
     """Return the text, cut to at most `size` bytes of UTF-8."""
     data = text.encode()
     if len(data) <= size:
@@ -108,17 +113,17 @@ def shortened(text: str, size: int) -> str:
     return data[: size - len(_ELLIPSIS)].decode(errors="ignore") + _ELLIPSIS
 
 
-def _change(change: Change) -> str:
+def _describe_change(change: ChangeRow) -> str:
     return f"{'LESS STANDS IN THE WAY: ' * change.alarm}{change.what}: {change.before} -> {change.after}"
 
 
-def _name(request: ShownRequest, node_id: str) -> str:
+def _node_label(request: ShownRequest, node_id: str) -> str:
     if node_id == request.own_id:
         return "your node"
     pin = request.pins.get(node_id)
-    return plain(pin.label) if pin else request.name(node_id)
+    return sanitize(pin.label) if pin else request.node_label(node_id)
 
 
-def _lines(text: str) -> list[str]:
+def _sanitized_lines(text: str) -> list[str]:
     """Split untrusted text into sanitised lines, so that it cannot pass for this node's own text."""
-    return [plain(line, len(line)) for line in text.split("\n")]
+    return [sanitize(line, len(line)) for line in text.split("\n")]

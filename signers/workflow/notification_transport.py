@@ -13,7 +13,7 @@ from signers.errors import NodeError
 _TIMEOUT_S = 20.0
 
 
-def sender(address: str) -> Callable[[str], None]:
+def make_sender(address: str) -> Callable[[str], None]:
     """Return a function that sends a text to `address`, and that raises NodeError not_sent if it fails.
 
     An https:// address gets the text as the body of a POST request, as ntfy expects. Any other address, such
@@ -48,7 +48,7 @@ def sender(address: str) -> Callable[[str], None]:
     return send
 
 
-def trial(node_id: str) -> str:
+def trial_message(node_id: str) -> str:
     """Return the test message for a new address, so that the holder can confirm who receives it."""
     return f"Node {node_id} will write here when a request waits for you."
 

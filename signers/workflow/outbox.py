@@ -6,26 +6,26 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from signers import __version__
-from signers.coordinator.responses import Answer
-from signers.errors import plain
+from signers.coordinator.responses import NodeSyncResponse
+from signers.errors import sanitize
 from signers.store import backup_records
 from signers.store.evidence import SEEN
 from signers.store.notification_log import WRONG_CODE
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.store.undelivered import (
-    ANSWER,
-    AUDIT_WORD,
+    AUDIT_STATEMENT,
+    CODE_FEEDBACK,
     DECISION,
     EVIDENCE,
     MESSAGE,
     REFUSAL,
     STATEMENT,
-    Item,
+    OutboxItem,
 )
-from signers.workflow.signing_sessions import Signing
+from signers.workflow.signing_sessions import SigningSessions
 from wire.canonical_json import Json, parse_json
 from wire.holder_card import HolderCard
-from wire.node_api_limits import MAX_CODE, MAX_EPOCHS, MAX_ITEMS, MAX_REASON, MAX_WORDS
+from wire.node_api_limits import MAX_CODE, MAX_EPOCHS, MAX_REASON, MAX_SYNC_ITEMS, MAX_WITNESS_STATEMENTS
 
 log = logging.getLogger("quorate.node")
 
@@ -37,9 +37,9 @@ MAX_CALL_BYTES = 2 << 20
 _LISTS = {
     DECISION: "decisions",
     REFUSAL: "refusals",
-    ANSWER: "refusals",
+    CODE_FEEDBACK: "refusals",
     STATEMENT: "statements",
-    AUDIT_WORD: "words",
+    AUDIT_STATEMENT: "words",
     MESSAGE: "messages",
     EVIDENCE: "evidence",
 }
@@ -48,31 +48,33 @@ _URGENT = ("decisions", "messages")
 
 
 @dataclass(frozen=True)
-class Outbox:
+class SyncOutbox:
     """The items for one request to the coordinator, by the name of their list. No list is empty.
 
     `more` is true if some items did not fit and wait for the next request.
     """
 
-    lists: Mapping[str, list[Item]] = field(default_factory=dict)
+    lists: Mapping[str, list[OutboxItem]] = field(default_factory=dict)
     cards: tuple[HolderCard, ...] = ()
-    signing: Signing | None = None
+    signing: SigningSessions | None = None
     more: bool = False
 
     @classmethod
-    def collect(cls, store: Store, signing: Signing) -> "Outbox":
+    def collect(cls, store: NodeStore, signing: SigningSessions) -> "SyncOutbox":
         """Collect all undelivered items, as far as they fit into one request."""
-        return cls._fitting((*signing.undelivered(), *store.unsent.among(tuple(_LISTS))), store, signing)
+        return cls._fill((*signing.undelivered(), *store.unsent.of_kinds(tuple(_LISTS))), store, signing)
 
     @classmethod
-    def of_operator(cls, store: Store) -> "Outbox":
+    def for_operator(cls, store: NodeStore) -> "SyncOutbox":
         """Collect only the undelivered decisions and the changed card, for a CLI command to send."""
-        return cls._fitting(store.unsent.of(DECISION), store, None)
+        return cls._fill(store.unsent.of_kind(DECISION), store, None)
 
     @classmethod
-    def _fitting(cls, items: Iterable[Item], store: Store, signing: Signing | None) -> "Outbox":
+    def _fill(
+        cls, items: Iterable[OutboxItem], store: NodeStore, signing: SigningSessions | None
+    ) -> "SyncOutbox":
         """Build an outbox from those of `items` that fit the size and count limits of one request."""
-        lists: dict[str, list[Item]] = {}
+        lists: dict[str, list[OutboxItem]] = {}
         bytes_left, more = MAX_CALL_BYTES, False
         for item in items:
             name = _LISTS[item.kind]
@@ -81,7 +83,9 @@ class Outbox:
             # One message is always sent, however large. Evidence that does not fit must not set `more`, which
             # would hurry the next request.
             fits = not size or bytes_left >= 0 or (item.kind is MESSAGE and not count)
-            if fits and count < (MAX_WORDS if item.kind is AUDIT_WORD else MAX_ITEMS[name]):
+            if fits and count < (
+                MAX_WITNESS_STATEMENTS if item.kind is AUDIT_STATEMENT else MAX_SYNC_ITEMS[name]
+            ):
                 lists.setdefault(name, []).append(item)
             elif item.kind is not EVIDENCE:
                 more = True
@@ -90,48 +94,50 @@ class Outbox:
         return cls(lists, (card,) if card.version > delivered else (), signing, more)
 
     @property
-    def urgent(self) -> "Outbox":
+    def urgent(self) -> "SyncOutbox":
         """Return an outbox with only the items that other nodes wait for."""
-        return Outbox({name: self.lists[name] for name in _URGENT if name in self.lists}, (), self.signing)
+        return SyncOutbox(
+            {name: self.lists[name] for name in _URGENT if name in self.lists}, (), self.signing
+        )
 
-    def items(self) -> dict[str, Json]:
+    def urgent_body(self) -> dict[str, Json]:
         """Return the JSON body that submits only the urgent items, without a sync."""
-        return {**{name: self._said(name) for name in _URGENT}, "early": self._early()}
+        return {**{name: self._list_json(name) for name in _URGENT}, "early": self._early_messages()}
 
-    def _early(self) -> list[Json]:
+    def _early_messages(self) -> list[Json]:
         """Return, for each decision, the first-round messages that accompany it, as far as they fit."""
         bytes_left, per_decision = MAX_CALL_BYTES, list[Json]()
         for decision in self.lists.get("decisions", ()):
-            messages = self.signing.prepared(decision.key[0]) if self.signing else []
+            messages = self.signing.prepared_messages(decision.key[0]) if self.signing else []
             bytes_left -= sum(map(len, messages))
             per_decision.append([_base64(each) for each in messages if bytes_left >= 0])
         return per_decision
 
-    def _said(self, name: str) -> list[Json]:
-        return [_json(each) for each in self.lists.get(name, ())]
+    def _list_json(self, name: str) -> list[Json]:
+        return [_item_json(each) for each in self.lists.get(name, ())]
 
-    def body(self, store: Store) -> dict[str, Json]:
+    def body(self, store: NodeStore) -> dict[str, Json]:
         """Return the JSON body of a sync request: the items, and what the node already knows."""
-        newest = store.audit_words.newest()
+        newest = store.audit_statements.newest()
         return {
             "software": __version__,
             "known": store.requests.open_digests(),
-            "sessions": {record.session_id: record.round for record in store.sessions.listed()}
+            "sessions": {record.session_id: record.round for record in store.sessions.not_closed()}
             | (self.signing.rounds() if self.signing else {}),
-            **{name: self._said(name) for name in (*_URGENT, "refusals", "statements", "evidence")},
+            **{name: self._list_json(name) for name in (*_URGENT, "refusals", "statements", "evidence")},
             # The coordinator uses the epochs to detect a node that is behind (R30).
             "epochs": store.shares.epochs(MAX_EPOCHS),
-            "audit": {"seen": newest.checkpoint.sequence if newest else 0, "words": self._said("words")},
+            "audit": {"seen": newest.checkpoint.sequence if newest else 0, "words": self._list_json("words")},
             "cards": [card.to_json() for card in self.cards],
-            "backups": backup_records.known(store),
+            "backups": backup_records.load_backup_status(store),
             # These are the votes of this holder's passkeys that the node already has.
             "passkeys": {
                 stored.vote.digest.hex(): stored.vote.decision
-                for stored in store.passkeys.open_of(store.card().node_id)
+                for stored in store.passkeys.for_open_requests(store.card().node_id)
             },
         }
 
-    def mark_delivered(self, store: Store, response: Answer) -> bool:
+    def mark_delivered(self, store: NodeStore, response: NodeSyncResponse) -> bool:
         """Mark the items that the coordinator accepted. The others are sent again while they are relevant.
 
         Return whether something was sent and everything was accepted.
@@ -140,9 +146,9 @@ class Outbox:
         for error in response.errors:
             log.warning(
                 "event=item_not_taken item=%s code=%s detail=%s",
-                plain(error.item),
-                plain(error.code),
-                plain(error.message),
+                sanitize(error.item),
+                sanitize(error.code),
+                sanitize(error.message),
             )
         accepted = [
             item
@@ -150,22 +156,22 @@ class Outbox:
             for position, item in enumerate(items)
             # Statements about the audit log concern the coordinator itself. If it refuses them, they are not
             # sent again.
-            if item.kind is AUDIT_WORD or f"{name}[{position}]" not in failed
+            if item.kind is AUDIT_STATEMENT or f"{name}[{position}]" not in failed
         ]
-        store.unsent.taken(self.signing.mark_delivered(accepted) if self.signing else accepted)
+        store.unsent.mark_delivered(self.signing.mark_delivered(accepted) if self.signing else accepted)
         if self.cards and "cards[0]" not in failed:
             store.set_setting(CARD_DELIVERED, str(self.cards[0].version))
         return bool(self.lists or self.cards) and not failed
 
 
-def _json(item: Item) -> Json:
+def _item_json(item: OutboxItem) -> Json:
     kind, key, body = item.kind, item.key, item.body
     if kind is MESSAGE:
         return _base64(body[0])
     if kind is EVIDENCE:
         second = "" if key[1] == SEEN else _base64(body[1])
         return {"session_id": key[0], "kind": key[1], "first": _base64(body[0]), "second": second}
-    if kind is REFUSAL or kind is ANSWER:
+    if kind is REFUSAL or kind is CODE_FEEDBACK:
         # Feedback on a confirmation code is sent as a refusal, although its request still waits for the
         # holder.
         code, message = (key[1], body[0]) if kind is REFUSAL else (WRONG_CODE, key[1])

@@ -7,36 +7,38 @@ so it proves who voted but not what the holder saw. The node follows it only whe
 import logging
 from collections.abc import Iterable
 
-from signers.checks import Checks
-from signers.checks.local_policy import BY_PASSKEY, Policy
-from signers.errors import Refusal
+from signers.checks import RequestChecks
+from signers.checks.local_policy import BY_PASSKEY, LocalPolicy
+from signers.errors import RefusalError
 from signers.store.requests import ASK, RequestRecord
-from signers.store.store import Store
-from signers.workflow.decisions import Decisions
+from signers.store.store import NodeStore
+from signers.workflow.decisions import RequestDecisions
 from wire.approval import APPROVE, REJECT
 from wire.intent import Intent
 from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import check_passkey
+from wire.vote_checks import verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
 log = logging.getLogger("quorate.node")
 
 
-class Following:
+class PasskeyVoteHandler:
     """The handler that verifies, stores and applies the passkey votes of this node's own holder."""
 
-    def __init__(self, store: Store, checks: Checks, decisions: Decisions, own_id: str) -> None:
+    def __init__(
+        self, store: NodeStore, checks: RequestChecks, decisions: RequestDecisions, own_id: str
+    ) -> None:
         self._store = store
         self._checks = checks
         self._decisions = decisions
         self._own_id = own_id
 
-    def take(self, votes: Iterable[PasskeyApproval]) -> bool:
+    def receive(self, votes: Iterable[PasskeyApproval]) -> bool:
         """Verify and store the votes that the coordinator presents. Return whether any of them is new."""
         # Unlike `any`, `sum` processes every vote.
-        return sum(map(self._take, votes)) > 0
+        return sum(map(self._receive_one, votes)) > 0
 
-    def _take(self, vote: PasskeyApproval) -> bool:
+    def _receive_one(self, vote: PasskeyApproval) -> bool:
         digest = vote.digest.hex()
         record = self._store.requests.get(digest)
         if vote.node_id != self._own_id or record is None or not record.manifest:
@@ -44,9 +46,9 @@ class Following:
         code, message = "", f"request {digest}: a passkey of this holder said {vote.decision}"
         try:
             self._check(vote, record)
-        except (PasskeyError, Refusal) as error:
+        except (PasskeyError, RefusalError) as error:
             code, message = error.code, f"request {digest}: a passkey vote does not count: {error.message}"
-        if not self._store.passkeys.keep(vote, code):
+        if not self._store.passkeys.save(vote, code):
             return False
         self._store.log(code or "passkey_vote", message)
         log.info("event=passkey_vote digest=%s decision=%s code=%s", digest[:16], vote.decision, code or "ok")
@@ -58,21 +60,23 @@ class Following:
         The card in the request's roster is not used. Raises PasskeyError or Refusal.
         """
         intent = Intent.parse(record.intent.encode())
-        counter = check_passkey(vote, intent, vote.digest, {self._own_id: self._store.card()})
+        counter = verify_passkey_for_intent(vote, intent, vote.digest, {self._own_id: self._store.card()})
         if vote.decision == APPROVE:
             self._checks.check_time(intent)
-        if self._store.passkeys.counter_fell(vote, counter):
+        if self._store.passkeys.record_counter(vote, counter):
             self._store.log(
                 "counter_fell",
                 f"passkey {vote.credential_id.hex()}: its counter fell: there may be a copy of it",
             )
 
-    def follow(self, policy: Policy) -> bool:
+    def apply_votes(self, policy: LocalPolicy) -> bool:
         """Act on the stored votes as far as this node's rules allow. Return whether it decided anything."""
-        votes = [stored.vote for stored in self._store.passkeys.open_of(self._own_id) if not stored.code]
-        return sum(self._follow(vote, policy) for vote in votes) > 0
+        votes = [
+            stored.vote for stored in self._store.passkeys.for_open_requests(self._own_id) if not stored.code
+        ]
+        return sum(self._apply_vote(vote, policy) for vote in votes) > 0
 
-    def _follow(self, vote: PasskeyApproval, policy: Policy) -> bool:
+    def _apply_vote(self, vote: PasskeyApproval, policy: LocalPolicy) -> bool:
         digest = vote.digest.hex()
         record = self._store.requests.get(digest)
         own = self._store.requests.own_decision(digest, self._own_id)
@@ -91,10 +95,10 @@ class Following:
         if own is not None or record.verdict != ASK:
             return False
         # The passkey may have been removed while the vote was waiting for this node to accept the request.
-        if self._store.card().credential(vote.credential_id) is None:
+        if self._store.card().find_credential(vote.credential_id) is None:
             return False
         type = Intent.parse(record.intent.encode()).type
         passkey_may_suffice = type in policy.passkey_alone or any(
             rule.action == BY_PASSKEY and type in rule.types for rule in policy.rules
         )
-        return passkey_may_suffice and self._decisions.follow(record, policy)
+        return passkey_may_suffice and self._decisions.approve_by_passkey(record, policy)

@@ -10,22 +10,22 @@ import time
 from collections.abc import Iterable
 from contextlib import suppress
 
-from signers.checks import Checks, policy_enforcement
-from signers.checks.certificate_chain import Proofs, read_certificates
+from signers.checks import RequestChecks, policy_enforcement
+from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.checks.policy_enforcement import KnownSet
 from signers.coordinator.responses import ShownGroup
-from signers.coordinator.transport import Transport
-from signers.errors import NodeError, Refusal, contained, plain
+from signers.coordinator.transport import CoordinatorTransport
+from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.anchors import holders_of
-from signers.store.database import TakenOver
+from signers.store.database import LockTakenOver
 from signers.store.encryption import DataKey
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.policy_status import PolicyStatus
-from signers.store.store import Store
-from signers.workflow.group_erasure import Erasing
+from signers.store.store import NodeStore
+from signers.workflow.group_erasure import EraseHandler
 from wire.manifest import Manifest
-from wire.policy_statement import KnownGroup, PolicyStatement
-from wire.trust_anchor import Anchor
+from wire.policy_statement import KnownGroup, SignedPolicyStatement
+from wire.trust_anchor import TrustAnchor
 
 log = logging.getLogger("quorate.node")
 
@@ -39,13 +39,18 @@ class PolicySync:
     """The queue of vaults whose policy statement one unlocked node has to exchange."""
 
     def __init__(
-        self, store: Store, identity: Identity, data_key: DataKey, checks: Checks, erasing: Erasing
+        self,
+        store: NodeStore,
+        identity: NodeIdentity,
+        data_key: DataKey,
+        checks: RequestChecks,
+        erasing: EraseHandler,
     ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
-        self._erasing = erasing
+        self._erase_handler = erasing
         self._due: dict[str, None] = {}
         # These vaults' last statement reports an open ceremony, which may end without a new certificate.
         self._unsettled: set[str] = set()
@@ -60,32 +65,32 @@ class PolicySync:
         """Return whether another turn should follow at once."""
         return bool(self._due or self._store.anchors.changed) and time.monotonic() >= self._paused_until
 
-    def exchange(self, transport: Transport, announced: Iterable[str]) -> bool:
+    def exchange(self, transport: CoordinatorTransport, announced: Iterable[str]) -> bool:
         """Exchange the statements that are due, and return whether a governance change was applied.
 
         `announced` holds the ids of the vaults for which the coordinator has announced an update.
         """
-        self._collect(announced)
+        self._queue_due_vaults(announced)
         applied = False
         for vault_id in list(self._due)[:_VAULTS_PER_TURN]:
             if time.monotonic() < self._paused_until:
                 break
             del self._due[vault_id]
             try:
-                with contained():
+                with refuse_on_error():
                     applied = self._exchange(transport, vault_id) or applied
-            except TakenOver:
+            except LockTakenOver:
                 raise
             except NodeError as error:
                 # The vault goes to the end of the queue, so that it cannot block the others.
                 self._due[vault_id], self._paused_until = None, time.monotonic() + _PAUSE_S
-                detail = plain(error.message, 500)
+                detail = sanitize(error.message, 500)
                 log.warning(
                     "event=policy_sync_failed vault=%s code=%s detail=%s", vault_id, error.code, detail
                 )
         return applied
 
-    def _collect(self, announced: Iterable[str]) -> None:
+    def _queue_due_vaults(self, announced: Iterable[str]) -> None:
         """Queue the vaults in which this node has held a share, if they were announced or their statement
         changed.
         """
@@ -104,27 +109,31 @@ class PolicySync:
         # An announcement may have been lost with the previous process.
         if status is None or (status.gaps and not self._started):
             return True
-        with suppress(Refusal):
-            return status.statement != self._statement(self._anchor(vault_id))
+        with suppress(RefusalError):
+            return status.statement != self._sign_statement(self._anchor(vault_id))
         return True
 
-    def _exchange(self, transport: Transport, vault_id: str) -> bool:
+    def _exchange(self, transport: CoordinatorTransport, vault_id: str) -> bool:
         """Send one vault's statement, and verify and apply the response. Return whether the governance
         changed.
         """
         anchor = self._anchor(vault_id)
-        sent = self._statement(anchor)
+        sent = self._sign_statement(anchor)
         response = transport.policies(sent)
-        proofs = Proofs(self._store.anchors, self._data_key, anchor, read_certificates(response.certificates))
+        proofs = CertificateVerifier(
+            self._store.anchors, self._data_key, anchor, parse_certificates(response.certificates)
+        )
         # An Erase is verified against the policy of its time.
-        self._erasing.take(response.erasures)
+        self._erase_handler.handle(response.erasures)
         # The changes come before the rosters: a node refuses a change that an older set of Main decided.
         self._checks.apply_changes(vault_id, proofs, response.decrees)
-        rosters = [self._certified(anchor, proofs, each) for each in response.groups]
-        own = self._statement(self._anchor(vault_id))
+        rosters = [self._verify_roster(anchor, proofs, each) for each in response.groups]
+        own = self._sign_statement(self._anchor(vault_id))
         self._unsettled = self._unsettled - {vault_id} | ({vault_id} if own.open_ceremony else set())
         if own == sent:
-            gaps = policy_enforcement.gaps(own, self._known_sets(vault_id), rosters, response.statements)
+            gaps = policy_enforcement.find_enforcement_gaps(
+                own, self._known_sets(vault_id), rosters, response.statements
+            )
             self._store.policy_status.save(PolicyStatus(own, tuple(gaps)))
         else:
             self._due[vault_id] = None
@@ -133,7 +142,7 @@ class PolicySync:
     def _known_sets(self, vault_id: str) -> list[KnownSet]:
         """Return every certified set of the vault that can sign."""
         sets = []
-        for certificate_hash, group_id in self._store.anchors.sets(vault_id):
+        for certificate_hash, group_id in self._store.anchors.certified_sets(vault_id):
             if certificate_hash not in self._sets:
                 self._sets[certificate_hash] = self._read_set(certificate_hash)
             if known := self._sets[certificate_hash]:
@@ -146,25 +155,25 @@ class PolicySync:
             return None
         return KnownSet("", context.epoch, context.threshold, frozenset(holders_of(certificate)))
 
-    def _certified(self, anchor: Anchor, proofs: Proofs, shown: ShownGroup) -> Manifest:
+    def _verify_roster(self, anchor: TrustAnchor, proofs: CertificateVerifier, shown: ShownGroup) -> Manifest:
         """Parse a roster, verify it against its certificate, and store the certificate as trusted."""
         manifest = Manifest.parse(shown.manifest.encode())
-        certificate = proofs.certified(shown.certificate_hash, "source_not_certified")
+        certificate = proofs.verify(shown.certificate_hash, "source_not_certified")
         if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
             manifest.hash(),
             manifest.vault_id,
         ):
-            raise Refusal("source_mismatch", "the roster that was shown is not the certified one")
+            raise RefusalError("source_mismatch", "the roster that was shown is not the certified one")
         self._store.anchors.trust(certificate, anchor.vault_id, self._data_key, group_id=manifest.group_id)
         return manifest
 
-    def _anchor(self, vault_id: str) -> Anchor:
+    def _anchor(self, vault_id: str) -> TrustAnchor:
         record = self._store.anchors.get(vault_id, self._data_key)
         if record is None:
-            raise Refusal("no_anchor", f"this node does not know vault {vault_id}")
+            raise RefusalError("no_anchor", f"this node does not know vault {vault_id}")
         return record.anchor
 
-    def _statement(self, anchor: Anchor) -> PolicyStatement:
+    def _sign_statement(self, anchor: TrustAnchor) -> SignedPolicyStatement:
         """Return this node's signed statement of the policy, Main group and share sets that it enforces."""
         anchors, vault_id = self._store.anchors, anchor.vault_id
         groups = []
@@ -173,7 +182,7 @@ class PolicySync:
             if certificate is not None and (context := certificate.statement.context).role != "recovery":
                 retired = anchors.is_retired(vault_id, group_id, context.epoch)
                 groups.append(KnownGroup(group_id, context.epoch, certificate.hash(), retired))
-        return PolicyStatement(
+        return SignedPolicyStatement(
             vault_id=vault_id,
             node_id=self._identity.node_id,
             policy_hash=anchor.policy_hash,
@@ -182,6 +191,6 @@ class PolicySync:
             groups=tuple(groups),
             open_ceremony=any(
                 each.vault_id == vault_id and not self._store.statements.abandoned_by(each.session_id)
-                for each in self._store.sessions.going_on()
+                for each in self._store.sessions.active()
             ),
         ).signed_by(self._identity.sign)

@@ -7,25 +7,25 @@ from itertools import count
 
 from mnemonic import Mnemonic
 
-from chains.confusables import scripts
-from chains.decoders.effects import Text
+from chains.confusables import alphabets_in
+from chains.decoders.effects import TextEffect
 from mpc.bip445 import tweaked_key
 from mpc.xpub import path_text
-from signers.checks.description_context import parsed
-from signers.coordinator.responses import Documents
-from signers.errors import plain, utc
+from signers.checks.description_context import parse_documents
+from signers.coordinator.responses import RequestDocuments
+from signers.errors import format_utc, sanitize
 from signers.store.pins import Pin
-from wire.address_book import Book
+from wire.address_book import AddressBook
 from wire.intent import Intent
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
-from wire.payloads import Reading
-from wire.required_approvals import SOURCE, votes
-from wire.summaries import intent_summary as summaries_intent_summary
+from wire.payloads import DecodedPayload
+from wire.required_approvals import SOURCE, required_votes
+from wire.summaries import intent_summary
 from wire.summaries.changes import JOINS, LEAVES
-from wire.summaries.documents import Context
-from wire.summaries.effects import sentence, summary
-from wire.summaries.intent_summary import Meaning
+from wire.summaries.documents import VaultContext
+from wire.summaries.effects import describe_effect, summarize_effects
+from wire.summaries.intent_summary import IntentSummary
 from wire.vault_policy import VaultPolicy
 
 # At most this many lines of one message are shown, because a batch may have 64 messages.
@@ -41,42 +41,42 @@ def digest_words(digest: bytes) -> str:
     return Mnemonic("english").to_mnemonic(digest[:16])
 
 
-def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
+def describe_request(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
     """Return a text that describes what the request would do, for the command line and the node's page.
 
     `replaced` holds the requests that this node has signed for the same nonces or coins. `requester` names
     the API client whose signed request the node has verified.
     """
-    intent, intent_summary = request.intent, request.said
+    intent, summary = request.intent, request.intent_summary
     lines = [
-        *_lines(f"{intent.type}: {intent_summary.sentence}"),
-        *(line for each in request.warnings for line in _lines(f"  {each}")),
-        *(line for each in replaced for line in _replaced(request, each)),
-        *_messages(request),
-        *_whole_key(request),
+        *_wrap(f"{intent.type}: {summary.sentence}"),
+        *(line for each in request.warnings for line in _wrap(f"  {each}")),
+        *(line for each in replaced for line in _replaced_lines(request, each)),
+        *_batch_lines(request),
+        *_import_export_lines(request),
         "",
-        *_changes(request),
-        *(line for each in intent_summary.stays for line in _lines(f"  stays: {each}")),
-        *(line for each in intent_summary.cautions for line in _lines(f"  MIND: {each}")),
-        *_lookalikes(intent.description, "what the requester says"),
+        *_change_lines(request),
+        *(line for each in summary.stays for line in _wrap(f"  stays: {each}")),
+        *(line for each in summary.cautions for line in _wrap(f"  MIND: {each}")),
+        *_lookalike_warnings(intent.description, "what the requester says"),
         "",
         *_row("request", intent.request_id),
         *_row("organisation", intent.organisation_id),
         *_row("vault", intent.vault_id),
         *_row("group", f"{intent.target.group_id}, {intent.target.role}, epoch {intent.target.epoch}"),
         *_row("protocol", f"{intent.protocol or 'none'}, software {intent.min_software} or newer"),
-        *_said("asked by", f"{intent.requester.kind} {intent.requester.id}"),
-        *(_said("verified", requester) if requester and intent.sign else ()),
-        *_said("says", intent.description or "(nothing)"),
-        *_row("valid", f"{utc(intent.not_before)} to {utc(intent.expires)}"),
+        *_untrusted_row("asked by", f"{intent.requester.kind} {intent.requester.id}"),
+        *(_untrusted_row("verified", requester) if requester and intent.sign else ()),
+        *_untrusted_row("says", intent.description or "(nothing)"),
+        *_row("valid", f"{format_utc(intent.not_before)} to {format_utc(intent.expires)}"),
         "",
-        *_consent(request),
+        *_approver_lines(request),
         "",
         "Holders:" if intent.makes_shares else "Holders, as they are:",
-        *request.roster(),
+        *request.roster_lines(),
         "",
-        *_row("digest", intent_summary.digest),
-        *_row("words", digest_words(bytes.fromhex(intent_summary.digest))),
+        *_row("digest", summary.digest),
+        *_row("words", digest_words(bytes.fromhex(summary.digest))),
     ]
     return "\n".join(lines)
 
@@ -85,99 +85,106 @@ def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester
 class ShownRequest:
     """A parsed request with everything that is needed to describe it to the holder.
 
-    `said` is the summary of what the intent does. `pins` provides the operator's labels for the nodes, and
-    `warnings` comes from the node's own records.
+    `intent_summary` is the summary of what the intent does. `pins` provides the operator's labels for the
+    nodes, and `warnings` comes from the node's own records.
     """
 
     intent: Intent
     manifest: Manifest
     policy: VaultPolicy
-    said: Meaning
-    book: Book
+    intent_summary: IntentSummary
+    book: AddressBook
     pins: Mapping[str, Pin]
     own_id: str
-    introduced: tuple[Introduction, ...] = ()
+    introduced: tuple[SignedIntroduction, ...] = ()
     warnings: tuple[str, ...] = ()
 
     @classmethod
-    def of(
+    def from_documents(
         cls,
-        documents: Documents,
+        documents: RequestDocuments,
         pins: Mapping[str, Pin],
         own_id: str,
-        introduced: Iterable[Introduction] = (),
-        context: Context | None = None,
+        introduced: Iterable[SignedIntroduction] = (),
+        context: VaultContext | None = None,
     ) -> "ShownRequest":
-        parsed_documents = parsed(documents, context or Context())
-        intent_summary = summaries_intent_summary.meaning(parsed_documents)
+        parsed_documents = parse_documents(documents, context or VaultContext())
+        summary = intent_summary.summarize_intent(parsed_documents)
         return cls(
             parsed_documents.intent,
             parsed_documents.manifest,
             parsed_documents.policy,
-            intent_summary,
+            summary,
             parsed_documents.book,
             pins,
             own_id,
             tuple(introduced),
         )
 
-    def name(self, node_id: str) -> str:
+    def node_label(self, node_id: str) -> str:
         """Return a node id with its label: "this node", the label of its pin, or a warning that it is not
         pinned.
         """
         if node_id == self.own_id:
             return f"{node_id}  this node"
         if node_id in self.pins:
-            return f"{node_id}  {plain(self.pins[node_id].label)}"
+            return f"{node_id}  {sanitize(self.pins[node_id].label)}"
         introducers = [each.introducer for each in self.introduced if each.node_id == node_id]
-        names = ", ".join(plain(self.pins[each].label) if each in self.pins else each for each in introducers)
+        names = ", ".join(
+            sanitize(self.pins[each].label) if each in self.pins else each for each in introducers
+        )
         return f"{node_id}  NOT PINNED{f', compared by {names}' if introducers else ''}"
 
-    def roster(self) -> list[str]:
+    def roster_lines(self) -> list[str]:
         return [
-            f"  {index}. {self.name(card.node_id)}"
+            f"  {index}. {self.node_label(card.node_id)}"
             + (", run by the service" if card.kind == "service" else "")
             for index, card in enumerate(self.manifest.holders, start=1)
         ]
 
-    def names(self, node_ids: Iterable[str]) -> list[str]:
-        return [f"  - {self.name(node_id)}" for node_id in node_ids]
+    def node_lines(self, node_ids: Iterable[str]) -> list[str]:
+        return [f"  - {self.node_label(node_id)}" for node_id in node_ids]
 
 
-def _replaced(request: ShownRequest, other: Intent) -> list[str]:
+def _replaced_lines(request: ShownRequest, other: Intent) -> list[str]:
     """Return the lines which say that the request conflicts with `other`, which this node has signed."""
-    effects_text = summary((each.effects for each in other.readings), request.book)
+    effects_text = summarize_effects((each.effects for each in other.decoded_payloads), request.book)
     which = f"request {other.request_id}, which this node has signed"
-    return _lines(f"  REPLACES {which}: {effects_text} Only one of the two can come true.")
+    return _wrap(f"  REPLACES {which}: {effects_text} Only one of the two can come true.")
 
 
-def _changes(request: ShownRequest) -> list[str]:
+def _change_lines(request: ShownRequest) -> list[str]:
     """Return the lines that list what the request changes: settings, members and quorums."""
     lines = []
-    for each in request.said.changes:
+    for each in request.intent_summary.changes:
         alarm = "WARNING, LESS STANDS IN THE WAY: " if each.alarm else ""
-        lines += _lines(f"  {alarm}{each.what}: {each.before} -> {each.after}")
+        lines += _wrap(f"  {alarm}{each.what}: {each.before} -> {each.after}")
     for sign, fate in (("-", LEAVES), ("+", JOINS)):
         lines += [
-            f"  {sign} {request.name(each.node_id)}" for each in request.said.members if each.fate == fate
+            f"  {sign} {request.node_label(each.node_id)}"
+            for each in request.intent_summary.members
+            if each.fate == fate
         ]
     return [
         *lines,
-        f"  Holders needed beside the service: {request.said.beside_service}",  # R1
-        f"  Operators needed after this, over all groups: {request.said.operators_needed}",  # R29
+        f"  Holders needed beside the service: {request.intent_summary.beside_service}",  # R1
+        f"  Operators needed after this, over all groups: {request.intent_summary.operators_needed}",  # R29
     ]
 
 
-def _messages(request: ShownRequest) -> list[str]:
+def _batch_lines(request: ShownRequest) -> list[str]:
     """Return the lines that show what a Sign request signs, and with which keys."""
     batch, keys = request.intent.sign, {key.curve: key for key in request.intent.expected}
     if batch is None:
         return []
-    lines = [f"WARNING: {kind.upper()}: NOBODY CAN SEE WHAT IT STANDS FOR (R18)." for kind in batch.opaque]
+    lines = [
+        f"WARNING: {kind.upper()}: NOBODY CAN SEE WHAT IT STANDS FOR (R18)."
+        for kind in batch.blind_signing_reasons
+    ]
     positions = count(1)
-    for decoded in request.intent.readings:
+    for decoded in request.intent.decoded_payloads:
         for item in decoded.items:
-            public_key = keys[batch.curve].child(item.path, batch.rule)
+            public_key = keys[batch.curve].child_key(item.path, batch.derivation_rule)
             lines.append(f"  {next(positions)}. with key {path_text(item.path)}, {public_key.hex()}")
             # The tweaks of payloads only lead to the key's own taproot address.
             if batch.payloads:
@@ -188,45 +195,47 @@ def _messages(request: ShownRequest) -> list[str]:
                 # The tweaked key may be another key of the vault.
                 signing_key = tweaked_key(public_key, item.tweaks).Q.encoded
                 lines.append(f"     WARNING: THE KEY THAT SIGNS IS {signing_key.hex()}")
-        lines += _message(decoded, request.book)
+        lines += _payload_lines(decoded, request.book)
     return lines
 
 
-def _message(decoded: Reading, book: Book) -> list[str]:
+def _payload_lines(decoded: DecodedPayload, book: AddressBook) -> list[str]:
     """Return the lines that show a payload's decoded effects, followed by its text or its bytes."""
     text = decoded.text
-    effects = [each for each in decoded.effects if not isinstance(each, Text)]
-    effect_lines = [line for each in effects for line in _lines(f"     {sentence(each, book)}", indent=7)]
+    effects = [each for each in decoded.effects if not isinstance(each, TextEffect)]
+    effect_lines = [
+        line for each in effects for line in _wrap(f"     {describe_effect(each, book)}", indent=7)
+    ]
     shown = [f"0x{decoded.data.hex()}"] if text is None else text.split("\n")
-    pieces = [piece for line in shown for piece in _pieces(line)]
+    pieces = [piece for line in shown for piece in _split_untrusted(line)]
     lines = [*effect_lines, *(f"     | {piece}" for piece in pieces[:_MAX_LINES])]
     if len(pieces) > _MAX_LINES:
         lines.append(f"     CUT HERE: the message has {len(decoded.data)} bytes, all in the intent's text")
-    return [*lines, *_lookalikes(text or "", "the message")]
+    return [*lines, *_lookalike_warnings(text or "", "the message")]
 
 
-def _whole_key(request: ShownRequest) -> list[str]:
+def _import_export_lines(request: ShownRequest) -> list[str]:
     """Return the lines that name the node which imports the private keys or receives their export."""
     importer, recipient = request.intent.importer, request.intent.export
     if importer is not None:
-        return ["It comes from:", *request.names([importer.node_id])]
+        return ["It comes from:", *request.node_lines([importer.node_id])]
     if recipient is None:
         return []
     return [
         "THE WHOLE PRIVATE KEY LEAVES THE VAULT, FOR GOOD. It goes to:",
-        *request.names([recipient.node_id]),
+        *request.node_lines([recipient.node_id]),
         f"  for its key {recipient.key.hex()}: ask its operator to read that out",
     ]
 
 
-def _consent(request: ShownRequest) -> list[str]:
+def _approver_lines(request: ShownRequest) -> list[str]:
     """Return the lines that say who must approve and who deals."""
     lines = []
-    for vote in votes(request.intent, request.manifest, request.policy):
+    for vote in required_votes(request.intent, request.manifest, request.policy):
         side = "the source group" if vote.side == SOURCE else "the group"
         who = "all" if vote.unanimous else f"{vote.needed}"
         lines += [f"Must approve: {who} of these {len(vote.node_ids)} holders of {side}:"]
-        lines += request.names(vote.node_ids)
+        lines += request.node_lines(vote.node_ids)
     source = request.intent.source
     if request.intent.makes_shares and source is not None:
         lines.append(
@@ -236,30 +245,30 @@ def _consent(request: ShownRequest) -> list[str]:
     return lines
 
 
-def _lookalikes(text: str, where: str) -> list[str]:
+def _lookalike_warnings(text: str, where: str) -> list[str]:
     """Return a warning if a word mixes alphabets, since its letters may imitate other letters (A13)."""
-    mixed = [ascii(word)[1:-1] for word in plain(text).split() if len(scripts(word)) > 1]
+    mixed = [ascii(word)[1:-1] for word in sanitize(text).split() if len(alphabets_in(word)) > 1]
     return [f"WARNING: LOOK-ALIKE LETTERS in {where}: {', '.join(mixed)}"] if mixed else []
 
 
-def _lines(text: str, indent: int = 4) -> list[str]:
+def _wrap(text: str, indent: int = 4) -> list[str]:
     """Wrap the node's own text for a terminal. `indent` applies to all lines but the first."""
     return textwrap.wrap(text, _COLUMNS, subsequent_indent=" " * indent, break_on_hyphens=False)
 
 
-def _pieces(text: str) -> list[str]:
+def _split_untrusted(text: str) -> list[str]:
     """Sanitise untrusted text, and split it into lines that are too short for a terminal to wrap.
 
     After a wrap by the terminal, the text could pass for this node's own output.
     """
-    safe = plain(text, len(text))
+    safe = sanitize(text, len(text))
     width = _WIDTH if safe.isascii() else _WIDTH // 2  # Other characters may be two columns wide.
     return [safe[at : at + width] for at in range(0, len(safe), width)] or [""]
 
 
-def _said(name: str, text: str) -> list[str]:
+def _untrusted_row(name: str, text: str) -> list[str]:
     """Return a labelled row of untrusted text, continued on further rows if it is long."""
-    first, *more = _pieces(text)
+    first, *more = _split_untrusted(text)
     return [*_row(name, first), *(line for piece in more for line in _row("", piece))]
 
 

@@ -2,68 +2,70 @@
 
 from dataclasses import replace
 
-from signers.checks.description_context import context_of
-from signers.checks.requesters import requester_of
-from signers.errors import Refusal, contained, plain, utc
+from signers.checks.description_context import load_context
+from signers.checks.requesters import load_requester
+from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
 from signers.store.requests import ASK, NOTICE, REFUSED, RULE, RequestRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.workflow import double_payments, governance_status
-from signers.workflow.notification_text import letter
-from signers.workflow.request_description import ShownRequest, describe
-from wire.conflict_keys import is_replaced, slots
+from signers.workflow.notification_text import build_notification
+from signers.workflow.request_description import ShownRequest, describe_request
+from wire.conflict_keys import conflict_keys, is_replaced
 from wire.intent import Intent
-from wire.summaries.effects import summary
+from wire.summaries.effects import summarize_effects
 from wire.vault_policy import VaultPolicy
 
 _UNREADABLE = "This request cannot be read"
 
 
-def in_words(store: Store, record: RequestRecord) -> str:
+def full_description(store: NodeStore, record: RequestRecord) -> str:
     """Return the full description of a request, computed from its text, with the holder's passkey vote."""
     try:
-        with contained():
-            requester = str(requester_of(store, record.digest))
-            description = describe(shown(store, record), _replaced(store, record), requester)
-    except Refusal as error:
+        with refuse_on_error():
+            requester = str(load_requester(store, record.digest))
+            description = describe_request(
+                load_shown_request(store, record), _find_replaced(store, record), requester
+            )
+    except RefusalError as error:
         reason = f"{record.code}: {record.message}" if record.code else error.message
-        return plain(f"{_UNREADABLE}: {reason}")
-    change = governance_status.of_request(store, record)
+        return sanitize(f"{_UNREADABLE}: {reason}")
+    change = governance_status.change_status(store, record)
     return "\n".join(
-        [description, *_passkey(store, record), *([f"{'change':<13}{change}"] if change else [])]
+        [description, *_passkey_lines(store, record), *([f"{'change':<13}{change}"] if change else [])]
     )
 
 
-def shown(store: Store, record: RequestRecord) -> ShownRequest:
+def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
     """Parse a stored request, and add this node's pins, introductions and warnings for its description.
 
     Raises CanonicalError or WireError.
     """
     pins = {each.node_id: each for each in store.pins.all()}
-    introduced = store.introductions.of(record.digest)
-    context = context_of(store, Intent.parse(record.intent.encode()))
-    request = ShownRequest.of(record.documents(), pins, store.card().node_id, introduced, context)
-    return replace(request, warnings=tuple(double_payments.warnings(store, request.intent)))
+    introduced = store.introductions.for_request(record.digest)
+    context = load_context(store, Intent.parse(record.intent.encode()))
+    request = ShownRequest.from_documents(record.documents(), pins, store.card().node_id, introduced, context)
+    return replace(request, warnings=tuple(double_payments.find_double_payments(store, request.intent)))
 
 
-def in_short(store: Store, record: RequestRecord) -> str:
+def short_description(store: NodeStore, record: RequestRecord) -> str:
     """Return the short description of a request that the node uses in notifications."""
     try:
-        with contained():
-            return letter(shown(store, record)).text
-    except Refusal:
+        with refuse_on_error():
+            return build_notification(load_shown_request(store, record)).text
+    except RefusalError:
         return f"{_UNREADABLE}."
 
 
-def waits(store: Store, record: RequestRecord) -> bool:
+def waits_for_holder(store: NodeStore, record: RequestRecord) -> bool:
     """Return whether the request waits for the decision of this node's holder."""
     # A request that a rule approved returns to the holder if that rule no longer matches (R35).
-    return record.verdict == ASK and store.requests.decided_by(record.digest, store.card().node_id) in (
+    return record.verdict == ASK and store.requests.decision_origin(record.digest, store.card().node_id) in (
         "",
         RULE,
     )
 
 
-def status(store: Store, record: RequestRecord) -> str:
+def status_text(store: NodeStore, record: RequestRecord) -> str:
     """Return a short text for the request's status on this node, such as "waits for you"."""
     if record.result:
         return record.result
@@ -72,48 +74,48 @@ def status(store: Store, record: RequestRecord) -> str:
         return f"refused: {record.code}: {record.message}"
     if record.verdict == NOTICE:
         return "you are only told: it goes on without this holder"
-    if waits(store, record):
+    if waits_for_holder(store, record):
         return "waits for you"
     return f"you said {own.decision}; {record.state}" if own else record.state
 
 
-def in_a_line(store: Store, record: RequestRecord) -> str:
+def status_line(store: NodeStore, record: RequestRecord) -> str:
     """Return the request's status for a list. A waiting Sign also shows what it does."""
-    text = status(store, record)
+    text = status_text(store, record)
     try:
-        with contained():
-            if not waits(store, record):
-                change = governance_status.of_request(store, record)
+        with refuse_on_error():
+            if not waits_for_holder(store, record):
+                change = governance_status.change_status(store, record)
                 return f"{text}; the change is {change}" if change else text
             intent = Intent.parse(record.intent.encode())
             if intent.sign is None:
                 return f"{text}: {intent.type}"
             book = VaultPolicy.parse(record.policy.encode()).book
-            return f"{text}: {summary((each.effects for each in intent.readings), book)}"
-    except Refusal:
+            return f"{text}: {summarize_effects((each.effects for each in intent.decoded_payloads), book)}"
+    except RefusalError:
         return f"{text}: {_UNREADABLE}."
 
 
-def _replaced(store: Store, record: RequestRecord) -> list[Intent]:
+def _find_replaced(store: NodeStore, record: RequestRecord) -> list[Intent]:
     """Return the earlier requests that this node has signed for the same nonces or coins."""
     intent = Intent.parse(record.intent.encode())
-    conflicting = store.slots.taken(slots(intent), record.digest)
+    conflicting = store.signed_nonces.find_conflicting(conflict_keys(intent), record.digest)
     signed = [
         Intent.parse(each.intent.encode()) for each in conflicting if each.received_at < record.received_at
     ]
     return [each for each in signed if is_replaced(each, intent)]
 
 
-def _passkey(store: Store, record: RequestRecord) -> list[str]:
+def _passkey_lines(store: NodeStore, record: RequestRecord) -> list[str]:
     """Return a line about the holder's passkey vote, or no line if there is no vote and none is needed."""
     card = store.card()
-    stored = store.passkeys.of(record.digest, card.node_id)
+    stored = store.passkeys.get(record.digest, card.node_id)
     if stored is not None and stored.code:
         text = f"a vote that does not count: {stored.code}"
     elif stored is not None:
-        text = f"said {stored.vote.decision} at {utc(stored.vote.time)}"
+        text = f"said {stored.vote.decision} at {format_utc(stored.vote.time)}"
     elif card.needs_passkey:
         text = "has not voted yet, and this holder's vote needs it"
     else:
         return []
-    return [plain(f"{'passkey':<13}{text}")]
+    return [sanitize(f"{'passkey':<13}{text}")]

@@ -6,21 +6,21 @@ from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as OVER
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
-from signers.checks.certificate_chain import Proofs, read_certificates
+from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.errors import NodeError, SessionAbort
 from signers.store import share_set_rules
 from signers.store.encryption import DataKey
 from signers.store.held_keys import expected_keys
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.requests import REFUSED, SUCCEEDED
-from signers.store.sessions import ABORTED, FINISHED, GOES_ON, SessionRecord
-from signers.store.shares import Quarantine, ShareRecord, share_place
-from signers.store.store import Store
+from signers.store.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
+from signers.store.shares import Quarantine, ShareRecord, share_associated_data
+from signers.store.store import NodeStore
 from signers.store.waiting_keys import import_name
-from signers.workflow.ceremony_state import Ceremony, VaultCeremonies
-from wire.ceremony_handshake import SetNote
+from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
+from wire.ceremony_handshake import ShareSetNote
 from wire.intent import Intent
-from wire.share_set_statement import ABANDONED, ERASED, SetStatement
+from wire.share_set_statement import ABANDONED, ERASED, SignedSetStatement
 from wire.vault_policy import VaultPolicy
 
 _INSTRUCTION = (
@@ -33,11 +33,11 @@ class ShareMissing(SessionAbort):
     """The node has signed a final certificate, but has no share of its set."""
 
 
-class Settlement:
+class ShareLifecycle:
     """The service that adopts, abandons, retires and erases the share sets of one unlocked node."""
 
     def __init__(
-        self, store: Store, identity: Identity, data_key: DataKey, ceremonies: VaultCeremonies
+        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, ceremonies: CeremonyCache
     ) -> None:
         self._store = store
         self._identity = identity
@@ -50,20 +50,20 @@ class Settlement:
 
     # Adoption
 
-    def conclude(self, record: SessionRecord, certificate: Certificate) -> None:
+    def adopt_and_finish(self, record: SessionRecord, certificate: Certificate) -> None:
         """Adopt a final certificate that was received for a session, and finish the session. Raises as
         `adopt` does.
         """
         try:
             with self._store.database.transaction():
-                self.adopt(record, self._ceremonies.of(record), certificate)
+                self.adopt(record, self._ceremonies.load(record), certificate)
                 self._store.sessions.finish(record.session_id, OVER)
         except ShareMissing:
             self._quarantine_restored(record.vault_id, certificate)
             raise
         self._ceremonies.forget(record.session_id)
 
-    def adopt(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
+    def adopt(self, record: SessionRecord, ceremony: LiveCeremony, certificate: Certificate) -> None:
         """Verify a session's final certificate and make its share set usable, in the caller's transaction
         (R25, R26).
 
@@ -76,9 +76,9 @@ class Settlement:
         if ceremony.receives:
             self._adopt_share(record, ceremony, certificate)
         self._close_others(record, ceremony)
-        self._succeeded(ceremony.intent, certificate)
+        self._record_success(ceremony.intent, certificate)
 
-    def _adopt_share(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
+    def _adopt_share(self, record: SessionRecord, ceremony: LiveCeremony, certificate: Certificate) -> None:
         """Check that the certificate matches the share that this node prepared, and mark it as final."""
         held = self._store.shares.of_session(record.session_id)
         if held is None:
@@ -86,7 +86,9 @@ class Settlement:
             raise ShareMissing(
                 "certificate_without_share", "there is a certificate, but this node has no share of the set"
             )
-        share = KeyShare.parse(self._data_key.open(share_place(held, self._identity.node_id), held.sealed))
+        share = KeyShare.parse(
+            self._data_key.open(share_associated_data(held, self._identity.node_id), held.sealed)
+        )
         if certificate.statement != share.statement:
             raise SessionAbort(
                 "foreign_certificate", "the certificate is not for the share that this node prepared"
@@ -98,29 +100,29 @@ class Settlement:
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
-        self._store.shares.outgrow_quarantine(held.vault_id, held.role, held.epoch)
+        self._store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch)
 
-    def _close_others(self, record: SessionRecord, ceremony: Ceremony) -> None:
+    def _close_others(self, record: SessionRecord, ceremony: LiveCeremony) -> None:
         """Close the other sessions whose share sets can no longer become final after this session's
         certificate.
         """
         group_id, epoch = ceremony.intent.target.group_id, ceremony.context.epoch
-        for other in self._store.sessions.listed():
+        for other in self._store.sessions.not_closed():
             if other.session_id == record.session_id or other.state == FINISHED:
                 continue
-            other_ceremony = self._ceremonies.of(other)
+            other_ceremony = self._ceremonies.load(other)
             if other_ceremony.intent.target.group_id == group_id and other_ceremony.context.epoch <= epoch:
                 self._store.sessions.close(other.session_id, "superseded", "another set is final")
 
-    def _succeeded(self, intent: Intent, certificate: Certificate) -> None:
+    def _record_success(self, intent: Intent, certificate: Certificate) -> None:
         """Record the effects of a verified final certificate on the anchor and history, and retire obsolete
         shares.
         """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
-        self._store.anchors.adopted(intent, certificate, self._data_key, now)
+        self._store.anchors.apply_final_certificate(intent, certificate, self._data_key, now)
         self._store.requests.set_result(digest, SUCCEEDED)
-        self._store.history.certified(digest, certificate.encode())
+        self._store.history.mark_certified(digest, certificate.encode())
         # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
             self._store.scrub_later()
@@ -148,18 +150,20 @@ class Settlement:
         record = self._store.sessions.get(session_id)
         if record is None:
             return
-        ceremony = self._ceremonies.of(record)
+        ceremony = self._ceremonies.load(record)
         self._store.shares.set_abandoned(session_id)
         self._store.sessions.leave(session_id, ABORTED, "abandoned", "this node gave the set up")
         # The `prepared` message may still be undelivered, and nobody needs it any more.
-        self._store.sessions.withdraw(session_id)
+        self._store.sessions.drop_undelivered(session_id)
         intent = ceremony.intent
-        self._sign(ABANDONED, intent.vault_id, intent.target.group_id, ceremony.context.epoch, session_id)
+        self._sign_statement(
+            ABANDONED, intent.vault_id, intent.target.group_id, ceremony.context.epoch, session_id
+        )
         self._ceremonies.forget(session_id)
 
-    def _sign(self, state: str, vault_id: str, group_id: str, epoch: int, session_id: str) -> None:
+    def _sign_statement(self, state: str, vault_id: str, group_id: str, epoch: int, session_id: str) -> None:
         """Sign a statement that a share set was abandoned or erased, and queue it for the coordinator."""
-        statement = SetStatement(
+        statement = SignedSetStatement(
             state=state,
             vault_id=vault_id,
             group_id=group_id,
@@ -179,8 +183,8 @@ class Settlement:
         """
         group_id, erase_at = intent.target.group_id, self._store.now() + policy.erase_grace
         self._store.anchors.retire_group(intent.vault_id, group_id)
-        for session in self._store.sessions.listed():
-            if self._ceremonies.of(session).intent.target.group_id == group_id:
+        for session in self._store.sessions.not_closed():
+            if self._ceremonies.load(session).intent.target.group_id == group_id:
                 self._store.sessions.close(session.session_id, "group_erased", "the group is being erased")
         held = [
             each
@@ -196,7 +200,7 @@ class Settlement:
         `forget` is first called with the id of the session that created the share, so that decrypted copies
         are dropped. Return whether anything was erased.
         """
-        due = self._store.shares.due(self._store.now())
+        due = self._store.shares.due_for_erasure(self._store.now())
         for record in due:
             forget(record.session_id)
             self._ceremonies.forget(record.session_id)
@@ -204,7 +208,9 @@ class Settlement:
             # share.
             with self._store.database.transaction():
                 self._store.shares.erase(record.session_id)
-                self._sign(ERASED, record.vault_id, record.group_id, record.epoch, record.session_id)
+                self._sign_statement(
+                    ERASED, record.vault_id, record.group_id, record.epoch, record.session_id
+                )
                 self._store.scrub_later()
                 self._store.log(
                     "share_erased", f"group {record.group_id} epoch {record.epoch}: retired, erased"
@@ -214,20 +220,20 @@ class Settlement:
 
     # Certificates that the coordinator sends
 
-    def known_certificates(self, offered: Iterable[bytes]) -> bool:
+    def handle_certificates(self, offered: Iterable[bytes]) -> bool:
         """Handle the final certificates of groups in which this node is or was a member (R26, R30).
 
         A certificate is trusted if it is for a set that this node has prepared, or if its chain leads to the
         trust anchor. Return whether anything changed.
         """
-        certificates = read_certificates(offered)
-        proofs: dict[str, Proofs] = {}
+        certificates = parse_certificates(offered)
+        proofs: dict[str, CertificateVerifier] = {}
         changed = False
         for certificate in certificates:
             if certificate.hash() in self._examined:
                 continue
             try:
-                changed = self._examine(certificate, certificates, proofs) or changed
+                changed = self._handle_certificate(certificate, certificates, proofs) or changed
                 self._examined.add(certificate.hash())
             except (MPCError, NodeError) as error:
                 if certificate.hash() not in self._unproved:
@@ -237,8 +243,8 @@ class Settlement:
                 self._unproved.add(certificate.hash())
         return changed
 
-    def _examine(
-        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
+    def _handle_certificate(
+        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, CertificateVerifier]
     ) -> bool:
         """Adopt a certificate, or detect from it that this node was restored from an old copy or was left
         out.
@@ -247,20 +253,20 @@ class Settlement:
         """
         session_id = certificate.statement.context.session_id().hex()
         record = self._store.sessions.get(session_id)
-        if record is not None and record.state in GOES_ON:
-            self.conclude(record, certificate)
+        if record is not None and record.state in ACTIVE_STATES:
+            self.adopt_and_finish(record, certificate)
             return True
-        vault_id = self._prove(certificate, offered, proofs)
-        if vault_id is None or self._holds(session_id):
+        vault_id = self._verify_to_anchor(certificate, offered, proofs)
+        if vault_id is None or self._has_held_share(session_id):
             return False
         context = certificate.statement.context
         receivers = {each.node_id for each in context.participants[: context.receivers]}
         if self._identity.node_id in receivers:
             return self._quarantine_restored(vault_id, certificate)
-        return self._left_out(vault_id, certificate)
+        return self._handle_left_out(vault_id, certificate)
 
-    def _prove(
-        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
+    def _verify_to_anchor(
+        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, CertificateVerifier]
     ) -> str | None:
         """Verify a certificate back to the trust anchor with the same root keys, and return that vault's id.
 
@@ -271,13 +277,15 @@ class Settlement:
             if record is not None and record.anchor.root_keys == expected_keys(certificate.statement):
                 vault_id = record.anchor.vault_id
                 if vault_id not in proofs:
-                    proofs[vault_id] = Proofs(self._store.anchors, self._data_key, record.anchor, offered)
+                    proofs[vault_id] = CertificateVerifier(
+                        self._store.anchors, self._data_key, record.anchor, offered
+                    )
                 with self._store.database.transaction():
-                    proofs[vault_id].certified(certificate.hash(), "unproved_certificate")
+                    proofs[vault_id].verify(certificate.hash(), "unproved_certificate")
                 return vault_id
         return None
 
-    def _holds(self, session_id: str) -> bool:
+    def _has_held_share(self, session_id: str) -> bool:
         """Return whether this node has, or had, a share of the session's set.
 
         An abandoned set does not count, because as far as the node remembers it never activated that set.
@@ -285,7 +293,7 @@ class Settlement:
         held = self._store.shares.of_session(session_id)
         return held is not None and held.state != share_set_rules.ABANDONED
 
-    def _left_out(self, vault_id: str, certificate: Certificate) -> bool:
+    def _handle_left_out(self, vault_id: str, certificate: Certificate) -> bool:
         """Handle a later set that was created without this node (N24), and retire here what its intent
         retires.
         """
@@ -295,7 +303,7 @@ class Settlement:
         intent = self._accepted_intent(certificate)
         with self._store.database.transaction():
             if intent is not None:
-                self._succeeded(intent, certificate)
+                self._record_success(intent, certificate)
             if older:
                 self._store.log(
                     "left_out",
@@ -337,7 +345,7 @@ class Settlement:
             " its store was restored from an older copy",
         )
 
-    def behind_peer(self, intent: Intent, note: SetNote, index: int) -> None:
+    def quarantine_behind_peer(self, intent: Intent, note: ShareSetNote, index: int) -> None:
         """Quarantine this node if a peer has signed that it holds a later set of a group than this node does
         (R30).
         """
@@ -366,11 +374,11 @@ class Settlement:
         return is_new
 
 
-def usable_share(store: Store, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
+def find_certified_share(store: NodeStore, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
     """Return this node's share of the set with this certificate hash, or None if it has none or has erased
     it.
     """
-    for record in store.shares.final_of(group_id):
+    for record in store.shares.final_of_group(group_id):
         if Certificate.parse(record.certificate).hash() == certificate_hash:
             return record
     return None

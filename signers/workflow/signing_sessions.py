@@ -21,24 +21,24 @@ from mpc.errors import MPCError, ProtocolAbort, TwoAnnouncements
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
-from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, Delivery, SigningContext, SigningMachine, SigningStep
-from signers.checks import CheckedRequest, Checks
-from signers.coordinator.responses import Ended, PeerAbort, RoundMessages, Start
-from signers.errors import Refusal, SessionAbort, plain
-from signers.session_channel import Equivocation, Talk, keys_of
-from signers.store.cache import Kept
+from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, RoundDelivery, SigningContext, SigningMachine, SigningStep
+from signers.checks import CheckedRequest, RequestChecks
+from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
+from signers.errors import RefusalError, SessionAbort, sanitize
+from signers.session_channel import Equivocation, SessionChannel, participant_keys
+from signers.store.cache import RevisionCache
 from signers.store.encryption import DataKey
 from signers.store.evidence import EQUIVOCATION
 from signers.store.held_keys import open_share
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.requests import SUCCEEDED
-from signers.store.store import Store
-from signers.store.undelivered import MESSAGE, Item
+from signers.store.store import NodeStore
+from signers.store.undelivered import MESSAGE, OutboxItem
 from signers.workflow.ceremony_runner import DEADLINE_MS
-from signers.workflow.ecdsa_setup import Pairing
-from signers.workflow.share_lifecycle import usable_share
+from signers.workflow.ecdsa_setup import PairwiseSetup
+from signers.workflow.share_lifecycle import find_certified_share
 from wire.approval import APPROVE
-from wire.ceremony_context import early_signers, signing_context
+from wire.ceremony_context import early_signer_sets, signing_context
 from wire.envelope import Envelope
 from wire.fields import WireError
 from wire.intent import GroupReference
@@ -53,13 +53,17 @@ _MAX_OPEN_SHARES, _MAX_ENDED = 16, 4 * MAX_CEREMONIES
 _MAX_EARLY, _EARLY_MS = 128, 60_000
 
 
-class _Signers(Talk):
+class _SignerChannel(SessionChannel):
     """The message channel of a signing session. It encrypts a message for one signer to that signer's key in
     the manifest.
     """
 
-    def __init__(self, context: SigningContext, manifest: Manifest, index: int, identity: Identity) -> None:
-        super().__init__(context.session_id(), context.protocol, keys_of(context), index, identity.sign)
+    def __init__(
+        self, context: SigningContext, manifest: Manifest, index: int, identity: NodeIdentity
+    ) -> None:
+        super().__init__(
+            context.session_id(), context.protocol, participant_keys(context), index, identity.sign
+        )
         self._holders, self._identity = manifest.holders, identity
 
     def read(self, envelope: Envelope) -> bytes:
@@ -68,19 +72,19 @@ class _Signers(Talk):
         """
         if envelope.recipient == BROADCAST:
             return envelope.body
-        place = self._place(envelope.round, envelope.sender, envelope.recipient)
+        place = self._associated_data(envelope.round, envelope.sender, envelope.recipient)
         try:
             return self._identity.unseal(envelope.body, place)
         except MPCError as error:
             raise SessionAbort("unreadable_message", str(error), envelope.sender) from None
 
-    def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
+    def _encrypt_body(self, type: int, round: int, to: int, body: bytes) -> bytes:
         if to == BROADCAST:
             return body
-        key, place = self._holders[to - 1].encryption_key, self._place(round, self.index, to)
+        key, place = self._holders[to - 1].encryption_key, self._associated_data(round, self.index, to)
         return sealing.seal(body, key, place, secrets.token_bytes(sealing.KEY_SIZE))
 
-    def _place(self, round: int, sender: int, recipient: int) -> bytes:
+    def _associated_data(self, round: int, sender: int, recipient: int) -> bytes:
         """Return the associated data that binds an encrypted body to its session, round, sender and
         recipient.
         """
@@ -89,24 +93,25 @@ class _Signers(Talk):
 
 
 @dataclass
-class _Session:
+class _SigningSession:
     """The state of one signing session.
 
-    `checked` is its request, and `made_in` is the id of the session that created the share set that signs.
-    `machine` is None once the node has nothing more to send. `outgoing` holds the undelivered messages.
+    `checked` is its request, and `share_session_id` is the id of the session that created the share set that
+    signs. `machine` is None once the node has nothing more to send. `outgoing` holds the undelivered
+    messages.
     """
 
     digest: str
     checked: CheckedRequest = field(repr=False)
-    made_in: str
+    share_session_id: str
     context: SigningContext
-    talk: _Signers
+    talk: _SignerChannel
     started_at: int
     machine: SigningMachine | None = field(default=None, repr=False)
-    outgoing: list[Item] = field(default_factory=list)
+    outgoing: list[OutboxItem] = field(default_factory=list)
 
     @property
-    def rounds(self) -> tuple[Delivery, ...]:
+    def rounds(self) -> tuple[RoundDelivery, ...]:
         return SCHEMES[self.context.protocol].rounds
 
     @property
@@ -118,40 +123,42 @@ class _Session:
 
     def send(self, envelope: Envelope) -> None:
         slot = envelope.session_id.hex(), envelope.type, envelope.round, envelope.recipient
-        self.outgoing.append(Item(MESSAGE, slot, (envelope.encode(),)))
+        self.outgoing.append(OutboxItem(MESSAGE, slot, (envelope.encode(),)))
 
     def queue(self, step: SigningStep) -> None:
         """Sign and queue the messages of a step. After the last round's message, drop the machine with its
         secrets.
         """
         for message in step.outgoing:
-            self.send(self.talk.say(message.round, message.to, message.body))
+            self.send(self.talk.sign_envelope(message.round, message.to, message.body))
         if self.round == len(self.rounds) - 1:
             self.machine = None
 
 
-class Signing:
+class SigningSessions:
     """The signing sessions of one node. Only one thread may use them at a time."""
 
-    def __init__(self, store: Store, identity: Identity, data_key: DataKey, checks: Checks) -> None:
+    def __init__(
+        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, checks: RequestChecks
+    ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
-        self.pairing = Pairing(store, identity.node_id, data_key)
-        self._sessions: dict[str, _Session] = {}
+        self.pairwise_setup = PairwiseSetup(store, identity.node_id, data_key)
+        self._sessions: dict[str, _SigningSession] = {}
         # These are the most recently ended sessions, whose start orders may still arrive late.
         self._ended: dict[str, None] = {}
         # These are the early sessions, by digest and then by session id.
-        self._early: dict[str, dict[str, _Session]] = {}
+        self._early: dict[str, dict[str, _SigningSession]] = {}
         # This caches decrypted and verified shares, by the id of the session that created them.
         self._shares: dict[str, tuple[KeyShare, Pairs | None]] = {}
         # This maps a group id and certificate hash to the id of that session, or to "" if the node has no
         # share.
-        self._made_in = Kept[str](store.database)
+        self._share_session_ids = RevisionCache[str](store.database)
 
     @contextmanager
-    def written(self) -> Iterator[None]:
+    def transaction(self) -> Iterator[None]:
         """Run the block in a transaction, and drop the sessions that it started or prepared if it fails.
 
         Nothing may be sent that is not stored (R23).
@@ -167,7 +174,7 @@ class Signing:
             raise
 
     @property
-    def running(self) -> int:
+    def session_count(self) -> int:
         """Return the number of signing sessions that this node is in."""
         return len(self._sessions)
 
@@ -189,25 +196,25 @@ class Signing:
         digest, source, manifest = checked.digest.hex(), checked.intent.source, checked.source_manifest
         if source is None or manifest is None or len(self._early) >= _MAX_EARLY:
             return
-        prepared: dict[str, _Session] = {}
-        for signers in early_signers(checked.intent):
+        prepared: dict[str, _SigningSession] = {}
+        for signers in early_signer_sets(checked.intent):
             if self._identity.node_id not in signers:
                 continue
             try:
                 context = signing_context(checked.intent, manifest, EARLY, signers)
                 self._store.bans.check(context)
                 share_session_id, share, pairs = self._open_share(source)
-                talk = _Signers(context, manifest, share.index, self._identity)
-                session = _Session(digest, checked, share_session_id, context, talk, self._store.now())
+                talk = _SignerChannel(context, manifest, share.index, self._identity)
+                session = _SigningSession(digest, checked, share_session_id, context, talk, self._store.now())
                 self._begin(session, share, pairs)
-            except (Refusal, MPCError, WireError) as error:
-                log.info("event=not_prepared digest=%s detail=%s", digest[:16], plain(str(error)))
+            except (RefusalError, MPCError, WireError) as error:
+                log.info("event=not_prepared digest=%s detail=%s", digest[:16], sanitize(str(error)))
             else:
                 prepared[talk.session_id.hex()] = session
         if prepared:
             self._early[digest] = prepared
 
-    def prepared(self, digest: str) -> list[bytes]:
+    def prepared_messages(self, digest: str) -> list[bytes]:
         """Return the first-round messages that go with the approval of this request."""
         sessions = self._early.get(digest, {}).values()
         return [message.body[0] for session in sessions for message in session.outgoing]
@@ -216,39 +223,42 @@ class Signing:
         """Drop the request's early sessions, so that their nonces are never used."""
         self._early.pop(digest, None)
 
-    def start(self, start: Start, checked: CheckedRequest) -> None:
-        """Start an attempt to sign. The request must have passed `Checks.start`. Raises Refusal."""
+    def start(self, start: StartOrder, checked: CheckedRequest) -> None:
+        """Start an attempt to sign.
+
+        The request must have passed `RequestChecks.check_start`. Raises RefusalError.
+        """
         context = self._checks.signing_context(checked, start)
         source, manifest = checked.intent.source, checked.source_manifest
         if source is None or manifest is None or context.session_id().hex() != start.session_id:
-            raise Refusal("session_id_mismatch", "the session id does not follow from the request (R20)")
+            raise RefusalError("session_id_mismatch", "the session id does not follow from the request (R20)")
         digest = context.digest.hex()
         # Whichever session starts, the nonces of the request's other early sessions are never used.
         early = self._early.pop(digest, {}).get(start.session_id)
         if start.attempt == EARLY and early is None:
-            raise Refusal(
+            raise RefusalError(
                 "stale_attempt",
                 "this node has forgotten what it said with its approval, as after a restart (R23)",
             )
-        if len(self._sessions) + len(self._store.sessions.listed()) >= MAX_CEREMONIES:
+        if len(self._sessions) + len(self._store.sessions.not_closed()) >= MAX_CEREMONIES:
             # An honest coordinator makes further ceremonies wait.
-            raise Refusal("too_many_sessions", f"this node is in {MAX_CEREMONIES} ceremonies at once")
+            raise RefusalError("too_many_sessions", f"this node is in {MAX_CEREMONIES} ceremonies at once")
         share_session_id, share, pairs = self._open_share(source)
         if context.paired and pairs is None:
-            raise Refusal(
+            raise RefusalError(
                 "refresh_needed",
                 "this node lacks what ECDSA needs of each two holders, as after a restore (R30): ask for a"
                 " Refresh of the group that signs",
             )
         with self._store.database.transaction():
-            self._checks.keep_rejections(manifest, manifest, checked.digest)  # R13
+            self._checks.record_vetoes(manifest, manifest, checked.digest)  # R13
             # R20: the early session counts as attempt 1.
             if not self._store.requests.enter_attempt(digest, max(start.attempt, 1)):
-                raise Refusal("stale_attempt", "this node already entered this attempt or a later one")
+                raise RefusalError("stale_attempt", "this node already entered this attempt or a later one")
             if checked.intent.export is not None:
                 self._store.anchors.mark_exported(checked.intent.vault_id, self._store.now())  # R19
-        talk = _Signers(context, manifest, share.index, self._identity)
-        session = _Session(digest, checked, share_session_id, context, talk, self._store.now())
+        talk = _SignerChannel(context, manifest, share.index, self._identity)
+        session = _SigningSession(digest, checked, share_session_id, context, talk, self._store.now())
         self._sessions[start.session_id] = session
         try:
             self._store.bans.check(context)
@@ -261,47 +271,47 @@ class Signing:
         else:
             session.machine = early.machine  # The coordinator already has its first message.
 
-    def _begin(self, session: _Session, share: KeyShare, pairs: Pairs | None) -> None:
+    def _begin(self, session: _SigningSession, share: KeyShare, pairs: Pairs | None) -> None:
         """Start the session's protocol machine, and queue its first messages."""
         sign = self._identity.sign
         session.machine, step = schemes.start(session.context, share.index, share, sign, pairs=pairs)
         session.queue(step)
 
-    def forget(self, share_session_id: str) -> None:
+    def forget_share(self, share_session_id: str) -> None:
         """Drop all copies of a share that is about to be erased, and abort the sessions that use it (R26).
 
         `share_session_id` is the id of the session that created the share.
         """
         self._shares.pop(share_session_id, None)
         for digest, prepared in list(self._early.items()):
-            if any(session.made_in == share_session_id for session in prepared.values()):
+            if any(session.share_session_id == share_session_id for session in prepared.values()):
                 self.forget_prepared(digest)
         for session_id, session in list(self._sessions.items()):
-            if session.made_in == share_session_id and session.machine is not None:
+            if session.share_session_id == share_session_id and session.machine is not None:
                 self._abort(session_id, SessionAbort("share_erased", "the share that signs is being erased"))
 
     def _open_share(self, source: GroupReference) -> tuple[str, KeyShare, Pairs | None]:
         """Return the share of the set that signs (R27): its session id, the decrypted share and its pairwise
         secrets.
 
-        Raises Refusal no_share if this node has no such share.
+        Raises RefusalError no_share if this node has no such share.
         """
         set_key = source.group_id, source.certificate_hash
 
         def maker() -> str:
-            record = usable_share(self._store, *set_key)
+            record = find_certified_share(self._store, *set_key)
             return record.session_id if record else ""
 
-        share_session_id = self._made_in.get(set_key, maker)
+        share_session_id = self._share_session_ids.get(set_key, maker)
         opened = self._shares.get(share_session_id)
         if opened is None:
-            record = usable_share(self._store, *set_key)
+            record = find_certified_share(self._store, *set_key)
             if record is None:
-                raise Refusal("no_share", "this node is to sign, and has no share of the source set")
+                raise RefusalError("no_share", "this node is to sign, and has no share of the source set")
             if len(self._shares) >= _MAX_OPEN_SHARES:
                 self._shares.clear()
             share = open_share(record, self._identity.node_id, self._data_key)
-            opened = share, self.pairing.open(record)
+            opened = share, self.pairwise_setup.open(record)
             self._shares[record.session_id] = opened
         return share_session_id, *opened
 
@@ -315,14 +325,14 @@ class Signing:
         if session is None or session.machine is None or messages.round != session.round:
             return False
         try:
-            self._check_still_wanted(session)
+            self._check_still_approved(session)
             self._advance(messages, session, session.machine)
         except ProtocolAbort as error:
             proof = error.signed if isinstance(error, TwoAnnouncements) else ()
             self._abort(messages.session_id, SessionAbort(error.code, error.detail, error.index, proof))
         except SessionAbort as error:
             if isinstance(error, Equivocation):
-                self._store.evidence.keep(messages.session_id, EQUIVOCATION, error.first, error.second)
+                self._store.evidence.add(messages.session_id, EQUIVOCATION, error.first, error.second)
             self._abort(messages.session_id, error)
         except MPCError as error:
             self._abort(messages.session_id, SessionAbort(error.code, str(error)))
@@ -332,11 +342,11 @@ class Signing:
             raise
         return True
 
-    def _advance(self, messages: RoundMessages, session: _Session, machine: SigningMachine) -> None:
+    def _advance(self, messages: RoundMessages, session: _SigningSession, machine: SigningMachine) -> None:
         """Verify a round's envelopes, advance the protocol, and queue this node's next messages."""
         round_number, context, talk = messages.round, session.context, session.talk
-        recipient = BROADCAST if session.rounds[round_number] is Delivery.BROADCAST else talk.index
-        envelopes = talk.hear(messages.envelopes, round_number, recipient)
+        recipient = BROADCAST if session.rounds[round_number] is RoundDelivery.BROADCAST else talk.index
+        envelopes = talk.verify_round(messages.envelopes, round_number, recipient)
         if set(envelopes) != set(context.others(talk.index)):
             raise SessionAbort("incomplete_round", f"messages of round {round_number} are missing")
         if context.protocol == SIGN_ECDSA:
@@ -346,34 +356,34 @@ class Signing:
         if machine.round == len(session.rounds) - 1 and session.checked.intent.sign is not None:
             # The last message contains this node's signature shares, so the spending is recorded first.
             try:
-                self._checks.count(session.checked)
-            except Refusal as refusal:
+                self._checks.record_spending(session.checked)
+            except RefusalError as refusal:
                 raise SessionAbort(refusal.code, refusal.message) from None
         session.queue(step)
 
-    def _check_still_wanted(self, session: _Session) -> None:
+    def _check_still_approved(self, session: _SigningSession) -> None:
         """Raise SessionAbort if the approval was withdrawn (R13), the vault is frozen, or time is up (R15).
 
-        It also aborts if `Checks.check_still_valid` refuses the request.
+        It also aborts if `RequestChecks.check_still_valid` refuses the request.
         """
         own = self._store.requests.own_decision(session.digest, self._identity.node_id)
         if own is None or own.decision != APPROVE:
             raise SessionAbort("withdrawn", "the operator of this node does not approve any more")
-        if self._store.freezes.standing(session.checked.intent.vault_id):
+        if self._store.freezes.active(session.checked.intent.vault_id):
             raise SessionAbort("frozen", "a holder has frozen the vault")
         try:
             self._checks.check_still_valid(session.checked)
-        except Refusal as refusal:
+        except RefusalError as refusal:
             raise SessionAbort(refusal.code, refusal.message) from None
         if self._store.now() - session.started_at > DEADLINE_MS:
-            raise _too_late()
+            raise _deadline_error()
 
     # Delivery
 
-    def undelivered(self) -> list[Item]:
+    def undelivered(self) -> list[OutboxItem]:
         return [message for session in self._sessions.values() for message in session.outgoing]
 
-    def mark_delivered(self, items: Iterable[Item]) -> list[Item]:
+    def mark_delivered(self, items: Iterable[OutboxItem]) -> list[OutboxItem]:
         """Remove delivered messages from their sessions, and return the items that belong to no signing
         session.
         """
@@ -398,9 +408,9 @@ class Signing:
                 if session.machine is None:
                     self._forget(session_id)
                 else:
-                    self._abort(session_id, _too_late())
+                    self._abort(session_id, _deadline_error())
 
-    def ended(self, ended: Ended) -> bool:
+    def handle_ended(self, ended: EndedCeremony) -> bool:
         """Handle the coordinator's report that a session has ended. Return whether it was a signing session
         here.
 
@@ -411,20 +421,20 @@ class Signing:
             self._store.requests.set_result(session.digest, SUCCEEDED)
         return session is not None
 
-    def _forget(self, session_id: str) -> _Session | None:
+    def _forget(self, session_id: str) -> _SigningSession | None:
         """Remove a session and remember its id as ended. Return the session, or None if it is unknown."""
         self._ended[session_id] = None
         if len(self._ended) > _MAX_ENDED:
             del self._ended[next(iter(self._ended))]
         return self._sessions.pop(session_id, None)
 
-    def peer_abort(self, abort: PeerAbort) -> bool:
+    def handle_peer_abort(self, abort: PeerAbort) -> bool:
         """Drop a session after another signer's signed ABORT. Return whether a session was dropped."""
         session = self._sessions.get(abort.session_id)
         if session is None:
             return False
         try:
-            envelope = session.talk.hear_abort(abort.envelope)
+            envelope = session.talk.verify_abort(abort.envelope)
         except SessionAbort as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
             return False
@@ -437,9 +447,9 @@ class Signing:
         session = self._sessions[session_id]
         round_number = min(session.round, len(session.rounds) - 1)
         session.machine, session.outgoing = None, []
-        session.send(session.talk.say_abort(round_number, reason))
+        session.send(session.talk.sign_abort(round_number, reason))
         self._store.log(reason.code, f"signing session {session_id} round {round_number}: {reason.message}")
 
 
-def _too_late() -> SessionAbort:
+def _deadline_error() -> SessionAbort:
     return SessionAbort("deadline", "the session did not end within 10 minutes")

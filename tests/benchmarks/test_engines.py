@@ -1,17 +1,17 @@
 """Tests of the benchmark table that compares MPC engines. They need none of the engines' toolchains."""
 
-from benchmarks.engines import Line, engine, figures, service_figures, table
+from benchmarks.engines import EngineResult, engine, parse_service_results, summarize_runs, table
 from benchmarks.sign_throughput import summary
 
 
-def line(signatures: int, seconds: float, processor_seconds: float) -> Line:
-    return Line("frost", "3.0.0", "ed25519", signatures, seconds, processor_seconds)
+def result_line(signatures: int, seconds: float, processor_seconds: float) -> EngineResult:
+    return EngineResult("frost", "3.0.0", "ed25519", signatures, seconds, processor_seconds)
 
 
 def test_a_row_has_medians_and_what_all_cores_make_together() -> None:
-    alone = [[line(10, 2, 1)], [line(20, 2, 1)], [line(90, 2, 1)]]
-    together = [[line(5, 1, 1), line(15, 1, 1)]]
-    *_, row = table({"Rust": [figures(alone, together)]})
+    alone = [[result_line(10, 2, 1)], [result_line(20, 2, 1)], [result_line(90, 2, 1)]]
+    together = [[result_line(5, 1, 1), result_line(15, 1, 1)]]
+    *_, row = table({"Rust": [summarize_runs(alone, together)]})
     assert row.startswith("| frost 3.0.0 | Ed25519 | 600 | 1200 | 50.0 | network")
 
 
@@ -21,7 +21,7 @@ def test_a_missing_tool_is_a_row_and_the_next_engine_is_measured() -> None:
         for rate in (100, 300, 200)
         for name in ("ecdsa", "bip340", "ed25519")
     )
-    rows = [*table({"Go": engine(["no-such-engine"], 1, 1), "service": service_figures(printed)})]
+    rows = [*table({"Go": engine(["no-such-engine"], 1, 1), "service": parse_service_results(printed)})]
     assert rows[2] == "| Go |  |  |  |  | not measured: no-such-engine is not here |"
     assert [row.split(" | ")[1:4] for row in rows[3:]] == [
         ["ECDSA", "", "200"],
@@ -33,10 +33,10 @@ def test_a_missing_tool_is_a_row_and_the_next_engine_is_measured() -> None:
 def test_the_summary_of_runs_is_not_taken_for_one_of_them() -> None:
     printed = summary({"ecdsa, 1 a request": [900, 1200, 1000]})
     assert printed.splitlines()[-1].split()[-4:] == ["1000", "900", "1200", "30%"]
-    *_, row = table({"service": service_figures(printed)})
+    *_, row = table({"service": parse_service_results(printed)})
     assert row.endswith("printed no figure for ECDSA |")
 
 
 def test_a_service_that_printed_something_else_is_a_row() -> None:
-    *_, row = table({"service": service_figures("ecdsa, 50 a request 2000 900, p95 990")})
+    *_, row = table({"service": parse_service_results("ecdsa, 50 a request 2000 900, p95 990")})
     assert row.endswith("not measured: sign_throughput printed no figure for ECDSA |")

@@ -5,8 +5,8 @@ from django.db import connection
 
 from benchmarks.seeding import seed, seed_signs
 from quorate.webhooks.models import OutboxEvent
-from tests.tss.simulation import Site
-from tests.tss.test_signing import signing
+from tests.tss.simulation import SimulatedCoordinator
+from tests.tss.test_signing import sign_params
 from tests.vaults.conftest import Tenant
 from tss import jobs, retention
 from tss.models import OPEN_STATES, Message, TssRequest
@@ -31,21 +31,21 @@ def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:
 
 @pytest.mark.django_db(transaction=True)
 def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
-    site = Site.with_key()
-    like = site.sign(site.started(**signing()))
+    site = SimulatedCoordinator.with_key()
+    like = site.sign(site.started(**sign_params()))
     indexes, messages = names_of_indexes(), Message.objects.count()
     seed_signs(like=like, requests=365)
     signs = list(TssRequest.objects.filter(type="Sign", target_group=site.group).order_by("pk"))
     assert [(like.created_at - each.created_at).days for each in signs] == list(range(365, -1, -1))
-    assert shape(signs[0]) == shape(signs[-2]) == shape(like)
+    assert related_rows(signs[0]) == related_rows(signs[-2]) == related_rows(like)
     # Those of six days; the seventh is at the limit.
     assert Message.objects.count() - messages == 6 * like.ceremonies.get().messages.count() > 0
-    assert (jobs.count(), retention.prune()["messages"]) == (0, 0)
+    assert (jobs.count_open_jobs(), retention.prune()["messages"]) == (0, 0)
     assert names_of_indexes() == indexes
-    assert site.sign(site.started(**signing())).state == "Succeeded"
+    assert site.sign(site.started(**sign_params())).state == "Succeeded"
 
 
-def shape(request: TssRequest) -> list[object]:
+def related_rows(request: TssRequest) -> list[object]:
     ceremony = request.ceremonies.get()
     return [
         set(request.voters.values_list("node")),

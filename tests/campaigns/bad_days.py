@@ -17,7 +17,7 @@ from client import ApiError
 from quickstart.processes import ROOT
 from tests.campaigns import infrastructure_faults
 from tests.campaigns.kill_matrix import SETTINGS
-from tests.live.stack import Stack, running
+from tests.live.stack import Stack, running_stack
 
 SITE = ("site", "worker", "sweeper")
 HOLDERS = ["alice", "bob", "carol"]
@@ -25,20 +25,20 @@ HOLDERS = ["alice", "bob", "carol"]
 _PATIENCE_S = 180.0
 
 
-def older_dump(stack: Stack) -> str:
+def restore_older_dump(stack: Stack) -> str:
     """Restore the database from a dump that predates a Refresh, a policy change and a new group."""
     vault_id, main = stack.main_key("Treasury", HOLDERS)
     stack.pin_anchor(vault_id, ["dave"])
     stack.shell('pg_dump --format=custom --file quorate.dump "$DATABASE_URL"')
 
-    _succeeds(stack, vault_id, stack.native(vault_id, "Refresh", main))
-    _succeeds(stack, vault_id, stack.native(vault_id, "PolicyChange", main, policy={"erase_grace": 2}))
+    _assert_succeeds(stack, vault_id, stack.native(vault_id, "Refresh", main))
+    _assert_succeeds(stack, vault_id, stack.native(vault_id, "PolicyChange", main, policy={"erase_grace": 2}))
     desk = stack.group(vault_id, ["alice", "dave"], 2, "SigningGroup")
-    _succeeds(stack, vault_id, stack.reshare("KeyGenFromKeyGroup", vault_id, desk, main))
+    _assert_succeeds(stack, vault_id, stack.reshare("KeyGenFromKeyGroup", vault_id, desk, main))
 
     for name in SITE:
         stack.kill(name)
-    stack.shell(_documented("pg_restore"))
+    stack.shell(_documented_commands("pg_restore"))
     assert stack.sql("SELECT count(*) FROM tss_shareset") == [(1,)]
     began = time.monotonic()
     for name in ("worker", "sweeper", "site"):
@@ -48,31 +48,31 @@ def older_dump(stack: Stack) -> str:
     )
     waited = time.monotonic() - began
     assert stack.api.get(f"/vaults/{vault_id}/policy")["policy"]["erase_grace"] == 2
-    _signs(stack, vault_id, desk)
-    _succeeds(stack, vault_id, stack.native(vault_id, "Refresh", main))
+    _assert_signs(stack, vault_id, desk)
+    _assert_succeeds(stack, vault_id, stack.native(vault_id, "Refresh", main))
     assert stack.stored_epoch("bob", main) == 3
     return f"took back 3 requests {waited:.0f} s after the start; then Sign and Refresh succeeded"
 
 
 # Each case with the settings of its stack.
 CASES: dict[str, tuple[dict[str, Any], Callable[[Stack], str]]] = {
-    "older-dump": (SETTINGS, older_dump),
-    "machines": (infrastructure_faults.SETTINGS, infrastructure_faults.play),
+    "older-dump": (SETTINGS, restore_older_dump),
+    "machines": (infrastructure_faults.SETTINGS, infrastructure_faults.run_cases),
 }
 
 
-def _signs(stack: Stack, vault_id: str, group_id: str) -> None:
+def _assert_signs(stack: Stack, vault_id: str, group_id: str) -> None:
     item = {"message": b"pay nobody".hex(), "path": "m/0/7"}
     sign: dict[str, Any] = {"scheme": "ecdsa", "hash": "sha256", "items": [item]}
-    _succeeds(stack, vault_id, stack.native(vault_id, "Sign", group_id, sign=sign))
+    _assert_succeeds(stack, vault_id, stack.native(vault_id, "Sign", group_id, sign=sign))
 
 
-def _succeeds(stack: Stack, vault_id: str, request_id: str) -> None:
+def _assert_succeeds(stack: Stack, vault_id: str, request_id: str) -> None:
     request = stack.finished(vault_id, request_id)
     assert request["status"] == "Success", request["state_reason"]
 
 
-def _documented(first: str) -> str:
+def _documented_commands(first: str) -> str:
     """Return the manual's shell block that contains `first`, without its systemd and settings lines."""
     page = (ROOT / "docs" / "failures.md").read_text()
     [block] = [each for each in re.findall(r"```sh\n(.*?)```", page, re.S) if first in each]
@@ -89,7 +89,7 @@ def main() -> int:
             continue
         with (
             tempfile.TemporaryDirectory(prefix="quorate-bad-day-") as folder,
-            running(Path(folder), **settings) as stack,
+            running_stack(Path(folder), **settings) as stack,
         ):
             try:
                 print(f"{name}: {case(stack)}", flush=True)

@@ -20,18 +20,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from quickstart.processes import ROOT, ProcessDied, Processes
+from quickstart.processes import ROOT, ProcessDied, ProcessSupervisor
 from tests.live.sdk_runner import (
     ENVIRONMENTS,
     NODE,
-    Seen,
+    SdkOutput,
     assert_documented,
     javascript,
     python_sdk,
     root_keys,
     run,
 )
-from tests.live.stack import pause
+from tests.live.stack import poll_interval
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "not run"
 _PATIENCE_S = 300
@@ -40,7 +40,7 @@ _FAILURES = (AssertionError, LookupError, TypeError, ValueError, OSError, subpro
 
 
 @dataclass(frozen=True)
-class Api:
+class ApiUnderTest:
     """An API that SDKs are tested against.
 
     `told` extracts the SDK's settings from quickstart.json. `did` checks the SDK's results and returns a
@@ -48,7 +48,7 @@ class Api:
     """
 
     told: Callable[[dict[str, Any]], dict[str, Any]]
-    did: Callable[[Seen], str]
+    did: Callable[[SdkOutput], str]
 
 
 @dataclass(frozen=True)
@@ -60,12 +60,12 @@ class Client:
     name: str
     version: str
     language: str
-    api: Api
+    api: ApiUnderTest
     environment: Path | None = None
     command: Sequence[str] = ()
 
 
-def _custody(record: dict[str, Any]) -> dict[str, Any]:
+def _custody_settings(record: dict[str, Any]) -> dict[str, Any]:
     lost = record["lost_node"]
     ids = {entry["name"]: entry["tss_node_id"] for entry in record["nodes"]}
     # The running nodes get the names that tests/sdk uses.
@@ -83,7 +83,7 @@ def _custody(record: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _made_a_key(seen: Seen) -> str:
+def _check_key_generation(seen: SdkOutput) -> str:
     assert_documented(seen)
     results = seen.results
     assert results["key_gen_end"]["status"] == "Success", f"the KeyGen ended as {results['key_gen_end']}"
@@ -96,7 +96,7 @@ def _made_a_key(seen: Seen) -> str:
     return "vault, group, KeyGen that nodes approved, lists, typed error"
 
 
-def _refreshed(seen: Seen) -> str:
+def _check_wallet_refresh(seen: SdkOutput) -> str:
     room, backup, error = seen.results["room"], seen.results["backup"], seen.errors["unknown_wallet"]
     assert backup["walletActive"], f"the new shares are not in use: {backup}"
     assert backup["shareSetId"] == room["shareSetId"], f"in use are other shares than {room}"
@@ -104,8 +104,8 @@ def _refreshed(seen: Seen) -> str:
     return "wallet found, its shares refreshed with the user's device, typed error"
 
 
-CUSTODY = Api(_custody, _made_a_key)
-WALLETS = Api(lambda record: record["waas"], _refreshed)
+CUSTODY = ApiUnderTest(_custody_settings, _check_key_generation)
+WALLETS = ApiUnderTest(lambda record: record["waas"], _check_wallet_refresh)
 
 
 def clients() -> list[Client]:
@@ -170,18 +170,18 @@ def try_all(chosen: Sequence[Client], record: dict[str, Any]) -> int:
 @contextmanager
 def demo(folder: Path) -> Iterator[dict[str, Any]]:
     """Run the demo until it is ready, and yield its quickstart.json. Raise ProcessDied if it fails."""
-    processes = Processes(folder)
+    processes = ProcessSupervisor(folder)
     state = folder / "state"
     command = (str(ROOT / "bin" / "quickstart"), "--state", str(state), "--port", "0")
     child = processes.start("demo", command)
     try:
         began = time.monotonic()
-        while not (record := _record(state)).get("done"):
+        while not (record := _read_demo_state(state)).get("done"):
             processes.check()
             waited = time.monotonic() - began
             if waited > _PATIENCE_S:
                 raise ProcessDied(f"not ready in {_PATIENCE_S} s:\n{child.log_tail()}")
-            time.sleep(pause(waited))
+            time.sleep(poll_interval(waited))
         yield record
     finally:
         # The demo has to stop a dozen child processes, and `stop` would not wait that long.
@@ -189,7 +189,7 @@ def demo(folder: Path) -> Iterator[dict[str, Any]]:
         child.process.wait(60)
 
 
-def _record(state: Path) -> dict[str, Any]:
+def _read_demo_state(state: Path) -> dict[str, Any]:
     file = state / "quickstart.json"
     found: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {}
     return found

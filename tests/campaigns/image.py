@@ -41,11 +41,11 @@ _CACHE = Path("/var/lib/containers")
 _CLONE_NEWNET, _SIOCSIFFLAGS, _IFF_UP = 0x40000000, 0x8914, 1
 
 
-class Broken(AssertionError):
+class StepFailed(AssertionError):
     """A step failed. The message ends with the output of its program."""
 
 
-class Workshop:
+class Buildah:
     """A buildah runner with private storage in `folder` and this machine's package sources."""
 
     def __init__(self, folder):
@@ -117,7 +117,7 @@ class Workshop:
     def _run(self, command):
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            raise Broken(self._hidden("\n".join((done.stdout + done.stderr).splitlines()[-25:])))
+            raise StepFailed(self._hidden("\n".join((done.stdout + done.stderr).splitlines()[-25:])))
         return done.stdout
 
     def _hidden(self, text):
@@ -135,7 +135,7 @@ class Workshop:
             search = ("grep", "-rlF", "--", host, ".")
             found = subprocess.run(search, cwd=root, capture_output=True, text=True, check=False).stdout
             if found:
-                raise Broken(f"the image names an archive of this machine:\n{found}")
+                raise StepFailed(f"the image names an archive of this machine:\n{found}")
 
 
 class Containers(Boot):
@@ -187,7 +187,7 @@ class Containers(Boot):
         written = [path for path, entry in entries if entry.st_uid == user and entry.st_mtime > self._began]
         if written:
             names = ", ".join(f"/{path.relative_to(self.root)}" for path in written)
-            raise Broken(f"written beside the volumes: {names}")
+            raise StepFailed(f"written beside the volumes: {names}")
 
 
 def run_options(service, secrets, volumes):
@@ -215,7 +215,7 @@ def timed(say, what):
     say(f"ok  {time.monotonic() - began:6.1f} s  {what}")
 
 
-def leave_the_network():
+def enter_network_namespace():
     """Move this process and its future children into a network namespace that has only loopback."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(_CLONE_NEWNET) != 0:
@@ -226,7 +226,7 @@ def leave_the_network():
 
 def run(base, folder, say):
     """Run every stage. The first failure raises an exception."""
-    workshop = Workshop(folder)
+    workshop = Buildah(folder)
     if base:
         with timed(say, f"base: {base}"):
             base = workshop.call("pull", "--quiet", base).strip()
@@ -235,7 +235,7 @@ def run(base, folder, say):
             base = workshop.debian()
     with timed(say, f"build: docker/Dockerfile, {IMAGE}"):
         workshop.build(base)
-    leave_the_network()
+    enter_network_namespace()
     with provide_postgres(port=5432) as postgres:
         containers = Containers(workshop, say)
         try:
@@ -251,7 +251,7 @@ def run(base, folder, say):
             containers.processes.stop()
 
 
-def confine(folder, arguments):
+def run_in_namespaces(folder, arguments):
     """Run the stages in new PID and mount namespaces, so that the kernel cleans up however they end."""
     own = ("unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child")
     itself = (sys.executable, "-m", "tests.campaigns.image", "--inside", str(folder), *arguments)
@@ -271,7 +271,7 @@ def confine(folder, arguments):
             time.sleep(0.1)
 
 
-def inside(folder, base):
+def run_stages(folder, base):
     """Run the stages and return the command's exit status."""
     os.environ["TMPDIR"] = tempfile.tempdir = str(folder)
     began = time.monotonic()
@@ -301,7 +301,7 @@ def main():
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.inside:
-        return inside(options.inside, options.base)
+        return run_stages(options.inside, options.base)
     if os.geteuid() != 0:
         parser.error("root is needed: debootstrap and buildah change into the folders that they fill")
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
@@ -311,7 +311,7 @@ def main():
         folder = Path(tempfile.mkdtemp(prefix="quorate-image-"))
         # Postgres and the containers have users of their own.
         folder.chmod(0o711)
-        return confine(folder, sys.argv[1:])
+        return run_in_namespaces(folder, sys.argv[1:])
     except ServiceError as error:
         print(f"bin/image: {error}", file=sys.stderr)
         return 2

@@ -30,7 +30,7 @@ SETTINGS: dict[str, Any] = {
 _SETTLE_S = 4.0
 
 
-class _Machines:
+class _FaultCases:
     """The cases, run on a live stack that has one key."""
 
     def __init__(self, stack: Stack) -> None:
@@ -71,7 +71,7 @@ class _Machines:
 
     def redis_is_set_back(self) -> str:
         """Set the Redis clock back. No client may have to wait ten minutes for its rate limit."""
-        with set_by(REDIS, -600):
+        with clock_offset(REDIS, -600):
             self._refreshes()
             self._is_well()
         self._refreshes()
@@ -94,7 +94,7 @@ class _Machines:
 
     def web_is_far_off(self) -> str:
         """Skew the web clock. Nodes must report the clock, and continue once it is correct again."""
-        with set_by(WEB, 900):
+        with clock_offset(WEB, 900):
             node = self._stack.processes.children[f"node-{HELD}"]
             self._stack.wait_for(lambda: "far from this clock" in node.log_tail(), "a node to say why")
             assert self.ready()[1]["clock"] == "off"
@@ -111,7 +111,7 @@ class _Machines:
         self._stack.wait_for(lambda: self.ready()[0] == 200, "every check to be ok")
 
     def _with_sweeps(self, clock: Clock, seconds: int) -> str:
-        with set_by(clock, seconds):
+        with clock_offset(clock, seconds):
             # Wait until the clock change has taken effect, then drop the heartbeats from before it.
             time.sleep(_SETTLE_S)
             self._stack.flush_redis()
@@ -131,19 +131,19 @@ class _Machines:
         )
 
 
-CASES: tuple[Callable[[_Machines], str], ...] = (
-    _Machines.postgres_starts_anew,
-    _Machines.redis_is_full,
-    _Machines.beat_is_ahead,
-    _Machines.beat_is_behind,
-    _Machines.redis_is_set_back,
-    _Machines.database_is_set_during_a_ceremony,
-    _Machines.web_is_far_off,
+CASES: tuple[Callable[[_FaultCases], str], ...] = (
+    _FaultCases.postgres_starts_anew,
+    _FaultCases.redis_is_full,
+    _FaultCases.beat_is_ahead,
+    _FaultCases.beat_is_behind,
+    _FaultCases.redis_is_set_back,
+    _FaultCases.database_is_set_during_a_ceremony,
+    _FaultCases.web_is_far_off,
 )
 
 
 @contextmanager
-def set_by(clock: Clock, seconds: int) -> Iterator[None]:
+def clock_offset(clock: Clock, seconds: int) -> Iterator[None]:
     """Offset the clock for the duration of the block."""
     clock.set(seconds)
     try:
@@ -153,9 +153,9 @@ def set_by(clock: Clock, seconds: int) -> Iterator[None]:
         time.sleep(_SETTLE_S)
 
 
-def play(stack: Stack) -> str:
+def run_cases(stack: Stack) -> str:
     """Run all cases on a stack with `SETTINGS` and print each result. Raise AssertionError if any fails."""
-    machines, broken = _Machines(stack), 0
+    machines, broken = _FaultCases(stack), 0
     for case in CASES:
         began = time.monotonic()
         try:

@@ -21,7 +21,7 @@ from typing import Any
 
 from client import ApiError
 from tests.live.recording_proxy import carries_decision, carries_round
-from tests.live.stack import Stack, running
+from tests.live.stack import Stack, running_stack
 
 MAIN, RECOVERERS, LOST, SPARE = ["alice", "bob", "carol"], ["service", "carol", "erin"], "bob", "dave"
 NEW_MAIN = ["alice", SPARE, "carol"]
@@ -59,7 +59,7 @@ class Cell:
 
 
 @dataclass(frozen=True)
-class Outcome:
+class CellOutcome:
     """The result of a cell. `epoch` is the usable epoch, "new" or "old", and `state` is the request's final
     state.
     """
@@ -82,7 +82,7 @@ class KillMatrix:
         self._refreshed: tuple[str, str] | None = None
         self._made = 0
 
-    def run(self, cell: Cell) -> Outcome:
+    def run(self, cell: Cell) -> CellOutcome:
         """Run one cell. Raise CellFailed if a check fails."""
         vault_id, group_id = self._prepare(cell)
         before, keys = self._epoch(vault_id, group_id), self._keys(vault_id)
@@ -167,7 +167,7 @@ class KillMatrix:
 
     def _judge(
         self, cell: Cell, request: dict[str, Any], vault_id: str, group_id: str, before: int, keys: set[str]
-    ) -> Outcome:
+    ) -> CellOutcome:
         after = self._epoch(vault_id, group_id)
         require(cell, after in (before, before + 1), f"epoch {after} after {before}")
         require(
@@ -182,7 +182,7 @@ class KillMatrix:
             require(cell, again["status"] == "Success", f"the shares do not work: {again['state_reason']}")
             self._members_agree(cell, vault_id, group_id)
         require(cell, self._keys(vault_id) == keys, "the root keys have changed")
-        return Outcome("new" if after > before else "old", request["state"])
+        return CellOutcome("new" if after > before else "old", request["state"])
 
     def _members_agree(self, cell: Cell, vault_id: str, group_id: str) -> None:
         """Wait until every member has the coordinator's epoch in its own store."""
@@ -214,7 +214,7 @@ def process_of(victim: str) -> str:
     return victim if victim in SERVERS else f"node-{victim}"
 
 
-def table(outcomes: dict[Cell, Outcome | Exception]) -> str:
+def format_table(outcomes: dict[Cell, CellOutcome | Exception]) -> str:
     """Format the matrix with a block per request type, a row per victim and a column per phase."""
     lines = []
     for type in VICTIMS:
@@ -222,23 +222,24 @@ def table(outcomes: dict[Cell, Outcome | Exception]) -> str:
         for victim in VICTIMS[type]:
             row = [outcomes.get(Cell(type, victim, phase)) for phase in PHASES]
             words = (
-                "-" if each is None else each.epoch if isinstance(each, Outcome) else "BROKEN" for each in row
+                "-" if each is None else each.epoch if isinstance(each, CellOutcome) else "BROKEN"
+                for each in row
             )
             lines += [f"  {victim:<10}" + "".join(f"{word:>11}" for word in words)]
         lines += [""]
     return "\n".join(lines)
 
 
-def campaign(cells: list[Cell], say: Callable[[str], None]) -> dict[Cell, Outcome | Exception]:
+def campaign(cells: list[Cell], say: Callable[[str], None]) -> dict[Cell, CellOutcome | Exception]:
     """Run the cells in sequence. After a failure a new stack is started, so that other cells are
     unaffected.
     """
-    outcomes: dict[Cell, Outcome | Exception] = {}
+    outcomes: dict[Cell, CellOutcome | Exception] = {}
     waiting = list(cells)
     while waiting:
         with (
             tempfile.TemporaryDirectory(prefix="quorate-kill-") as folder,
-            running(Path(folder), **SETTINGS) as stack,
+            running_stack(Path(folder), **SETTINGS) as stack,
         ):
             matrix = KillMatrix(stack)
             while waiting:
@@ -263,9 +264,9 @@ def main() -> int:
     cells = [cell for cell in all_cells() if options.only in str(cell)]
     began = time.monotonic()
     outcomes = campaign(cells, lambda line: print(line, flush=True))
-    broken = [cell for cell, outcome in outcomes.items() if not isinstance(outcome, Outcome)]
+    broken = [cell for cell, outcome in outcomes.items() if not isinstance(outcome, CellOutcome)]
     if outcomes:
-        print(f"\n{table(outcomes)}")
+        print(f"\n{format_table(outcomes)}")
         print("new, old: the epoch that is usable afterwards. BROKEN: neither, or another promise.")
     from tests.campaigns import kill_signing  # imported here because it imports this module
 

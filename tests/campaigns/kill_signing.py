@@ -20,7 +20,7 @@ from typing import Any
 from benchmarks.sign_throughput import hash_of, verify
 from client import ApiError, Unreachable
 from tests.campaigns.kill_matrix import MAIN, SERVERS, SETTINGS, process_of
-from tests.live.stack import Stack, running
+from tests.live.stack import Stack, running_stack
 
 VICTIMS = ("web", *SERVERS, *MAIN)
 _CALLERS, _BEFORE_S, _AWAY_S, _AFTER_S = 4, 2.0, 2.0, 2.0
@@ -32,7 +32,7 @@ _TWICE = """SELECT request_id FROM tss_ceremony WHERE state = 'succeeded' AND NO
 _ASKED = "SELECT count(*) FROM tss_tssrequest WHERE intent LIKE %s"
 
 
-class Callers:
+class SigningClients:
     """API clients that request one signature after another. `asked` maps each message to its scheme."""
 
     def __init__(self, stack: Stack, vault_id: str, name: str) -> None:
@@ -73,7 +73,7 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
     """Kill the victim under load, and return a summary of the requests. Raise AssertionError if a check
     fails.
     """
-    callers = Callers(stack, vault_id, f"{victim} {time.time_ns()}")
+    callers = SigningClients(stack, vault_id, f"{victim} {time.time_ns()}")
     try:
         time.sleep(_BEFORE_S)
         _kill(stack, victim)
@@ -99,7 +99,7 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
     return f"{signed} of {len(callers.answered)} signed, the others failed with a reason"
 
 
-def _is_signed(stack: Stack, request_id: str, callers: Callers) -> bool:
+def _is_signed(stack: Stack, request_id: str, callers: SigningClients) -> bool:
     request: dict[str, Any] = stack.api.get(f"/requests/{request_id}")
     if request["state"] != "Succeeded":
         assert request["state_reason"], f"{request_id} is {request['state']} and does not say why"
@@ -144,7 +144,7 @@ def campaign(victims: tuple[str, ...], say: Callable[[str], None]) -> int:
     settings = SETTINGS | {"proxied": False, "web_processes": 2, "API_RATE": "100000", "API_BURST": "100000"}
     with (
         tempfile.TemporaryDirectory(prefix="quorate-kill-") as folder,
-        running(Path(folder), **settings) as stack,
+        running_stack(Path(folder), **settings) as stack,
     ):
         vault_id, _ = stack.main_key("Signing", MAIN)
         for victim in victims:

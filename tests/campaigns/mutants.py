@@ -34,7 +34,7 @@ from pathlib import Path
 
 from bin._bootstrap import CACHE, ROOT
 from tests.campaigns.mutation_plugin import Record, cover_of
-from tests.campaigns.settled import entries_for, may_survive, settle, stands_for
+from tests.campaigns.settled import entries_for, entry_matches, may_survive, save_settled_results
 from tests.services import ServiceError, provide_postgres, provide_redis
 
 _TARGETS = tomllib.loads(Path(__file__).with_name("mutation_targets.toml").read_text())
@@ -77,12 +77,12 @@ def main(arguments: list[str]) -> int:
     modules = options.modules or list(MODULES)
     if not options.list:
         if not os.environ.get(_INSIDE):
-            return _enter(arguments)
+            return _rerun_in_namespaces(arguments)
         try:
             raise_loopback()
             choice = [f"--only={options.only}", "-k", options.k, *["--quick"] * options.quick]
             failing = _try_all(modules, time.time() + 60 * options.minutes, choice)
-        except (ServiceError, Exposed) as error:
+        except (ServiceError, NetworkNotIsolated) as error:
             print(f"bin/mutants: {error}", file=sys.stderr)
             return 2
         if failing:
@@ -91,11 +91,11 @@ def main(arguments: list[str]) -> int:
     return _report(modules)
 
 
-class Exposed(Exception):
+class NetworkNotIsolated(Exception):
     """The process could reach another machine."""
 
 
-def _enter(arguments: list[str]) -> int:
+def _rerun_in_namespaces(arguments: list[str]) -> int:
     """Run the same command in a network namespace, and in a mount namespace where modules can be replaced."""
     rights = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
     command = [
@@ -112,7 +112,7 @@ def _enter(arguments: list[str]) -> int:
 
 
 def raise_loopback() -> None:
-    """Bring up the loopback interface. Raise `Exposed` if another interface is up."""
+    """Bring up the loopback interface. Raise `NetworkNotIsolated` if another interface is up."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
 
         def flags(name: str, request: int = _GET_FLAGS, value: int = 0) -> int:
@@ -121,7 +121,7 @@ def raise_loopback() -> None:
 
         others = [name for _, name in socket.if_nameindex() if name != "lo" and flags(name) & _UP]
         if others:
-            raise Exposed(
+            raise NetworkNotIsolated(
                 f"{', '.join(others)} leads to other machines: tests of broken checks do not run here"
             )
         flags("lo", _SET_FLAGS, flags("lo") | _UP)
@@ -140,17 +140,17 @@ def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
         for held, tests in HELD:
             chosen = [each for each in held if each in modules]
             if chosen and time.time() < until:
-                with _covered(chosen) as covers:
+                with _bind_mounted_copies(chosen) as covers:
                     if not _try(chosen, tests, env, covers, [f"--until={until}", *choice]):
                         failing += chosen
                 for each in chosen:
                     record = Record(each, _RECORDS)
-                    settle(each, record.functions, record.results)
+                    save_settled_results(each, record.functions, record.results)
     return failing
 
 
 @contextlib.contextmanager
-def _covered(modules: list[str]) -> Iterator[Path]:
+def _bind_mounted_copies(modules: list[str]) -> Iterator[Path]:
     """Yield a folder with copies of the modules, which are bind-mounted over the originals in this
     namespace.
     """
@@ -196,7 +196,7 @@ def _report(modules: list[str]) -> int:
         stale = [
             each
             for each in entries_for(module)
-            if stands_for(each, *record.results) and not stands_for(each, *survivors)
+            if entry_matches(each, *record.results) and not entry_matches(each, *survivors)
         ]
         news += [f"{module}: caught by now, take it off the list: {entry}" for entry in stale]
     _, untried, _, _, unexplained = sums = tuple(map(sum, zip(*rows, strict=True)))

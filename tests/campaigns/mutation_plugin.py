@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from bin._bootstrap import ROOT
-from tests.campaigns.settled import may_survive, settled
+from tests.campaigns.settled import load_settled_results, may_survive
 
 if TYPE_CHECKING:
     from tests.campaigns.mutations import Mutant
@@ -64,7 +64,7 @@ class Record:
             self._file.write_text("".join(f"{json.dumps(each)}\n" for each in (head, *tried)))
         self.functions: dict[str, str] = head["functions"]
         here = {change for change, *_ in tried}
-        elsewhere = settled(module, self.functions)
+        elsewhere = load_settled_results(module, self.functions)
         # A caught mutant stays caught when tests are added.
         self.results: dict[str, str] = {each: elsewhere[each] for each in elsewhere if each not in here} | {
             change: caught_by
@@ -123,7 +123,7 @@ class Module:
         self.answers: list[Any] = []
         with contextlib.suppress(ImportError, TypeError):  # it may be a program that tests only start
             importlib.import_module(self.place)
-        self.cover, self.functions = cover_of(name, options.covers), Functions(ROOT / name)
+        self.cover, self.functions = cover_of(name, options.covers), PatchableFunctions(ROOT / name)
         self.record = Record(name, options.records, tests, quick=options.quick)
         self.may_survive = may_survive(name, self.record.functions)
         known = () if options.only else self.record.results
@@ -162,7 +162,7 @@ class Module:
 
 
 @dataclass(eq=False)
-class Reached:
+class CoveredTest:
     """The coverage of one test: the statements that it reached, and where exceptions left functions.
 
     `passes` records whether the test was seen to pass in a fork.
@@ -203,14 +203,14 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
                 able = list(reached)  # it runs in processes that tests start, or not at all
             # A test that caught the previous mutant, or many others, is likely to catch this mutant too.
             able.sort(key=lambda each: (each.name != caught_by, each.seconds / (1 + catches[each.name])))
-            first = _unlike(able, module, mutant.line)
+            first = _with_distinct_paths(able, module, mutant.line)
             # A mutant that may survive is not worth running all the other tests.
             few = options.quick or mutant.change in module.may_survive
             able = first if few else sorted(able, key=lambda each: each not in first)
             print(f"\n{module.name}:{mutant.line} {mutant.change}", flush=True)
             try:
                 caught_by = _caught_by(session, able, module, mutant)
-            except Doubt as doubt:
+            except Inconclusive as doubt:
                 print(f"    not tried: {doubt}", flush=True)
                 continue
             catches[caught_by] += 1
@@ -220,61 +220,62 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
     return True
 
 
-class Doubt(Exception):
+class Inconclusive(Exception):
     """A test failed, but possibly not because of the mutation."""
 
 
-def _caught_by(session: pytest.Session, able: list[Reached], module: Module, mutant: "Mutant") -> str:
-    """Return the test that detects the mutant, or "" if none does. Raise `Doubt` if the result is unclear.
+def _caught_by(session: pytest.Session, able: list[CoveredTest], module: Module, mutant: "Mutant") -> str:
+    """Return the test that detects the mutant, or "" if none does. Raise `Inconclusive` if the result is
+    unclear.
 
     The test must pass on the original module, or something else made it fail. A test that failed late must
     fail a second time, because it may have timed out on a busy machine.
     """
     began = time.monotonic()
-    failed = _in_a_fork(session, able, module, mutant)
+    failed = _run_in_fork(session, able, module, mutant)
     if failed is None:
         return ""
     usual = sum(each.seconds for each in able[: able.index(failed) + 1])
     late = time.monotonic() - began > 3 + 3 * usual
-    if not failed.passes and _in_a_fork(session, [failed], module, None):
-        raise Doubt(f"{failed.name} fails without this change too")
+    if not failed.passes and _run_in_fork(session, [failed], module, None):
+        raise Inconclusive(f"{failed.name} fails without this change too")
     failed.passes = True
-    if late and not _in_a_fork(session, [failed], module, mutant):
-        raise Doubt(f"{failed.name} failed late, and then passed")
+    if late and not _run_in_fork(session, [failed], module, mutant):
+        raise Inconclusive(f"{failed.name} failed late, and then passed")
     return failed.name
 
 
-def _first_run(session: pytest.Session, modules: list[Module]) -> list[Reached]:
+def _first_run(session: pytest.Session, modules: list[Module]) -> list[CoveredTest]:
     """Run all tests on the original code, and return the coverage of each."""
     now: set[tuple[str, int]] = set()
     setattr(builtins, _PROBE, now.add)
     reached = []
     for module in modules:
         module.functions.become(_with_probes(module))
-    for item, following in _in_turn(session, session.items):
+    for item, following in _with_next_item(session, session.items):
         now.clear()
         began = time.monotonic()
         item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
-        reached.append(Reached(item, time.monotonic() - began, frozenset(now)))
-    _forget(modules, now)
+        reached.append(CoveredTest(item, time.monotonic() - began, frozenset(now)))
+    _clear_caches(modules, now)
     for module in modules:
         module.functions.become(module.source)
-    _settle()
+    _prepare_for_fork()
     return reached
 
 
-def _unlike(able: list[Reached], module: Module, line: int) -> list[Reached]:
+def _with_distinct_paths(able: list[CoveredTest], module: Module, line: int) -> list[CoveredTest]:
     """Return the first test for each distinct path through the function that contains this line."""
     function = module.function_at(line)
     places = {(module.name, each) for each in function}
-    first: dict[frozenset[tuple[str, int]], Reached] = {}
+    first: dict[frozenset[tuple[str, int]], CoveredTest] = {}
     for each in able:
-        left = {place for place in each.places if place[0] == _left(module.name, function.start)}
+        left = {place for place in each.places if place[0] == _exit_marker(module.name, function.start)}
         first.setdefault((each.places & places) | left, each)
     return list(first.values())
 
 
-def _forget(modules: list[Module], now: set[tuple[str, int]]) -> None:
+def _clear_caches(modules: list[Module], now: set[tuple[str, int]]) -> None:
     """Clear all function caches.
 
     The caches of a module that is mutated alone stay, and so do cached fixtures that are built without the
@@ -307,7 +308,7 @@ def _place(function: Any) -> str:
     return getattr(function, "__module__", None) or ""
 
 
-def _settle() -> None:
+def _prepare_for_fork() -> None:
     """Close the connections and stop the threads that a forked process could not use."""
     from asgiref.sync import SyncToAsync
     from django.db import connections
@@ -327,9 +328,9 @@ def _settle() -> None:
     gc.freeze()
 
 
-def _in_a_fork(
-    session: pytest.Session, tests: list[Reached], module: Module, mutant: "Mutant | None"
-) -> Reached | None:
+def _run_in_fork(
+    session: pytest.Session, tests: list[CoveredTest], module: Module, mutant: "Mutant | None"
+) -> CoveredTest | None:
     """Run the tests in a fork, and return the first that fails or hangs. A `mutant` of None runs the
     original.
     """
@@ -350,7 +351,7 @@ def _in_a_fork(
             if mutant:
                 module.functions.become(code)
                 module.forget(mutant.line)
-            for item, following in _in_turn(session, [each.item for each in tests]):
+            for item, following in _with_next_item(session, [each.item for each in tests]):
                 os.write(writable, b".")
                 item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
                 if session.testsfailed:
@@ -369,7 +370,7 @@ def _in_a_fork(
     _kill_group(child)
     module.cover.write_text(module.source)
     if not said:
-        raise Doubt("the functions do not take the changed code")
+        raise Inconclusive("the functions do not take the changed code")
     return None if said.endswith(b"!") else tests[len(said) - 1]
 
 
@@ -380,7 +381,7 @@ def _kill_group(leader: int) -> None:
         return
 
 
-def _in_turn(session: pytest.Session, items: list[pytest.Item]) -> Iterator[tuple[pytest.Item, Any]]:
+def _with_next_item(session: pytest.Session, items: list[pytest.Item]) -> Iterator[tuple[pytest.Item, Any]]:
     """Pair each test with the next. The last is paired with the session, so that session fixtures stay."""
     return zip(items, [*items[1:], session], strict=True)
 
@@ -400,7 +401,9 @@ def _with_probes(module: Module) -> str:
             if isinstance(node, ast.FunctionDef):
                 # Record exceptions too, because they can leave the function at any line, also from its
                 # callees.
-                left = f"{_PROBE}(({_left(module.name, node.lineno)!r}, error.__traceback__.tb_lineno))"
+                left = (
+                    f"{_PROBE}(({_exit_marker(module.name, node.lineno)!r}, error.__traceback__.tb_lineno))"
+                )
                 told = ast.parse(f"try: pass\nexcept BaseException as error:\n {left}\n raise").body[0]
                 assert isinstance(told, ast.Try)
                 told.body, node.body = node.body, [told]
@@ -412,12 +415,12 @@ def _with_probes(module: Module) -> str:
     return ast.unparse(ast.fix_missing_locations(Insert().visit(ast.parse(module.source))))
 
 
-def _left(module: str, function: int) -> str:
+def _exit_marker(module: str, function: int) -> str:
     """Return the marker that replaces the module name in probes for exceptions that leave this function."""
     return f"{module}:{function}"
 
 
-class Functions:
+class PatchableFunctions:
     """All live function objects of a module, whose code can be replaced in place."""
 
     def __init__(self, file: Path) -> None:

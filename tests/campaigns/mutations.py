@@ -54,7 +54,7 @@ def condition_always(node: NodeOrLeaf) -> Iterator[Change]:
     and b` is skipped, because dropping an operand covers it.
     """
     for condition, guarded in _conditions(node):
-        if node.type != "while_stmt" and condition.type != "and_test" and not _refuses(guarded):
+        if node.type != "while_stmt" and condition.type != "and_test" and not _ends_with_raise(guarded):
             yield Change(condition, condition, "True")
 
 
@@ -82,9 +82,9 @@ def filter_dropped(node: NodeOrLeaf) -> Iterator[Change]:
         yield from _dropped(node, _is_named)
 
 
-def answer_fixed(node: NodeOrLeaf) -> Iterator[Change]:
+def constant_return(node: NodeOrLeaf) -> Iterator[Change]:
     """Make a function that returns a boolean always return True, or always False."""
-    if node.type == "return_stmt" and _is_verdict(node.children[1]):
+    if node.type == "return_stmt" and _is_boolean(node.children[1]):
         yield Change(node.children[1], node.children[1], "True")
         yield Change(node.children[1], node.children[1], "False")
 
@@ -112,7 +112,7 @@ OWN: tuple[Callable[[NodeOrLeaf], Iterator[Change]], ...] = (
     condition_always,
     part_dropped,
     filter_dropped,
-    answer_fixed,
+    constant_return,
     call_removed,
     raise_removed,
 )
@@ -151,7 +151,7 @@ def mutants(code: str) -> list[Mutant]:
             seen_at = _statements(seen_in)[0].start_pos[0] if seen_in else line
             change = _describe(code, mutated, function)
             found[mutated] = Mutant(change, line, seen_at, mutated, _text_around(node))
-    return _told_apart(sorted(found.values(), key=lambda each: each.line))
+    return _number_duplicates(sorted(found.values(), key=lambda each: each.line))
 
 
 Nodes = list[tuple[NodeOrLeaf, str]]
@@ -225,7 +225,7 @@ def _statements(block: NodeOrLeaf) -> list[NodeOrLeaf]:
     return [each for each in block.children if each.type != "newline"] if block.type == "suite" else [block]
 
 
-def _refuses(block: NodeOrLeaf | None) -> bool:
+def _ends_with_raise(block: NodeOrLeaf | None) -> bool:
     """Return whether the block ends with `raise`."""
     if block is None:
         return False
@@ -241,7 +241,7 @@ def _is_call(node: NodeOrLeaf) -> bool:
     return node.type == "atom_expr" and getattr(node.children[-1].children[0], "value", "") == "("
 
 
-def _is_verdict(node: NodeOrLeaf) -> bool:
+def _is_boolean(node: NodeOrLeaf) -> bool:
     asks = _is_call(node) and getattr(node.children[0], "value", "") in ("all", "any")
     return asks or node.type in ("comparison", "not_test")
 
@@ -304,7 +304,7 @@ def _describe(code: str, mutated: str, function: str) -> str:
     return f"{function}: {' -> '.join(changed)}".replace("( ", "(").replace(" )", ")").replace(" :", ":")
 
 
-def _told_apart(found: list[Mutant]) -> list[Mutant]:
+def _number_duplicates(found: list[Mutant]) -> list[Mutant]:
     """Append a number to mutants that have the same description."""
     seen: dict[str, int] = {}
     apart = []

@@ -22,8 +22,8 @@ import urllib3
 
 from benchmarks.sign_throughput import hash_of, verify
 from product import VERSION
-from quickstart.processes import ROOT, Processes
-from quickstart.wallets import USER, User
+from quickstart.processes import ROOT, ProcessSupervisor
+from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
 
 RELEASES = {
@@ -50,7 +50,7 @@ action = "ask"
 """
 
 
-class Missing(Exception):
+class ReleaseUnavailable(Exception):
     """A release cannot be checked out or installed. The message says how to fix that."""
 
 
@@ -102,17 +102,17 @@ class Program:
 TODAY = Program(VERSION, ROOT)
 
 
-def documented_way_back(version: str) -> list[tuple[str, str]]:
+def documented_downgrade_steps(version: str) -> list[tuple[str, str]]:
     """Return the (app, target) of each `migrate` command that docs/upgrading.md lists for this release."""
     guide = (ROOT / "docs" / "upgrading.md").read_text()
     commands = guide.partition(f"# to {version}\n")[2].partition("```")[0]
     return re.findall(r"^quorate manage migrate (\w+) (\w+)$", commands, re.MULTILINE)
 
 
-def released(version: str) -> Program:
+def checkout_release(version: str) -> Program:
     """Return a released version, unpacked below .cache/, with an environment built from its own lock files.
 
-    Raise `Missing` if the git history does not contain the release.
+    Raise `ReleaseUnavailable` if the git history does not contain the release.
     """
     commit = RELEASES[version]
     folder = ROOT / ".cache" / "released" / commit[:7]
@@ -126,7 +126,7 @@ def released(version: str) -> Program:
                 check=False,
             )
             if archive.returncode != 0:
-                raise Missing(
+                raise ReleaseUnavailable(
                     f"the released commit {commit[:7]} is not in this clone ({archive.stderr.strip()}): "
                     "git fetch --unshallow gets it"
                 )
@@ -137,7 +137,7 @@ def released(version: str) -> Program:
     make = f'. bin/_common.sh && bootstrap "$PWD" {lock}'
     made = subprocess.run(("sh", "-c", make), cwd=folder, check=False)
     if made.returncode != 0:
-        raise Missing(f"the environment of {version} could not be made: see above")
+        raise ReleaseUnavailable(f"the environment of {version} could not be made: see above")
     return Program(version, folder)
 
 
@@ -154,7 +154,7 @@ class Installation:
             probe.bind(("127.0.0.1", 0))
             self.port = int(probe.getsockname()[1])
         self.url = f"http://127.0.0.1:{self.port}"
-        self.processes = Processes(folder / "logs")
+        self.processes = ProcessSupervisor(folder / "logs")
         self._embedded = environment is None
         self._environment = dict(environment or {"DJANGO_SETTINGS_MODULE": "config.settings.embedded"}) | {
             "QUORATE_STATE": str(folder / "site"),
@@ -209,7 +209,7 @@ class Installation:
 
     def take_migrations_back(self, before: Program, now: Program) -> None:
         """Run the commands of docs/upgrading.md for the way back to `before`, and check the result."""
-        for app, target in documented_way_back(before.version):
+        for app, target in documented_downgrade_steps(before.version):
             now.run("manage.py", "migrate", app, target, environment=self._environment)
         applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
         assert applied == before.migrations(), sorted(applied ^ before.migrations())
@@ -266,8 +266,8 @@ class Installation:
         """Sign a message with a wallet. `device` is the version that runs on the user's device."""
         environment_id, message = wallet["environment_id"], f"by a device of {device.version}"
         token = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)["token"]
-        user = User(f"{self.url}/api/v0", environment_id, token, self.folder / "device")
-        room = user.call(f"{wallet['wallet_id']}/signMessage", {"message": message})
+        user = DemoWalletUser(f"{self.url}/api/v0", environment_id, token, self.folder / "device")
+        room = user.request(f"{wallet['wallet_id']}/signMessage", {"message": message})
         where = ("--state", str(user.device), "--key-file", f"{user.device}.key", "--relay", self.url)
         party = ("-m", "signers", "wallet-party", *where, "--room", room["roomId"], "--message", message)
         made = json.loads(device.run(*party))
@@ -375,7 +375,7 @@ class Installation:
 
 
 @contextmanager
-def on_postgres(folder: Path) -> Iterator[Installation]:
+def production_installation(folder: Path) -> Iterator[Installation]:
     """Yield an installation like production: with Postgres, Redis, a Celery worker and beat."""
     with provide_postgres() as postgres, provide_redis() as redis:
         environment = {

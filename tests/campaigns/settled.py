@@ -19,22 +19,22 @@ SETTLED = Path(__file__).with_name("settled.json")
 
 def entries_for(module: str) -> list[str]:
     """Return the entries that survivors.toml lists for this module, without the global entries."""
-    return [entry for reason in _listed().get(module, {}).values() for entry in reason]
+    return [entry for reason in _read_survivors().get(module, {}).values() for entry in reason]
 
 
 def may_survive(module: str, changes: Iterable[str]) -> set[str]:
     """Return the changes that have a reason in survivors.toml."""
-    entries = entries_for(module) + [entry for reason in _listed()["*"].values() for entry in reason]
-    return {each for each in changes if any(stands_for(entry, each) for entry in entries)}
+    entries = entries_for(module) + [entry for reason in _read_survivors()["*"].values() for entry in reason]
+    return {each for each in changes if any(entry_matches(entry, each) for entry in entries)}
 
 
-def stands_for(entry: str, *changes: str) -> bool:
+def entry_matches(entry: str, *changes: str) -> bool:
     """Return whether an entry of survivors.toml matches any of these changes."""
     pattern = re.compile(".*".join(map(re.escape, entry.split("..."))))
     return any(map(pattern.fullmatch, changes))
 
 
-def settled(module: str, functions: Mapping[str, str]) -> dict[str, str]:
+def load_settled_results(module: str, functions: Mapping[str, str]) -> dict[str, str]:
     """Return the results of mutants that were tried earlier. The argument and the result have the form used
     in `Record`.
     """
@@ -47,7 +47,7 @@ def settled(module: str, functions: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def settle(module: str, functions: Mapping[str, str], results: Mapping[str, str]) -> None:
+def save_settled_results(module: str, functions: Mapping[str, str], results: Mapping[str, str]) -> None:
     """Write the digests of the module's fully tried functions to settled.json."""
     digests = [
         digest
@@ -73,7 +73,7 @@ def _by_function(module: str, functions: Mapping[str, str]) -> Iterator[tuple[st
         yield hashlib.sha256(text.encode()).hexdigest()[:10], changes
 
 
-def _listed() -> dict[str, dict[str, list[str]]]:
+def _read_survivors() -> dict[str, dict[str, list[str]]]:
     return tomllib.loads(SURVIVORS.read_text())
 
 

@@ -13,10 +13,10 @@ import pytest
 from bin._bootstrap import ROOT
 from tests.campaigns import mutants as campaign
 from tests.campaigns import settled
-from tests.campaigns.mutants import HELD, MODULES, Exposed, raise_loopback
+from tests.campaigns.mutants import HELD, MODULES, NetworkNotIsolated, raise_loopback
 from tests.campaigns.mutation_plugin import Record
 from tests.campaigns.mutations import mutants
-from tests.campaigns.settled import SURVIVORS, stands_for
+from tests.campaigns.settled import SURVIVORS, entry_matches
 
 DOOR = """
 def door(youngest):
@@ -138,26 +138,28 @@ def test_what_is_settled_holds_for_the_same_function_and_reasons(
 
     give_reasons("lock: ...")
     functions = {"open: a -> b": "1", "open: c -> d": "1", "lock: a -> b": "2", "shut: a -> b": "3"}
-    settled.settle("door.py", functions, {"open: a -> b": "a test", "lock: a -> b": "", "shut: a -> b": ""})
-    assert settled.settled("door.py", functions) == {"lock: a -> b": ""}
+    settled.save_settled_results(
+        "door.py", functions, {"open: a -> b": "a test", "lock: a -> b": "", "shut: a -> b": ""}
+    )
+    assert settled.load_settled_results("door.py", functions) == {"lock: a -> b": ""}
     results = dict.fromkeys(functions, "a test") | {"lock: a -> b": ""}
-    settled.settle("door.py", functions, results)
-    known = settled.settled("door.py", functions)
+    settled.save_settled_results("door.py", functions, results)
+    known = settled.load_settled_results("door.py", functions)
     assert {change for change, caught_by in known.items() if caught_by} == functions.keys() - {"lock: a -> b"}
     assert known.keys() == functions.keys()
     # Another text, one more change, and a reason that is gone.
-    assert "shut: a -> b" not in settled.settled("door.py", functions | {"shut: a -> b": "4"})
-    assert "open: a -> b" not in settled.settled("door.py", functions | {"open: e -> f": "1"})
+    assert "shut: a -> b" not in settled.load_settled_results("door.py", functions | {"shut: a -> b": "4"})
+    assert "open: a -> b" not in settled.load_settled_results("door.py", functions | {"open: e -> f": "1"})
     give_reasons()
-    assert "lock: a -> b" not in settled.settled("door.py", functions)
-    assert not settled.settled("wall.py", functions)
+    assert "lock: a -> b" not in settled.load_settled_results("door.py", functions)
+    assert not settled.load_settled_results("wall.py", functions)
 
 
 def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
     module = "wire/passkey_approval.py"
     functions = Record(module, tmp_path / "here").functions
-    settled.settle(module, functions, dict.fromkeys(functions, "a test"))
+    settled.save_settled_results(module, functions, dict.fromkeys(functions, "a test"))
     assert Record(module, tmp_path / "elsewhere").results.keys() == functions.keys()
     change = next(iter(functions))
     Record(module, tmp_path / "here").add(change, "")
@@ -168,7 +170,7 @@ def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pyte
 def test_it_does_not_run_where_another_machine_can_be_reached() -> None:
     if {name for _, name in socket.if_nameindex()} == {"lo"}:
         pytest.skip("this machine has loopback alone")
-    with pytest.raises(Exposed, match="leads to other machines"):
+    with pytest.raises(NetworkNotIsolated, match="leads to other machines"):
         raise_loopback()
 
 
@@ -179,5 +181,5 @@ def test_the_modules_and_their_tests_are_there() -> None:
 
 
 def test_a_reason_may_be_for_many_changes() -> None:
-    assert stands_for("f: if ... -> if False:", "g: a() -> pass", "f: if a or b: -> if False:")
-    assert not stands_for("f: if ... -> if False:", "f: if a or b: -> if b:", "g: if a: -> if False:")
+    assert entry_matches("f: if ... -> if False:", "g: a() -> pass", "f: if a or b: -> if False:")
+    assert not entry_matches("f: if ... -> if False:", "f: if a or b: -> if b:", "g: if a: -> if False:")

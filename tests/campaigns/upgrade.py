@@ -29,11 +29,11 @@ from tests.campaigns.releases import (
     RELEASES,
     TODAY,
     Installation,
-    Missing,
     Program,
-    on_postgres,
+    ReleaseUnavailable,
+    checkout_release,
     pack,
-    released,
+    production_installation,
 )
 from tests.services import ServiceError
 
@@ -285,15 +285,15 @@ def main() -> int:
     began = time.monotonic()
     try:
         if options.save_state:
-            save_state(released(options.release), options.save_state)
+            save_state(checkout_release(options.release), options.save_state)
             return 0
-        for before in map(released, [options.release] if options.release else RELEASES):
+        for before in map(checkout_release, [options.release] if options.release else RELEASES):
             say(f"From {before.version} ({RELEASES[before.version][:7]}) to today's, and back:")
             with tempfile.TemporaryDirectory(prefix="quorate-upgrade-") as folder:
-                with on_postgres(Path(folder, "production")) as at:
+                with production_installation(Path(folder, "production")) as at:
                     Upgrade(before, at, say).run()
                 open_demo(before, Path(folder, "demo"), say)
-    except (Missing, ServiceError) as error:
+    except (ReleaseUnavailable, ServiceError) as error:
         print(f"bin/upgrade: {error}", file=sys.stderr)
         return 2
     except (AssertionError, ProcessDied) as error:

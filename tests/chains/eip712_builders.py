@@ -15,7 +15,9 @@ PERMIT = [
 OWNER_TEXT = "0x1111111111111111111111111111111111111111"
 
 
-def typed(type: str, fields: list[dict[str, str]], message: dict[str, Any], **changes: Any) -> dict[str, Any]:
+def typed_document(
+    type: str, fields: list[dict[str, str]], message: dict[str, Any], **changes: Any
+) -> dict[str, Any]:
     """Return a typed data document for the USDC contract. `changes` override members of the document."""
     domain = {"name": "USD Coin", "version": "2", "chainId": 1, "verifyingContract": USDC_TEXT}
     document = {"types": {type: fields}, "domain": domain, "primaryType": type, "message": message}
@@ -25,7 +27,7 @@ def typed(type: str, fields: list[dict[str, str]], message: dict[str, Any], **ch
 def permit(**changes: Any) -> dict[str, Any]:
     """Return an ERC-2612 permit for 12,500 USDC. `changes` override values of its message."""
     values = {"value": 12_500_000_000, "nonce": 0, "deadline": 1_800_000_000}
-    return typed("Permit", PERMIT, {"owner": OWNER_TEXT, "spender": PAYEE_TEXT} | values | changes)
+    return typed_document("Permit", PERMIT, {"owner": OWNER_TEXT, "spender": PAYEE_TEXT} | values | changes)
 
 
 SAFE = {
@@ -42,26 +44,26 @@ SAFE = {
 }
 
 
-def safe(to: str, content: bytes = b"", operation: int = 0, **changes: Any) -> dict[str, Any]:
+def safe_transaction(to: str, content: bytes = b"", operation: int = 0, **changes: Any) -> dict[str, Any]:
     """Return a Safe transaction. `changes` override values of its message."""
     nobody = "0x" + "00" * 20
     values: dict[str, Any] = dict.fromkeys(SAFE, 0) | {"gasToken": nobody, "refundReceiver": nobody}
     values |= {"to": to, "data": f"0x{content.hex()}", "operation": operation}
     fields = [{"name": name, "type": type} for name, type in SAFE.items()]
     domain = {"chainId": 1, "verifyingContract": OWNER_TEXT}
-    return typed("SafeTx", fields, values | changes, domain=domain)
+    return typed_document("SafeTx", fields, values | changes, domain=domain)
 
 
 def safe_message(content: bytes) -> dict[str, Any]:
     """Return a message that is signed in the name of the same Safe."""
     domain = {"chainId": 1, "verifyingContract": OWNER_TEXT}
     message = {"message": f"0x{content.hex()}"}
-    return typed("SafeMessage", [{"name": "message", "type": "bytes"}], message, domain=domain)
+    return typed_document("SafeMessage", [{"name": "message", "type": "bytes"}], message, domain=domain)
 
 
 # A document with every kind of value.
-SAID = 'a\u202eb\n"\u3164'
-EVERYTHING = typed(
+UNSAFE_TEXT = 'a\u202eb\n"\u3164'
+EVERYTHING = typed_document(
     "All",
     [
         {"name": "permits", "type": "Permit[1]"},
@@ -74,7 +76,7 @@ EVERYTHING = typed(
     {
         "permits": [permit(value="0xff")["message"]],
         "sizes": [[], [1, "-2"]],
-        "said": SAID,
+        "said": UNSAFE_TEXT,
         "mark": "0x01020304",
         "data": "0x",
         "done": True,
@@ -83,6 +85,6 @@ EVERYTHING = typed(
 EVERYTHING["types"]["Permit"] = PERMIT
 
 
-def data(document: dict[str, Any]) -> bytes:
+def encode_document(document: dict[str, Any]) -> bytes:
     """Serialize the document as a payload contains it."""
     return json.dumps(document).encode()

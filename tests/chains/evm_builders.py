@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from chains.decoders import rlp
 from mpc.message_hash import hash_message
-from wire.address_book import Book, Payee, Token
+from wire.address_book import AddressBook, NamedRecipient, NamedToken
 
 USDC = bytes.fromhex("a0b86991c6218b36c1d19d4a2e9eb0ce3606eb48")
 USDC_TEXT = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48"
@@ -13,16 +13,18 @@ PAYEE_TEXT = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
 # An address book that names these addresses.
-BOOK = Book((Payee("payroll", "chain 1", PAYEE_TEXT),), (Token("chain 1", USDC_TEXT, "USDC", 6),))
+BOOK = AddressBook(
+    (NamedRecipient("payroll", "chain 1", PAYEE_TEXT),), (NamedToken("chain 1", USDC_TEXT, "USDC", 6),)
+)
 
 
 def transaction(to: bytes, data: bytes = b"", value: int = 0, chain: int = 1, nonce: int = 7) -> bytes:
     """Return a type 2 transaction with 100,000 gas at a maximum of 40 gwei."""
     numbers = [chain, nonce, 10**9, 40 * 10**9, 100_000]
-    return b"\x02" + rlp.encode([*map(rlp.integer, numbers), to, rlp.integer(value), data, []])
+    return b"\x02" + rlp.encode([*map(rlp.encode_integer, numbers), to, rlp.encode_integer(value), data, []])
 
 
-def call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
+def abi_call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
     """Encode call data with the Solidity ABI. Addresses are given as integers."""
     head, tail = b"", b""
     for each in arguments:
@@ -37,6 +39,6 @@ def call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
     return hash_message("keccak256", signature.encode())[:4] + head + tail
 
 
-def tokens(amount: int = 12_500_000_000) -> bytes:
+def usdc_transfer(amount: int = 12_500_000_000) -> bytes:
     """Return a transfer of USDC, which has 6 decimals."""
-    return transaction(USDC, call("transfer(address,uint256)", int.from_bytes(PAYEE), amount))
+    return transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), amount))

@@ -15,25 +15,25 @@ from embit.transaction import TransactionOutput
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chains.addresses import TEST, bitcoin
+from chains.addresses import TESTNET, bitcoin_script_address
 from chains.bitcoin.psbt import Psbt
-from chains.bitcoin.psbt_input import read_saved
-from chains.bitcoin.psbt_updater import FOUND_WITHOUT_PATH, scheme_for, with_paths
-from chains.bitcoin.replace_by_fee import Irreplaceable, replacement
+from chains.bitcoin.psbt_input import parse_psbt_input
+from chains.bitcoin.psbt_updater import ADDRESS_SEARCH_LIMIT, add_key_paths, first_scheme
+from chains.bitcoin.replace_by_fee import NotReplaceableError, build_replacement
 from chains.bitcoin.script import p2tr, tap_tweak
 from chains.bitcoin.sighash import Sighashes
-from chains.bitcoin.spend import Spend
-from chains.bitcoin.transaction import Input, Output, Transaction
-from chains.decoders.effects import NETWORK, Unknown, Unreadable
+from chains.bitcoin.spend import BitcoinSpend
+from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
+from chains.decoders.effects import NETWORK, DecodeError, UnknownEffect
 from chains.schemes import BIP340, ECDSA
 from mpc.curves import SECP256K1
 from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.mpc.vectors import load
-from wire.address_book import EMPTY
+from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.sign_batch import MAX_MESSAGE_BYTES
-from wire.summaries.effects import sentence
+from wire.summaries.effects import describe_effect
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 SIGNATURE = Signature(b"\x01" * 64, b"")
@@ -51,17 +51,17 @@ PAID, FEE = f"Pay 0.3 BTC to {PAYEE_TEXT} on Bitcoin.", "Fee at most 0.00005 BTC
 CHANGE = Coin(BTC * 7 // 10 - 5000, place="1/9")
 
 
-def paid(kind: str = "p2wpkh", change: Coin | None = None) -> PSBT:
+def payment_psbt(kind: str = "p2wpkh", change: Coin | None = None) -> PSBT:
     """One coin of this kind, and change."""
     return payment(ROOT, [Coin(BTC, kind)], [(BTC * 3 // 10, PAYEE), change or CHANGE._replace(kind=kind)])
 
 
-def read(psbt: PSBT, scheme: str = ECDSA) -> Spend:
-    return Spend.read(psbt.serialize(), ROOT, scheme)
+def decode_spend(psbt: PSBT, scheme: str = ECDSA) -> BitcoinSpend:
+    return BitcoinSpend.decode(psbt.serialize(), ROOT, scheme)
 
 
-def said(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
-    return [sentence(each, EMPTY) for each in read(psbt, scheme).effects]
+def effect_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
+    return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_spend(psbt, scheme).effects]
 
 
 # the BIPs
@@ -74,13 +74,13 @@ def test_psbts_are_what_their_bips_call_them(cases: list[dict[str, str]]) -> Non
     for case in cases:
         data = base64.b64decode(case["base64"])
         if case["kind"] == "invalid":
-            with pytest.raises(Unreadable):
+            with pytest.raises(DecodeError):
                 Psbt.parse(data)
             continue
         assert Psbt.parse(data).encode() == data, case["says"]
         if case["kind"] == "a signer must refuse":
-            with pytest.raises(Unreadable, match="another script"):
-                Spend.read(data, ROOT, BIP340)
+            with pytest.raises(DecodeError, match="another script"):
+                BitcoinSpend.decode(data, ROOT, BIP340)
 
 
 LOCK_TIMES = [0, 10000, 10000, 10000, 1657048460, 1657048460]
@@ -102,9 +102,9 @@ def test_taproots_outputs_and_digests(vectors: dict[str, Any]) -> None:
         assert tap_tweak(key).hex() == case["intermediary"]["tweak"]
         assert p2tr(key).hex() == case["expected"]["scriptPubKey"]
     (spending,) = vectors["keyPathSpending"]
-    transaction = Transaction.parse(bytes.fromhex(spending["given"]["rawUnsignedTx"]))
+    transaction = BitcoinTransaction.parse(bytes.fromhex(spending["given"]["rawUnsignedTx"]))
     spent = [
-        Output(each["amountSats"], bytes.fromhex(each["scriptPubKey"]))
+        TxOutput(each["amountSats"], bytes.fromhex(each["scriptPubKey"]))
         for each in spending["given"]["utxosSpent"]
     ]
     sighashes = Sighashes(transaction, tuple(spent))
@@ -121,10 +121,10 @@ def test_taproots_outputs_and_digests(vectors: dict[str, Any]) -> None:
 @pytest.mark.parametrize("version", [None, 2])
 @pytest.mark.parametrize("kind", PATHS)
 def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version: int | None) -> None:
-    psbt, scheme = paid(kind), BIP340 if kind == "p2tr" else ECDSA
+    psbt, scheme = payment_psbt(kind), BIP340 if kind == "p2tr" else ECDSA
     psbt.version = version
-    spend = read(psbt, scheme)
-    assert [sentence(each, EMPTY) for each in spend.effects] == [PAID, FEE]
+    spend = decode_spend(psbt, scheme)
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in spend.effects] == [PAID, FEE]
     (item,) = spend.signing_items
     assert item.path == tuple(Coin(0, kind).steps)
     assert item.message == psbt.sighash(0, 0 if kind == "p2tr" else 1)
@@ -140,27 +140,27 @@ def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version
 def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:
     """No scheme signs both; what the first one made is in the PSBT that the second one gets."""
     psbt = payment(ROOT, [Coin(BTC, kind) for kind in PATHS], [(4 * BTC - 5000, PAYEE)])
-    first = read(psbt)
+    first = decode_spend(psbt)
     assert [each.path[0] for each in first.signing_items] == [44, 49, 84]
     assert first.text.splitlines()[-1] == "Signed by another request, with another scheme: input 3"
     half = first.signed([SIGNATURE] * 3)
     assert "transaction" not in half
-    asked = [scheme_for(base64.b64decode(each), ROOT) for each in (psbt.to_base64(), half["psbt"])]
+    asked = [first_scheme(base64.b64decode(each), ROOT) for each in (psbt.to_base64(), half["psbt"])]
     assert (asked, half["next_scheme"]) == ([ECDSA, BIP340], BIP340)
-    second = Spend.read(base64.b64decode(half["psbt"]), ROOT, BIP340)
+    second = BitcoinSpend.decode(base64.b64decode(half["psbt"]), ROOT, BIP340)
     assert second.effects == first.effects
     whole = second.signed([SIGNATURE])
-    inputs = Transaction.parse(bytes.fromhex(whole["transaction"])).inputs
+    inputs = BitcoinTransaction.parse(bytes.fromhex(whole["transaction"])).inputs
     assert [bool(each.script) for each in inputs] == [True, True, False, False]
     assert [len(each.witness) for each in inputs] == [0, 2, 2, 1]
     assert inputs[3].witness == (SIGNATURE.signature,)
-    with pytest.raises(Unreadable, match="signed already"):
-        scheme_for(base64.b64decode(whole["psbt"]), ROOT)
+    with pytest.raises(DecodeError, match="signed already"):
+        first_scheme(base64.b64decode(whole["psbt"]), ROOT)
 
 
 def test_electrum_gets_back_what_it_built() -> None:
     """By Electrum 4.3.4, which watches the vault by an extended key alone."""
-    spend = Spend.read(read_saved(ELECTRUM.encode(), MAX_MESSAGE_BYTES), ROOT, ECDSA)
+    spend = BitcoinSpend.decode(parse_psbt_input(ELECTRUM.encode(), MAX_MESSAGE_BYTES), ROOT, ECDSA)
     assert [each.path for each in (*spend.keys, *spend.change) if each] == [
         (84, 0, 0, 0, 0),
         (84, 0, 0, 1, 0),
@@ -173,13 +173,13 @@ def test_electrum_gets_back_what_it_built() -> None:
 def test_others_signatures_are_not_waited_for() -> None:
     psbt = payment(ROOT, [Coin(BTC), Coin(BTC, "p2tr")], [(BTC, PAYEE)])
     _lose_the_path(psbt)
-    assert scheme_for(psbt.serialize(), ROOT) == BIP340
+    assert first_scheme(psbt.serialize(), ROOT) == BIP340
     psbt.inputs[1].taproot_bip32_derivations.clear()
-    with pytest.raises(Unreadable, match="nothing to sign"):
-        scheme_for(psbt.serialize(), ROOT)
+    with pytest.raises(DecodeError, match="nothing to sign"):
+        first_scheme(psbt.serialize(), ROOT)
     both = payment(ROOT, [Coin(BTC), Coin(BTC, "p2tr")], [(BTC, PAYEE)])
     both.inputs[1].taproot_bip32_derivations.clear()
-    assert read(both).signed([SIGNATURE]).keys() == {"psbt"}
+    assert decode_spend(both).signed([SIGNATURE]).keys() == {"psbt"}
 
 
 @pytest.mark.parametrize(
@@ -197,40 +197,40 @@ def test_others_signatures_are_not_waited_for() -> None:
     ids=["binary", "base64", "cut", "quoted", "wrapped", "powershell", "hex", "shouted"],
 )
 def test_a_psbt_is_read_as_it_was_saved(saved: Callable[[bytes], bytes]) -> None:
-    for psbt in (paid(), paid("p2tr")):
+    for psbt in (payment_psbt(), payment_psbt("p2tr")):
         assert (
-            read_saved(saved(psbt.serialize()), MAX_MESSAGE_BYTES)
-            == Psbt.parse(psbt.serialize()).lean().encode()
+            parse_psbt_input(saved(psbt.serialize()), MAX_MESSAGE_BYTES)
+            == Psbt.parse(psbt.serialize()).minimized().encode()
         )
 
 
 @pytest.mark.parametrize("text", [b"", b"cHNid", b"0x1234", "bitc\u00f6in".encode(), b"\xff"])
 def test_what_is_no_psbt_is_called_so(text: bytes) -> None:
-    with pytest.raises(Unreadable, match="no PSBT"):
-        read_saved(text, MAX_MESSAGE_BYTES)
+    with pytest.raises(DecodeError, match="no PSBT"):
+        parse_psbt_input(text, MAX_MESSAGE_BYTES)
 
 
 def test_nobody_may_add_to_what_is_signed() -> None:
     """PSBT_GLOBAL_TX_MODIFIABLE of BIP 370."""
-    psbt = paid()
+    psbt = payment_psbt()
     psbt.version = 2
     open_ = Psbt.parse(psbt.serialize())
     open_ = replace(open_, common={**open_.common, b"\x06": b"\x07"})
-    finished = Spend.read(open_.encode(), ROOT, ECDSA).signed([SIGNATURE])
+    finished = BitcoinSpend.decode(open_.encode(), ROOT, ECDSA).signed([SIGNATURE])
     assert Psbt.parse(base64.b64decode(finished["psbt"])).common[b"\x06"] == b"\x04"
 
 
 def test_taproots_signature_says_all_where_that_is_asked_for() -> None:
-    psbt = paid("p2tr")
+    psbt = payment_psbt("p2tr")
     psbt.inputs[0].sighash_type = 1
-    spend = read(psbt, BIP340)
+    spend = decode_spend(psbt, BIP340)
     assert spend.signing_items[0].message == psbt.sighash(0, 1)
-    sent = Transaction.parse(bytes.fromhex(spend.signed([SIGNATURE])["transaction"]))
+    sent = BitcoinTransaction.parse(bytes.fromhex(spend.signed([SIGNATURE])["transaction"]))
     assert sent.inputs[0].witness == (SIGNATURE.signature + b"\x01",)
 
 
 def test_every_input_and_output_is_there_to_read() -> None:
-    assert read(paid()).text.splitlines() == [
+    assert decode_spend(payment_psbt()).text.splitlines() == [
         "Input 0: 1.00000000 BTC, bc1qpy0mkvcc0259t03azp8lt8nwrrm9hujcwq7hqp (this vault's, m/84/0/0/0/3)",
         f"Output 0: 0.30000000 BTC, {PAYEE_TEXT}",
         "Output 1: 0.69995000 BTC, bc1qlsc94rmpft77kv33xq22w8v820cr97zhk2tf07 (this vault's, m/84/0/0/1/9)",
@@ -244,18 +244,18 @@ def test_every_input_and_output_is_there_to_read() -> None:
 )
 @pytest.mark.parametrize("kind", PATHS)
 def test_keys_are_found_whatever_program_names_them(kind: str, fingerprint: bytes, steps: int | None) -> None:
-    psbt = paid(kind)
+    psbt = payment_psbt(kind)
     for scope in (*psbt.inputs, psbt.outputs[1]):
         for each in scope.bip32_derivations.values():
             each.fingerprint, each.derivation = fingerprint, each.derivation[-(steps or 9) :]
         for _, each in scope.taproot_bip32_derivations.values():
             each.fingerprint, each.derivation = fingerprint, each.derivation[-(steps or 9) :]
-    assert said(psbt, BIP340 if kind == "p2tr" else ECDSA) == [PAID, FEE]
+    assert effect_sentences(psbt, BIP340 if kind == "p2tr" else ECDSA) == [PAID, FEE]
 
 
 @pytest.mark.parametrize("kind", PATHS)
 def test_who_knows_addresses_alone_need_not_say_where_the_keys_are(kind: str) -> None:
-    last = FOUND_WITHOUT_PATH - 1
+    last = ADDRESS_SEARCH_LIMIT - 1
     for place, found in ((f"0/{last}", True), (f"1/{last}", True), (f"0/{last + 1}", False)):
         coins = [Coin(BTC, kind, place), Coin(BTC, "p2wpkh" if kind == "p2tr" else "p2tr", place)]
         told = payment(ROOT, coins, [(BTC, PAYEE), Coin(BTC // 2, kind, "1/9")])
@@ -264,56 +264,69 @@ def test_who_knows_addresses_alone_need_not_say_where_the_keys_are(kind: str) ->
             scope.bip32_derivations.clear()
             scope.taproot_bip32_derivations.clear()
         scheme = BIP340 if kind == "p2tr" else ECDSA
-        asked = with_paths(silent.serialize(), ROOT)
+        asked = add_key_paths(silent.serialize(), ROOT)
         if not found:
             assert Psbt.parse(asked).inputs == Psbt.parse(silent.serialize()).inputs
             continue
-        known, other = (Spend.read(each, ROOT, scheme) for each in (asked, told.serialize()))
+        known, other = (BitcoinSpend.decode(each, ROOT, scheme) for each in (asked, told.serialize()))
         assert (known.keys, known.change) == (other.keys, other.change)
-        assert with_paths(asked, ROOT) == asked
+        assert add_key_paths(asked, ROOT) == asked
 
 
 def test_a_path_has_eight_steps_at_most() -> None:
-    assert read(payment(ROOT, [Coin(BTC, path="m" + "/0" * 8)], [(BTC, PAYEE)])).signing_items
+    assert decode_spend(payment(ROOT, [Coin(BTC, path="m" + "/0" * 8)], [(BTC, PAYEE)])).signing_items
 
 
 def test_coins_of_test_networks_are_called_so() -> None:
     psbt = payment(ROOT, [Coin(BTC, path="m/84/1/0/0/0")], [(BTC, PAYEE)])
-    paid, _ = said(psbt)
-    assert paid.startswith(f"Pay 1 test BTC to {bitcoin(PAYEE.data, TEST)} on Bitcoin's test networks")
+    paid, _ = effect_sentences(psbt)
+    assert paid.startswith(
+        f"Pay 1 test BTC to {bitcoin_script_address(PAYEE.data, TESTNET)} on Bitcoin's test networks"
+    )
 
 
 # once more
 
 
-def again(psbt: PSBT, scheme: str = ECDSA, *, rise: int = 25, call_off: bool = False) -> Spend:
-    return Spend.read(replacement(read(psbt, scheme), rise, call_off=call_off).encode(), ROOT, scheme)
+def decode_replacement(
+    psbt: PSBT, scheme: str = ECDSA, *, rise: int = 25, call_off: bool = False
+) -> BitcoinSpend:
+    return BitcoinSpend.decode(
+        build_replacement(decode_spend(psbt, scheme), rise, call_off=call_off).encode(), ROOT, scheme
+    )
 
 
 @pytest.mark.parametrize("version", [None, 2])
 @pytest.mark.parametrize("kind", PATHS)
 def test_a_stuck_payment_takes_a_higher_fee_from_its_change(kind: str, version: int | None) -> None:
-    psbt, scheme = paid(kind), BIP340 if kind == "p2tr" else ECDSA
+    psbt, scheme = payment_psbt(kind), BIP340 if kind == "p2tr" else ECDSA
     psbt.version = version
     psbt.inputs[0].unknown = {b"\x13": b"s" * 64}  # a signature that is there already
-    made = again(psbt, scheme)
-    assert [sentence(each, EMPTY) for each in made.effects] == [PAID, "Fee at most 0.0000625 BTC."]
+    made = decode_replacement(psbt, scheme)
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in made.effects] == [
+        PAID,
+        "Fee at most 0.0000625 BTC.",
+    ]
     assert made.psbt.transaction.inputs == Psbt.parse(psbt.serialize()).transaction.inputs
     assert (made.psbt.version, made.psbt.transaction.lock_time) == (0, 800_000)
     assert b"\x13" not in made.psbt.inputs[0]
     # A satoshi for each byte at least.
     signed = made.signed([SIGNATURE])["transaction"]
-    assert again(psbt, scheme, rise=1).fee - 5000 >= len(signed) // 2 - 30
+    assert decode_replacement(psbt, scheme, rise=1).fee - 5000 >= len(signed) // 2 - 30
 
 
 @pytest.mark.parametrize("kind", PATHS)
 def test_a_payment_that_is_called_off_goes_back_to_the_vault(kind: str) -> None:
     scheme = BIP340 if kind == "p2tr" else ECDSA
-    made = again(paid(kind), scheme, call_off=True)
-    assert [sentence(each, EMPTY) for each in made.effects] == ["Fee at most 0.0000625 BTC."]
+    made = decode_replacement(payment_psbt(kind), scheme, call_off=True)
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in made.effects] == [
+        "Fee at most 0.0000625 BTC."
+    ]
     assert [key and key.path[3:] for key in made.change] == [(1, 9)]
     without_change = payment(ROOT, [Coin(BTC, kind)], [(BTC - 5000, PAYEE)])
-    assert [key and key.path[3:] for key in again(without_change, scheme, call_off=True).change] == [(0, 3)]
+    assert [
+        key and key.path[3:] for key in decode_replacement(without_change, scheme, call_off=True).change
+    ] == [(0, 3)]
 
 
 def test_what_cannot_be_paid_once_more() -> None:
@@ -324,8 +337,8 @@ def test_what_cannot_be_paid_once_more() -> None:
         (payment(ROOT, [Coin(BTC)], [(BTC, PAYEE)]), "nothing of it comes back"),
         (payment(ROOT, [Coin(BTC)], [(BTC - 600, PAYEE), Coin(600, place="1/0")]), "too little of it"),
     ):
-        with pytest.raises(Irreplaceable, match=why):
-            again(psbt)
+        with pytest.raises(NotReplaceableError, match=why):
+            decode_replacement(psbt)
 
 
 # what is not change
@@ -343,7 +356,7 @@ def test_what_cannot_be_paid_once_more() -> None:
     ids=["another kind", "another account", "another branch", "out of sight", "below"],
 )
 def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
-    first, second, fee = said(paid(change=output))
+    first, second, fee = effect_sentences(payment_psbt(change=output))
     assert (first, fee) == (PAID, FEE)
     assert second.startswith("Pay 0.69995 BTC to bc1")
 
@@ -351,14 +364,14 @@ def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
 @pytest.mark.parametrize("kind", PATHS)
 def test_change_may_go_to_any_usual_account(kind: str) -> None:
     """Bitcoin Core gives change the address type of the recipient."""
-    assert said(paid(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
+    assert effect_sentences(payment_psbt(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
 
 
 def test_another_account_gets_back_only_what_its_inputs_brought() -> None:
     def payments(*amounts: int) -> list[int]:
         coins = [Coin(BTC), Coin(600, path="m/84/0/7/0/0"), Coin(400, path="m/84/0/7/1/5")]
         psbt = payment(ROOT, coins, [Coin(each, path="m/84/0/7/1/6") for each in amounts])
-        return [each.amount for each in read(psbt).effects if each.to != NETWORK]
+        return [each.amount for each in decode_spend(psbt).effects if each.to != NETWORK]
 
     assert payments(1000) == payments(700, 300) == []
     assert payments(1001) == [1001]
@@ -369,18 +382,18 @@ def test_another_account_gets_back_only_what_its_inputs_brought() -> None:
 def test_a_cancelled_payment_returns_to_a_usual_account() -> None:
     coins = [Coin(1000, path="m/84/0/7/0/0"), Coin(BTC)]
     psbt = payment(ROOT, coins, [(BTC - 5000, PAYEE), Coin(1000, path="m/84/0/7/1/0")])
-    assert [key.path for key in again(psbt, call_off=True).change] == [(84, 0, 0, 0, 3)]
+    assert [key.path for key in decode_replacement(psbt, call_off=True).change] == [(84, 0, 0, 0, 3)]
 
 
 def test_an_output_is_not_change_because_it_says_so() -> None:
     """Its script has to be what the path gives."""
-    psbt = paid()
+    psbt = payment_psbt()
     psbt.outputs[1].script_pubkey = PAYEE
-    assert said(psbt) == [PAID, f"Pay 0.69995 BTC to {PAYEE_TEXT} on Bitcoin.", FEE]
-    psbt = paid()
+    assert effect_sentences(psbt) == [PAID, f"Pay 0.69995 BTC to {PAYEE_TEXT} on Bitcoin.", FEE]
+    psbt = payment_psbt()
     (origin,) = psbt.outputs[1].bip32_derivations.values()
     origin.derivation[-1] += 1
-    assert said(psbt)[1].startswith("Pay 0.69995 BTC to bc1")
+    assert effect_sentences(psbt)[1].startswith("Pay 0.69995 BTC to bc1")
 
 
 # lies, and what nobody can read
@@ -430,7 +443,7 @@ def _show_another_witness_script(psbt: PSBT) -> None:
         other.non_witness_utxo.vout[1].script_pubkey = script.p2sh(locked) if nested else locked
         other.txid, other.witness_script = other.non_witness_utxo.txid(), right
         psbt.inputs.append(other)
-    assert read(psbt)
+    assert decode_spend(psbt)
     psbt.inputs[1].witness_script = script.Script(b"\x52")
 
 
@@ -469,24 +482,24 @@ LIES = [
 
 @pytest.mark.parametrize(("spoil", "why"), LIES)
 def test_what_lies_is_refused(spoil: Any, why: str) -> None:
-    psbt = paid()
+    psbt = payment_psbt()
     spoil(psbt)
-    with pytest.raises(Unreadable, match=why):
-        read(psbt)
+    with pytest.raises(DecodeError, match=why):
+        decode_spend(psbt)
 
 
 def test_taproot_commits_to_amounts_that_nobody_proves() -> None:
     """So a lie makes a signature that is good for nothing."""
-    psbt = paid("p2tr")
-    honest = read(psbt, BIP340).signing_items
+    psbt = payment_psbt("p2tr")
+    honest = decode_spend(psbt, BIP340).signing_items
     psbt.inputs[0].non_witness_utxo = None
-    assert read(psbt, BIP340).signing_items == honest
+    assert decode_spend(psbt, BIP340).signing_items == honest
     _lie_about_the_amount(psbt)
     psbt.outputs[1].value = BTC // 10
-    assert read(psbt, BIP340).signing_items != honest
+    assert decode_spend(psbt, BIP340).signing_items != honest
     psbt.inputs[0].witness_utxo = None
-    with pytest.raises(Unreadable, match="lacks the transaction"):
-        read(psbt, BIP340)
+    with pytest.raises(DecodeError, match="lacks the transaction"):
+        decode_spend(psbt, BIP340)
 
 
 def test_others_inputs_and_unusual_outputs_are_unknown() -> None:
@@ -494,17 +507,17 @@ def test_others_inputs_and_unusual_outputs_are_unknown() -> None:
     outputs = [*zip((0, 7, 0, 1), scripts, strict=True), (BTC, PAYEE)]
     psbt = payment(ROOT, [Coin(BTC), Coin(BTC, place="0/4")], outputs)
     _lose_the_path(psbt)
-    others, data, *odd, paid, fee = read(psbt).effects
-    assert others == Unknown("others pay a part of it, with input 0")
-    assert data == Unknown("it publishes 0x6a0464617461 (OP_RETURN)")
+    others, data, *odd, paid, fee = decode_spend(psbt).effects
+    assert others == UnknownEffect("others pay a part of it, with input 0")
+    assert data == UnknownEffect("it publishes 0x6a0464617461 (OP_RETURN)")
     assert odd == [
-        Unknown(f"{amount} BTC go to a script that has no address, 0x{data}")
+        UnknownEffect(f"{amount} BTC go to a script that has no address, 0x{data}")
         for amount, data in (("0.00000007", "51"), ("0.00000000", "51"), ("0.00000001", "6a0161"))
     ]
     assert (paid.amount, fee.amount, fee.to) == (BTC, BTC - 8, NETWORK)
-    assert "Output 1: 0.00000007 BTC, script 0x51" in read(psbt).text
-    assert "another request" not in read(psbt).text
-    assert "transaction" not in read(psbt).signed([SIGNATURE])
+    assert "Output 1: 0.00000007 BTC, script 0x51" in decode_spend(psbt).text
+    assert "another request" not in decode_spend(psbt).text
+    assert "transaction" not in decode_spend(psbt).signed([SIGNATURE])
 
 
 @pytest.mark.parametrize("form", ["script", "witness"])
@@ -515,57 +528,61 @@ def test_who_signs_last_gets_the_transaction(form: str) -> None:
         psbt.inputs[0].final_scriptsig = script.Script(b"\x51")
     else:
         psbt.inputs[0].final_scriptwitness = script.Witness([b"theirs"])
-    theirs, ours = Transaction.parse(bytes.fromhex(read(psbt).signed([SIGNATURE])["transaction"])).inputs
+    theirs, ours = BitcoinTransaction.parse(
+        bytes.fromhex(decode_spend(psbt).signed([SIGNATURE])["transaction"])
+    ).inputs
     assert (theirs.script, theirs.witness) == ((b"\x51", ()) if form == "script" else (b"", (b"theirs",)))
     assert len(ours.witness) == 2
 
 
 def test_65_inputs_are_too_many_for_one_request() -> None:
-    assert len(read(payment(ROOT, [Coin(1000)] * 64, [(1000, PAYEE)])).signing_items) == 64
-    with pytest.raises(Unreadable, match="with 65 inputs"):
-        read(payment(ROOT, [Coin(1000)] * 65, [(1000, PAYEE)]))
+    assert len(decode_spend(payment(ROOT, [Coin(1000)] * 64, [(1000, PAYEE)])).signing_items) == 64
+    with pytest.raises(DecodeError, match="with 65 inputs"):
+        decode_spend(payment(ROOT, [Coin(1000)] * 65, [(1000, PAYEE)]))
 
 
 def test_what_proves_nothing_is_left_out() -> None:
-    psbt = Psbt.parse(paid().serialize())
-    lean = psbt.lean()
+    psbt = Psbt.parse(payment_psbt().serialize())
+    lean = psbt.minimized()
     assert len(lean.encode()) == len(psbt.encode()) - len("\0\1\2\x09signature\3key")
     assert (
-        Spend.read(lean.encode(), ROOT, ECDSA).signing_items
-        == Spend.read(psbt.encode(), ROOT, ECDSA).signing_items
+        BitcoinSpend.decode(lean.encode(), ROOT, ECDSA).signing_items
+        == BitcoinSpend.decode(psbt.encode(), ROOT, ECDSA).signing_items
     )
-    taproot = Psbt.parse(paid("p2tr").serialize()).lean()
+    taproot = Psbt.parse(payment_psbt("p2tr").serialize()).minimized()
     assert b"\0" not in taproot.inputs[0]
-    assert said(PSBT.parse(taproot.encode()), BIP340) == [PAID, FEE]
+    assert effect_sentences(PSBT.parse(taproot.encode()), BIP340) == [PAID, FEE]
 
 
 # whatever comes
 
 AMOUNTS = st.integers(0, 21 * 10**14)
 NUMBERS, BYTES = st.integers(0, 2**32 - 1), st.binary(max_size=300)
-INPUTS = st.builds(Input, st.binary(min_size=32, max_size=32), NUMBERS, NUMBERS, BYTES)
+INPUTS = st.builds(TxInput, st.binary(min_size=32, max_size=32), NUMBERS, NUMBERS, BYTES)
 TRANSACTIONS = st.builds(
-    Transaction,
+    BitcoinTransaction,
     NUMBERS,
     st.lists(INPUTS, min_size=1, max_size=4).map(tuple),
-    st.lists(st.builds(Output, AMOUNTS, BYTES), min_size=1, max_size=4).map(tuple),
+    st.lists(st.builds(TxOutput, AMOUNTS, BYTES), min_size=1, max_size=4).map(tuple),
     NUMBERS,
 )
 
 
 @settings(max_examples=50)
 @given(TRANSACTIONS, st.lists(st.binary(max_size=80), min_size=1, max_size=3))
-def test_transactions_are_read_as_they_are_written(transaction: Transaction, witness: list[bytes]) -> None:
+def test_transactions_are_read_as_they_are_written(
+    transaction: BitcoinTransaction, witness: list[bytes]
+) -> None:
     signed = replace(
         transaction, inputs=(replace(transaction.inputs[0], witness=tuple(witness)), *transaction.inputs[1:])
     )
     for each in (transaction, signed):
-        assert Transaction.parse(each.encode()) == each
+        assert BitcoinTransaction.parse(each.encode()) == each
         assert TheirTransaction.parse(each.encode()).txid() == each.txid[::-1]
-    assert signed.bare() == transaction
+    assert signed.without_witnesses() == transaction
 
 
-SEEDS = [paid(kind).serialize() for kind in PATHS]
+SEEDS = [payment_psbt(kind).serialize() for kind in PATHS]
 
 
 @settings(max_examples=100)
@@ -575,10 +592,10 @@ def test_no_bytes_break_the_reader_of_psbts(psbt: bytes, data: st.DataObject) ->
     changed = psbt[:at] + data.draw(st.binary(max_size=9)) + psbt[at + data.draw(st.integers(0, 9)) :]
     try:
         assert Psbt.parse(changed).encode() == changed
-        spend = Spend.read(changed, ROOT, ECDSA)
-    except Unreadable:
+        spend = BitcoinSpend.decode(changed, ROOT, ECDSA)
+    except DecodeError:
         return
-    assert [sentence(each, EMPTY) for each in spend.effects]
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in spend.effects]
     assert spend.signing_items
 
 
@@ -586,5 +603,5 @@ def test_no_bytes_break_the_reader_of_psbts(psbt: bytes, data: st.DataObject) ->
 def test_lengths_that_lie_cost_nothing(size: bytes) -> None:
     bare = bytes(4) + size
     for each in (bare, bare + bytes(100), b"psbt\xff\x01\x00" + size):
-        with pytest.raises(Unreadable):
-            (Psbt if each.startswith(b"psbt") else Transaction).parse(each)
+        with pytest.raises(DecodeError):
+            (Psbt if each.startswith(b"psbt") else BitcoinTransaction).parse(each)

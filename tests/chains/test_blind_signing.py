@@ -2,7 +2,7 @@
 
 import pytest
 
-from chains.decoders.blind_signing import opaque
+from chains.decoders.blind_signing import blind_signing_reason
 from mpc.message_hash import hash_message
 
 # The first example of BIP 143 for P2WPKH, with its digest.
@@ -55,7 +55,7 @@ def test_the_example_is_bitcoins() -> None:
     ],
 )
 def test_what_hides_a_digest_is_named(hash: str, message: bytes, named: str) -> None:
-    assert named in opaque(message, hash)
+    assert named in blind_signing_reason(message, hash)
 
 
 @pytest.mark.parametrize(
@@ -79,9 +79,9 @@ def test_what_hides_a_digest_is_named(hash: str, message: bytes, named: str) -> 
     ],
 )
 def test_what_says_what_it_is_passes(hash: str, message: bytes) -> None:
-    assert opaque(message, hash) == ""
+    assert blind_signing_reason(message, hash) == ""
 
 
 def test_no_letter_looks_like_a_payment() -> None:
     """Of any length: what stands where the script's length would does not make it one."""
-    assert not any(opaque(LETTER[:size], "sha256d") for size in range(33, len(LETTER)))
+    assert not any(blind_signing_reason(LETTER[:size], "sha256d") for size in range(33, len(LETTER)))

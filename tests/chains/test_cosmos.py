@@ -4,15 +4,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chains.decoders.cosmos import Transaction
-from chains.decoders.effects import Pay, Unreadable
-from chains.decoders.protobuf import sized
-from chains.decoders.registry import effects
-from chains.decoders.signed_output import finished
+from chains.decoders.cosmos import CosmosTransaction
+from chains.decoders.effects import DecodeError, PaymentEffect
+from chains.decoders.protobuf import encode_bytes_field
+from chains.decoders.registry import decode_effects
+from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
-from wire.address_book import Book, Payee
+from wire.address_book import AddressBook, NamedRecipient
 from wire.fields import WireError
-from wire.summaries.effects import sentence
+from wire.summaries.effects import describe_effect
 
 BODY = bytes.fromhex(
     "0a90010a1c2f636f736d6f732e62616e6b2e763162657461312e4d736753656e6412700a2d636f736d6f7331706b707472653766"
@@ -35,45 +35,53 @@ PAYER, PAYEE = (
 
 
 def document(body: bytes, chain: bytes = b"simd-testing") -> bytes:
-    return sized(1, body) + sized(2, AUTHORIZATION) + sized(3, chain) + b"\x20\1"
+    return (
+        encode_bytes_field(1, body)
+        + encode_bytes_field(2, AUTHORIZATION)
+        + encode_bytes_field(3, chain)
+        + b"\x20\1"
+    )
 
 
 # cosmjs writes empty fields too.
 PAYMENT = document(BODY + b"\x12\0\x18\0")
-WITH_A_NOTE = document(BODY + sized(2, b"Account 17"))
+WITH_A_NOTE = document(BODY + encode_bytes_field(2, b"Account 17"))
 
 
-def said(message: bytes) -> list[str]:
-    return [sentence(each) for each in effects("ecdsa", "sha256", message)]
+def effect_sentences(message: bytes) -> list[str]:
+    return [describe_effect(each) for each in decode_effects("ecdsa", "sha256", message)]
 
 
 def test_r35_a_vault_has_names_for_its_payees_and_coins_there() -> None:
     chain = "simd-testing (Cosmos)"
-    (paid, *_) = effects("ecdsa", "sha256", PAYMENT)
-    assert isinstance(paid, Pay)
+    (paid, *_) = decode_effects("ecdsa", "sha256", PAYMENT)
+    assert isinstance(paid, PaymentEffect)
     entry = {"name": "payroll", "chain": chain, "address": paid.to}
     coin = {"chain": chain, "contract": "ucosm", "symbol": "COSM", "decimals": 6}
-    book = Book.from_json({"payees": [entry], "tokens": [coin]})
-    assert sentence(paid, book) == f"Pay 1.234567 COSM to payroll ({paid.to}) on {chain} from {paid.payer}."
+    book = AddressBook.from_json({"payees": [entry], "tokens": [coin]})
+    assert (
+        describe_effect(paid, book)
+        == f"Pay 1.234567 COSM to payroll ({paid.to}) on {chain} from {paid.payer}."
+    )
     # Fees are paid in it, too.
-    assert book.coins(["COSM", "USDC"]) == {"COSM"}
+    assert book.fee_symbols(["COSM", "USDC"]) == {"COSM"}
     with pytest.raises(WireError, match="address: is no address of"):
-        Payee.from_json(entry | {"address": paid.to[:-1] + "q"})
+        NamedRecipient.from_json(entry | {"address": paid.to[:-1] + "q"})
 
 
 def test_a_payment_with_its_fee_and_note() -> None:
     where = "on simd-testing (Cosmos)"
     paid = f"Pay 1,234,567 base units of token ucosm to {PAYEE} {where} from {PAYER}."
     fee = f"Fee at most 2,000 base units of token ucosm from {PAYER}."
-    assert said(PAYMENT) == [paid, fee]
-    assert said(WITH_A_NOTE) == [paid, "Sign a text.", fee]
+    assert effect_sentences(PAYMENT) == [paid, fee]
+    assert effect_sentences(WITH_A_NOTE) == [paid, "Sign a text.", fee]
 
 
 def test_it_is_sent_as_others_send_it() -> None:
     made = Signature(bytes.fromhex(SIGNATURE), b"")
     body = BODY + b"\x12\0\x18\0"
     sent = f"0a9701{body.hex()}126b{AUTHORIZATION.hex()}1a40{SIGNATURE}"
-    assert finished("ecdsa", "sha256", PAYMENT, made) == {"transaction": sent}
+    assert build_signed_output("ecdsa", "sha256", PAYMENT, made) == {"transaction": sent}
 
 
 @pytest.mark.parametrize(
@@ -83,20 +91,20 @@ def test_it_is_sent_as_others_send_it() -> None:
         document(BODY.replace(b"ucosm", b"u osm")),
         document(BODY.replace(b"MsgSend", b"MsgBurn")),
         document(BODY.replace(b"1234567", b"0234567")),
-        document(BODY + sized(2, "\u202e".encode())),
+        document(BODY + encode_bytes_field(2, "\u202e".encode())),
         document(BODY + b"\x18\0\x18\0"),  # one field twice
-        document(BODY + sized(5, b"more")),
+        document(BODY + encode_bytes_field(5, b"more")),
         PAYMENT + b"\x20\1",
     ],
 )
 def test_what_does_more_or_hides_something_is_not_read(spoilt: bytes) -> None:
-    with pytest.raises(Unreadable):
-        Transaction.parse(spoilt)
+    with pytest.raises(DecodeError):
+        CosmosTransaction.parse(spoilt)
 
 
 @given(st.data())
 def test_no_bytes_break_the_reader(data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(PAYMENT)))
-    assert said(
+    assert effect_sentences(
         PAYMENT[:at] + data.draw(st.binary(max_size=4)) + PAYMENT[at + data.draw(st.integers(0, 4)) :]
     )

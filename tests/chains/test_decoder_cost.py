@@ -9,77 +9,82 @@ import pytest
 
 from chains.decoders import eip712_effects, registry, rlp
 from chains.decoders.eip712 import TypedData
-from tests.chains.eip712_builders import data, typed
-from tests.chains.evm_builders import PAYEE, call, transaction
-from wire.address_book import EMPTY
-from wire.summaries.effects import summary
+from tests.chains.eip712_builders import encode_document, typed_document
+from tests.chains.evm_builders import PAYEE, abi_call, transaction
+from wire.address_book import EMPTY_ADDRESS_BOOK
+from wire.summaries.effects import summarize_effects
 
 SMALL, TIMES = 1_200, 4
 
 
-def said(message: bytes) -> str:
-    return summary([registry.effects("ecdsa", "keccak256", message)], EMPTY)
+def evm_summary(message: bytes) -> str:
+    return summarize_effects([registry.decode_effects("ecdsa", "keccak256", message)], EMPTY_ADDRESS_BOOK)
 
 
-def solana(message: bytes) -> str:
-    return summary([registry.effects("ed25519", "none", message)], EMPTY)
+def solana_summary(message: bytes) -> str:
+    return summarize_effects([registry.decode_effects("ed25519", "none", message)], EMPTY_ADDRESS_BOOK)
 
 
 def typed_data(document: bytes) -> str:
-    return summary([eip712_effects.effects(TypedData.parse(document), "")], EMPTY)
+    return summarize_effects(
+        [eip712_effects.decode_effects(TypedData.parse(document), "")], EMPTY_ADDRESS_BOOK
+    )
 
 
 def batch(size: int) -> bytes:
     """A transfer of many items of a collection."""
     numbers = [1] * (size // 64)
     function = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
-    return transaction(PAYEE, call(function, 1, 2, numbers, numbers, b""))
+    return transaction(PAYEE, abi_call(function, 1, 2, numbers, numbers, b""))
 
 
-def nested(size: int) -> bytes:
+def nested_safes(size: int) -> bytes:
     """Safes that own each other, deeper than anybody reads."""
     execute = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
     content = bytes(size)
     for _ in range(8):
-        content = call(execute, 1, 0, content, 0, 0, 0, 0, 0, 0, b"")
+        content = abi_call(execute, 1, 0, content, 0, 0, 0, 0, 0, 0, b"")
     return transaction(PAYEE, content)
 
 
-def sends(size: int) -> bytes:
+def empty_multi_send(size: int) -> bytes:
     """MultiSend of empty calls."""
-    many = call("multiSend(bytes)", bytes(85) * (size // 85))
+    many = abi_call("multiSend(bytes)", bytes(85) * (size // 85))
     execute = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
     multi_send = int("9641d764fc13c8B624c04430C7356C1C7C8102e2", 16)
-    return transaction(PAYEE, call(execute, multi_send, 0, many, 1, 0, 0, 0, 0, 0, b""))
+    return transaction(PAYEE, abi_call(execute, multi_send, 0, many, 1, 0, 0, 0, 0, 0, b""))
 
 
-def lists(entry: str, value: Any) -> Callable[[int], bytes]:
+def long_list_document(entry: str, value: Any) -> Callable[[int], bytes]:
     """Typed data with a long list."""
     types = {"T": [{"name": "list", "type": f"{entry}[]"}], "Empty": []}
-    return lambda size: data(typed("T", [], {"list": [value] * (size // 4)}, types=types))
+    return lambda size: encode_document(typed_document("T", [], {"list": [value] * (size // 4)}, types=types))
 
 
-def types(size: int) -> bytes:
+def mutually_nested_types(size: int) -> bytes:
     """Each made of all others, so that the text of each names them all."""
     number = size // 1200
     names = [f"T{at}" for at in range(30)]
     of = {name: [{"name": f"f{at}", "type": f"{names[at]}[]"} for at in range(number)] for name in names}
     inner: dict[str, Any] = {f"f{at}": [] for at in range(number)}
-    return data(typed("T0", [], {name: [inner] for name in inner}, types=of))
+    return encode_document(typed_document("T0", [], {name: [inner] for name in inner}, types=of))
 
 
 CASES: dict[str, tuple[Callable[[bytes], str], Callable[[int], bytes]]] = {
-    "a text": (said, lambda size: b"a" * size),
-    "a text that is signed": (said, lambda size: b"\x19Ethereum Signed Message:\n" + b"1" * size),
-    "an access list": (said, lambda size: transaction(PAYEE)[:-1] + rlp.encode([[PAYEE, []]] * (size // 23))),
-    "many items": (said, batch),
-    "safes in safes": (said, nested),
-    "many calls": (said, sends),
-    "numbers": (typed_data, lists("uint8", 0)),
-    "empty lists": (typed_data, lists("uint8[]", [])),
-    "empty structs": (typed_data, lists("Empty", {})),
-    "types": (typed_data, types),
-    "a solana message": (solana, lambda size: bytes([1, 0, 1, 200, 1]) + b"\1" * size),
+    "a text": (evm_summary, lambda size: b"a" * size),
+    "a text that is signed": (evm_summary, lambda size: b"\x19Ethereum Signed Message:\n" + b"1" * size),
+    "an access list": (
+        evm_summary,
+        lambda size: transaction(PAYEE)[:-1] + rlp.encode([[PAYEE, []]] * (size // 23)),
+    ),
+    "many items": (evm_summary, batch),
+    "safes in safes": (evm_summary, nested_safes),
+    "many calls": (evm_summary, empty_multi_send),
+    "numbers": (typed_data, long_list_document("uint8", 0)),
+    "empty lists": (typed_data, long_list_document("uint8[]", [])),
+    "empty structs": (typed_data, long_list_document("Empty", {})),
+    "types": (typed_data, mutually_nested_types),
+    "a solana message": (solana_summary, lambda size: bytes([1, 0, 1, 200, 1]) + b"\1" * size),
 }
 
 

@@ -11,14 +11,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chains.decoders import rlp, solidity_abi
-from chains.decoders.effects import Text, Unknown, Unreadable
-from chains.decoders.ethereum import Transaction
-from chains.decoders.registry import effects
+from chains.decoders.effects import DecodeError, TextEffect, UnknownEffect
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, call, tokens, transaction
-from wire.address_book import EMPTY
-from wire.summaries.effects import sentence, summary
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction, usdc_transfer
+from wire.address_book import EMPTY_ADDRESS_BOOK
+from wire.summaries.effects import describe_effect, summarize_effects
 
 # Of ethers.js, testcases/transactions.json.gz; they are no part of the project.
 VECTORS = Path(__file__).parents[3] / "shared" / "vectors" / "evm" / "transactions.json.gz"
@@ -36,15 +36,17 @@ AUTHORIZED = (
 )
 
 
-def said(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> list[str]:
-    return [sentence(each, EMPTY) for each in effects(scheme, hash, message)]
+def effect_sentences(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> list[str]:
+    return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects(scheme, hash, message)]
 
 
-def execute(to: int, data: bytes = b"", operation: int = 0, value: int = 0, gas_price: int = 0) -> bytes:
-    return call(EXECUTE, to, value, data, operation, 0, 0, gas_price, 0, 0, b"s" * 65)
+def safe_exec_call(
+    to: int, data: bytes = b"", operation: int = 0, value: int = 0, gas_price: int = 0
+) -> bytes:
+    return abi_call(EXECUTE, to, value, data, operation, 0, 0, gas_price, 0, 0, b"s" * 65)
 
 
-def packed(operation: int, to: int, value: int, data: bytes) -> bytes:
+def multi_send_entry(operation: int, to: int, value: int, data: bytes) -> bytes:
     """One transaction of a MultiSend."""
     return bytes([operation]) + to.to_bytes(20) + value.to_bytes(32) + len(data).to_bytes(32) + data
 
@@ -60,9 +62,9 @@ def test_every_transaction_of_ethers_is_read_as_it_was_made_and_signed() -> None
             if not case[f"unsigned{form}"]:
                 continue
             message = bytes.fromhex(case[f"unsigned{form}"][2:])
-            parsed = Transaction.parse(message)
+            parsed = EvmTransaction.parse(message)
             assert (parsed.type, parsed.encode()) == (type, message)
-            assert _fields(parsed) == _made(case["transaction"], form), case["name"]
+            assert _fields(parsed) == _fields_of_vector(case["transaction"], form), case["name"]
             signature = case[f"signature{form}"]
             r, s, v = (int(signature[name], 16) for name in "rsv")
             # EIP-155 and, before it, the yellow paper: parity is in v's last bit, turned around.
@@ -76,7 +78,7 @@ def test_every_transaction_of_ethers_is_read_as_it_was_made_and_signed() -> None
     assert number == 2120
 
 
-def _fields(parsed: Transaction) -> dict[str, Any]:
+def _fields(parsed: EvmTransaction) -> dict[str, Any]:
     return {
         "chain": parsed.chain_id,
         "nonce": parsed.nonce,
@@ -89,7 +91,7 @@ def _fields(parsed: Transaction) -> dict[str, Any]:
     }
 
 
-def _made(case: dict[str, Any], form: str) -> dict[str, Any]:
+def _fields_of_vector(case: dict[str, Any], form: str) -> dict[str, Any]:
     def number(name: str) -> int:
         return int(str(case.get(name) or 0), 0)
 
@@ -149,65 +151,80 @@ def _made(case: dict[str, Any], form: str) -> dict[str, Any]:
 def test_calls_of_tokens_and_collections(
     signature: str, arguments: tuple[int | bytes, ...], words: str
 ) -> None:
-    data = call(signature, *arguments)
-    assert said(transaction(USDC, data)) == [words, FEE]
+    data = abi_call(signature, *arguments)
+    assert effect_sentences(transaction(USDC, data)) == [words, FEE]
     # One byte more, and it is not what the standard says.
-    assert said(transaction(USDC, data + b"\0"))[0].startswith(f"Call {USDC_TEXT} on Ethereum (0x")
+    assert effect_sentences(transaction(USDC, data + b"\0"))[0].startswith(
+        f"Call {USDC_TEXT} on Ethereum (0x"
+    )
 
 
 def test_items_of_a_collection_are_paid_one_by_one_with_what_comes_along() -> None:
     batch = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
-    first, second, data, _ = said(transaction(USDC, call(batch, OTHER, TO, [7, 8], [1, 2], b"sell")))
+    first, second, data, _ = effect_sentences(
+        transaction(USDC, abi_call(batch, OTHER, TO, [7, 8], [1, 2], b"sell"))
+    )
     assert ("1 of item 7" in first, "2 of item 8" in second) == (True, True)
     assert data == f"Do what nobody here can tell: 4 bytes that {PAYEE_TEXT} gets with it."
-    assert "nobody here can tell" in said(transaction(USDC, call(batch, OTHER, TO, [7, 8], [1], b"")))[0]
+    assert (
+        "nobody here can tell"
+        in effect_sentences(transaction(USDC, abi_call(batch, OTHER, TO, [7, 8], [1], b"")))[0]
+    )
 
 
 def test_coins_are_exact_and_have_the_names_that_people_know() -> None:
-    assert said(transaction(PAYEE, value=1_500_000_000_000_000_001)) == [
+    assert effect_sentences(transaction(PAYEE, value=1_500_000_000_000_000_001)) == [
         f"Pay 1.500000000000000001 ETH to {PAYEE_TEXT} on Ethereum.",
         FEE,
     ]
-    assert said(transaction(PAYEE, value=10**21, chain=137)) == [
+    assert effect_sentences(transaction(PAYEE, value=10**21, chain=137)) == [
         f"Pay 1,000 POL to {PAYEE_TEXT} on Polygon.",
         "Fee at most 0.004 POL.",
     ]
     # Test networks are not in the list.
-    assert said(transaction(PAYEE, value=10**21, chain=11155111)) == [
+    assert effect_sentences(transaction(PAYEE, value=10**21, chain=11155111)) == [
         f"Pay 1,000 coins to {PAYEE_TEXT} on chain 11155111.",
         "Fee at most 0.004 coins.",
     ]
 
 
 def test_value_and_data_are_both_said() -> None:
-    paid, called, _ = said(transaction(PAYEE, b"\x12\x34\x56\x78more", value=10**18))
+    paid, called, _ = effect_sentences(transaction(PAYEE, b"\x12\x34\x56\x78more", value=10**18))
     assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
     assert called == f"Call {PAYEE_TEXT} on Ethereum (0x12345678): what that does nobody here can tell."
 
 
 def test_a_legacy_transaction_without_a_chain_is_not_taken_for_harmless() -> None:
-    fields = [*map(rlp.integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.integer(10**18), b""]
-    assert "it names no chain" in said(rlp.encode(fields))[0]
-    assert said(rlp.encode([*fields, b"\1", b"", b""]))[0] == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
+    fields = [*map(rlp.encode_integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.encode_integer(10**18), b""]
+    assert "it names no chain" in effect_sentences(rlp.encode(fields))[0]
+    assert (
+        effect_sentences(rlp.encode([*fields, b"\1", b"", b""]))[0]
+        == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
+    )
     # Already signed: nobody has to sign that again.
-    assert isinstance(effects("ecdsa", "keccak256", rlp.encode([*fields, b"\1", b"r", b"s"]))[0], Unknown)
+    assert isinstance(
+        decode_effects("ecdsa", "keccak256", rlp.encode([*fields, b"\1", b"r", b"s"]))[0], UnknownEffect
+    )
 
 
 def test_an_authorization_and_a_new_contract_are_said_to_be_unknown() -> None:
-    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
     signature = map(bytes.fromhex, AUTHORIZED)
     handed = [b"\1", SAFE, b"\3", b"", *signature]
-    message = b"\x04" + rlp.encode([*numbers, PAYEE, rlp.integer(10**18), b"", [], [handed]])
+    message = b"\x04" + rlp.encode([*numbers, PAYEE, rlp.encode_integer(10**18), b"", [], [handed]])
     # By eth-account 0.14.
     assert hash_message("keccak256", message).hex().startswith("d2d2f274a59d26f8c8e1624566c433f8eb48eef0a37a")
-    assert f"an account on Ethereum is handed to the contract {SAFE_TEXT}" in said(message)[1]
-    assert "a new contract on Ethereum, which has 4 bytes of code" in said(transaction(b"", b"code"))[0]
+    assert f"an account on Ethereum is handed to the contract {SAFE_TEXT}" in effect_sentences(message)[1]
+    assert (
+        "a new contract on Ethereum, which has 4 bytes of code"
+        in effect_sentences(transaction(b"", b"code"))[0]
+    )
 
 
 def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
-    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
-    blobs = [rlp.integer(10**9), [b"\1" * 32, b"\2" * 32]]
-    unknown, paid, fee = said(b"\x03" + rlp.encode([*numbers, PAYEE, b"", b"", [], *blobs]))
+    numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    blobs = [rlp.encode_integer(10**9), [b"\1" * 32, b"\2" * 32]]
+    unknown, paid, fee = effect_sentences(b"\x03" + rlp.encode([*numbers, PAYEE, b"", b"", [], *blobs]))
     assert "2 blobs of data" in paid + unknown
     assert fee == "Fee at most 0.004262144 ETH."
 
@@ -221,49 +238,52 @@ def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
     ],
 )
 def test_arguments_hide_nothing(spoilt: bytes) -> None:
-    assert solidity_abi.arguments(["bytes"], call("", b"a")[4:]) == [b"a"]
-    with pytest.raises(Unreadable):
-        solidity_abi.arguments(["bytes"], spoilt)
+    assert solidity_abi.decode_arguments(["bytes"], abi_call("", b"a")[4:]) == [b"a"]
+    with pytest.raises(DecodeError):
+        solidity_abi.decode_arguments(["bytes"], spoilt)
 
 
 # Safe
 
 
 def test_a_safes_payment_is_its_own() -> None:
-    inner = call("transfer(address,uint256)", TO, 5)
-    assert said(transaction(SAFE, execute(int.from_bytes(USDC), inner))) == [
+    inner = abi_call("transfer(address,uint256)", TO, 5)
+    assert effect_sentences(transaction(SAFE, safe_exec_call(int.from_bytes(USDC), inner))) == [
         f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}.",
         FEE,
     ]
-    refund = said(transaction(SAFE, execute(TO, value=1, gas_price=1)))[1]
+    refund = effect_sentences(transaction(SAFE, safe_exec_call(TO, value=1, gas_price=1)))[1]
     assert f"Safe {SAFE_TEXT} pays whoever sends it for gas" in refund
 
 
 def test_a_delegatecall_is_named_and_its_harmless_looks_are_not() -> None:
     """The theft of February 2025: data that reads like a transfer, for code that takes the account."""
-    inner = call("transfer(address,uint256)", TO, 0)
+    inner = abi_call("transfer(address,uint256)", TO, 0)
     alarm = f"DELEGATECALL: code of {OTHER_TEXT} may take Safe {SAFE_TEXT} and all that it has."
-    message = transaction(SAFE, execute(OTHER, inner, operation=1))
-    assert said(message) == [f"Do what nobody here can tell: {alarm}", FEE]
+    message = transaction(SAFE, safe_exec_call(OTHER, inner, operation=1))
+    assert effect_sentences(message) == [f"Do what nobody here can tell: {alarm}", FEE]
 
 
 def test_safes_own_code_for_many_is_taken_apart() -> None:
-    many = packed(0, TO, 10**18, b"") + packed(1, OTHER, 0, b"x")
-    data = call("multiSend(bytes)", many)
-    paid, alarm, fee = said(transaction(SAFE, execute(MULTI_SEND, data, operation=1)))
+    many = multi_send_entry(0, TO, 10**18, b"") + multi_send_entry(1, OTHER, 0, b"x")
+    data = abi_call("multiSend(bytes)", many)
+    paid, alarm, fee = effect_sentences(transaction(SAFE, safe_exec_call(MULTI_SEND, data, operation=1)))
     assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}."
     assert f"DELEGATECALL: code of {OTHER_TEXT}" in alarm
     assert fee == FEE
-    for spoilt in (call("multiSend(bytes)", many[:-1]), data + b"\0"):
-        assert "DELEGATECALL" in said(transaction(SAFE, execute(MULTI_SEND, spoilt, operation=1)))[0]
-    assert "DELEGATECALL" in said(transaction(SAFE, execute(OTHER, data, operation=1)))[0]
+    for spoilt in (abi_call("multiSend(bytes)", many[:-1]), data + b"\0"):
+        assert (
+            "DELEGATECALL"
+            in effect_sentences(transaction(SAFE, safe_exec_call(MULTI_SEND, spoilt, operation=1)))[0]
+        )
+    assert "DELEGATECALL" in effect_sentences(transaction(SAFE, safe_exec_call(OTHER, data, operation=1)))[0]
 
 
 def test_safes_within_safes_end_somewhere() -> None:
     data = b""
     for _ in range(200):
-        data = execute(int.from_bytes(SAFE), data)
-    assert "within too many others" in said(transaction(SAFE, data))[0]
+        data = safe_exec_call(int.from_bytes(SAFE), data)
+    assert "within too many others" in effect_sentences(transaction(SAFE, data))[0]
 
 
 # texts, and what is none of this
@@ -272,49 +292,54 @@ def test_safes_within_safes_end_somewhere() -> None:
 def test_texts_stay_texts() -> None:
     text = "Pay 5 ETH\nto me, \u00fcber"
     signed = b"\x19Ethereum Signed Message:\n" + str(len(text.encode())).encode() + text.encode()
-    assert effects("ecdsa", "keccak256", signed) == (Text(text),)
-    assert effects("ed25519", "none", text.encode()) == (Text(text),)
-    assert summary([effects("ecdsa", "keccak256", signed)], EMPTY) == "Sign a text."
+    assert decode_effects("ecdsa", "keccak256", signed) == (TextEffect(text),)
+    assert decode_effects("ed25519", "none", text.encode()) == (TextEffect(text),)
+    assert (
+        summarize_effects([decode_effects("ecdsa", "keccak256", signed)], EMPTY_ADDRESS_BOOK)
+        == "Sign a text."
+    )
     # The length is another one.
-    assert isinstance(effects("ecdsa", "keccak256", signed + b"!")[0], Unknown)
+    assert isinstance(decode_effects("ecdsa", "keccak256", signed + b"!")[0], UnknownEffect)
 
 
 @pytest.mark.parametrize(
     ("scheme", "hash", "message"),
     [
-        ("ecdsa", "sha256", tokens()),
-        ("bip340", "keccak256", tokens()),
-        ("ecdsa", "keccak256", tokens() + b"\0"),
-        ("ecdsa", "keccak256", b"\x05" + tokens()[1:]),
+        ("ecdsa", "sha256", usdc_transfer()),
+        ("bip340", "keccak256", usdc_transfer()),
+        ("ecdsa", "keccak256", usdc_transfer() + b"\0"),
+        ("ecdsa", "keccak256", b"\x05" + usdc_transfer()[1:]),
         ("ecdsa", "keccak256", b"\x19\x01" + bytes(64)),
         ("ed25519", "none", b"\xff"),
         ("ed25519", "none", "hidden\u202e".encode()),
     ],
 )
 def test_what_cannot_be_read_is_called_so(scheme: str, hash: str, message: bytes) -> None:
-    (effect,) = effects(scheme, hash, message)
-    assert isinstance(effect, Unknown)
+    (effect,) = decode_effects(scheme, hash, message)
+    assert isinstance(effect, UnknownEffect)
 
 
 def test_a_second_form_of_a_transaction_is_none() -> None:
     """Two encodings of one transaction would show A and sign B."""
-    parsed = Transaction.parse(tokens())
-    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
-    assert b"\x02" + rlp.encode([*numbers, USDC, b"", parsed.data, []]) == tokens()
+    parsed = EvmTransaction.parse(usdc_transfer())
+    numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    assert b"\x02" + rlp.encode([*numbers, USDC, b"", parsed.data, []]) == usdc_transfer()
     spoilt = [
         rlp.encode([*numbers[:4], b"\0" + numbers[4], USDC, b"", parsed.data, []]),  # a zero in front
         rlp.encode([*numbers, USDC, b"\0", parsed.data, []]),  # zero is empty
-        tokens()[1:].replace(b"\x07", b"\x81\x07", 1),  # a small number with a length
-        b"\xf9\x00" + tokens()[2:],  # a length with a zero in front
+        usdc_transfer()[1:].replace(b"\x07", b"\x81\x07", 1),  # a small number with a length
+        b"\xf9\x00" + usdc_transfer()[2:],  # a length with a zero in front
     ]
     for each in spoilt:
-        with pytest.raises(Unreadable):
-            Transaction.parse(b"\x02" + each)
+        with pytest.raises(DecodeError):
+            EvmTransaction.parse(b"\x02" + each)
 
 
 def test_many_things_are_counted_and_the_unknown_comes_first() -> None:
-    payments = [effects("ecdsa", "keccak256", tokens(amount)) for amount in range(20)]
-    words = summary([*payments, payments[0], effects("ed25519", "none", b"\xff")], EMPTY)
+    payments = [decode_effects("ecdsa", "keccak256", usdc_transfer(amount)) for amount in range(20)]
+    words = summarize_effects(
+        [*payments, payments[0], decode_effects("ed25519", "none", b"\xff")], EMPTY_ADDRESS_BOOK
+    )
     assert words.startswith("Do what nobody here can tell: 1 bytes")
     assert (
         f"Pay 0 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum (2 times)".lower()
@@ -338,17 +363,19 @@ def test_rlp_reads_what_it_writes(item: Any) -> None:
 @given(st.sampled_from([b"", b"\1", b"\2", b"\3", b"\4"]), st.binary(max_size=200) | ITEMS.map(rlp.encode))
 def test_no_bytes_break_the_reader_of_transactions(type: bytes, content: bytes) -> None:
     try:
-        parsed = Transaction.parse(type + content)
-    except Unreadable:
+        parsed = EvmTransaction.parse(type + content)
+    except DecodeError:
         return
     assert parsed.encode() == type + content
 
 
-@given(st.sampled_from([tokens(), transaction(SAFE, execute(TO, tokens(), 1))]), st.data())
+@given(
+    st.sampled_from([usdc_transfer(), transaction(SAFE, safe_exec_call(TO, usdc_transfer(), 1))]), st.data()
+)
 def test_a_changed_byte_says_something_else_or_nothing(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message) - 1))
     changed = message[:at] + bytes([data.draw(st.integers(0, 255))]) + message[at + 1 :]
-    assert summary([effects("ecdsa", "keccak256", changed)], EMPTY)
+    assert summarize_effects([decode_effects("ecdsa", "keccak256", changed)], EMPTY_ADDRESS_BOOK)
 
 
 TYPES = st.lists(st.sampled_from(["address", "bool", "uint8", "uint256", "bytes", "uint256[]"]), max_size=4)
@@ -359,18 +386,18 @@ WORDS = st.lists(st.integers(0, 200) | st.integers(0, 2**256 - 1), max_size=12)
 def test_arguments_have_one_form(types: list[str], words: list[int], rest: bytes) -> None:
     data = b"".join(word.to_bytes(32) for word in words) + rest
     try:
-        found = solidity_abi.arguments(types, data)
-    except Unreadable:
+        found = solidity_abi.decode_arguments(types, data)
+    except DecodeError:
         return
-    assert call("", *found)[4:] == data
+    assert abi_call("", *found)[4:] == data
 
 
 def test_what_is_nested_deeper_than_any_transaction_ends_at_once() -> None:
     deep = b""
     for _ in range(3000):
         deep = b"\xf9" + len(deep).to_bytes(2) + deep
-    with pytest.raises(Unreadable, match="lists within lists"):
+    with pytest.raises(DecodeError, match="lists within lists"):
         rlp.decode(deep)
     # A number of 90,000 bytes would be no number that Python prints.
     huge = rlp.encode([b"\1" * 90_000, *[b"\1"] * 4, PAYEE, b"\1", b"", []])
-    assert isinstance(effects("ecdsa", "keccak256", b"\x02" + huge)[0], Unknown)
+    assert isinstance(decode_effects("ecdsa", "keccak256", b"\x02" + huge)[0], UnknownEffect)

@@ -9,43 +9,43 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from chains.decoders import eip712_effects, registry
-from chains.decoders.effects import UNLIMITED, Effect, Unknown, Unreadable
+from chains.decoders.effects import UNLIMITED, DecodeError, Effect, UnknownEffect
 from chains.decoders.eip712 import TypedData
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from tests.chains.eip712_builders import (
     EVERYTHING,
     OWNER_TEXT,
     PERMIT,
-    data,
+    encode_document,
     permit,
-    safe,
     safe_message,
-    typed,
+    safe_transaction,
+    typed_document,
 )
-from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, call
+from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, abi_call
 from tests.mpc.vectors import FOLDER, load
-from wire.address_book import EMPTY, Book, Token
-from wire.summaries.effects import is_clear, sentence
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedToken
+from wire.summaries.effects import describe_effect, is_fully_decoded
 
 PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
 ETHERS = FOLDER / "evm" / "typed-data.json.gz"
 
 
 def effects(document: dict[str, Any], signer: str = OWNER_TEXT) -> list[Effect]:
-    return list(eip712_effects.effects(TypedData.parse(data(document)), signer))
+    return list(eip712_effects.decode_effects(TypedData.parse(encode_document(document)), signer))
 
 
 def refusal(document: Any) -> str:
-    with pytest.raises(Unreadable) as refused:
-        TypedData.parse(document if isinstance(document, bytes) else data(document))
+    with pytest.raises(DecodeError) as refused:
+        TypedData.parse(document if isinstance(document, bytes) else encode_document(document))
     return str(refused.value)
 
 
 def digest(document: dict[str, Any]) -> str:
-    return hash_message("keccak256", TypedData.parse(data(document)).signed).hex()
+    return hash_message("keccak256", TypedData.parse(encode_document(document)).signed).hex()
 
 
 # what is signed
@@ -69,7 +69,7 @@ def test_the_example_of_eip_712() -> None:
             "contents": "Hello, \u200bBöb!\n",
         },
     }
-    shown = TypedData.parse(data(document)).lines
+    shown = TypedData.parse(encode_document(document)).lines
     assert shown[-1] == '  contents: "Hello, \\u200bBöb!\\n"'
     assert shown[5:8] == ("Mail:", "  from:", '    name: "Cow"')
     document["message"]["contents"] = "Hello, Bob!"  # type: ignore[index]
@@ -78,7 +78,7 @@ def test_the_example_of_eip_712() -> None:
 
 def test_every_kind_of_value_is_shown_and_signed() -> None:
     """The digest is eth-account's."""
-    assert TypedData.parse(data(EVERYTHING)).lines[5:] == (
+    assert TypedData.parse(encode_document(EVERYTHING)).lines[5:] == (
         "All:",
         "  permits:",
         "    1:",
@@ -106,7 +106,7 @@ def test_every_message_of_ethers_gives_its_encoding_and_digest() -> None:
     cases = json.loads(gzip.decompress(ETHERS.read_bytes()))
     for case in cases:
         document = {name: case[name] for name in ("types", "domain", "primaryType")}
-        parsed = TypedData.parse(data(document | {"message": case["data"]}))
+        parsed = TypedData.parse(encode_document(document | {"message": case["data"]}))
         assert f"0x{parsed.encoded.hex()}" == case["encoded"]
         assert f"0x{hash_message('keccak256', parsed.signed).hex()}" == case["digest"]
     assert len(cases) == 65
@@ -215,19 +215,21 @@ def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
     ],
 )
 def test_a_value_has_the_size_and_form_of_its_type(type: str, value: Any) -> None:
-    document = typed("T", [{"name": "value", "type": type}], {"value": value})
+    document = typed_document("T", [{"name": "value", "type": type}], {"value": value})
     assert refusal(document) == f"typed data whose value is no {type}"
 
 
 def test_lists_have_the_size_that_their_type_says() -> None:
     fields = [{"name": "pairs", "type": "uint8[2][]"}]
-    assert TypedData.parse(data(typed("Pairs", fields, {"pairs": [[1, 2], [3, 4]]}))).lines[-6:-3] == (
+    assert TypedData.parse(
+        encode_document(typed_document("Pairs", fields, {"pairs": [[1, 2], [3, 4]]}))
+    ).lines[-6:-3] == (
         "    1:",
         "      1: 1",
         "      2: 2",
     )
-    assert refusal(typed("T", [{"name": "list", "type": "uint8[]"}], {"list": "12"}))
-    assert "2 is no such list" in refusal(typed("Pairs", fields, {"pairs": [[1, 2], [3]]}))
+    assert refusal(typed_document("T", [{"name": "list", "type": "uint8[]"}], {"list": "12"}))
+    assert "2 is no such list" in refusal(typed_document("Pairs", fields, {"pairs": [[1, 2], [3]]}))
 
 
 def test_what_is_nested_too_deep_is_refused() -> None:
@@ -238,9 +240,9 @@ def test_what_is_nested_too_deep_is_refused() -> None:
         message: dict[str, Any] = {"of": [], "sizes": [1]}
         for _ in range(depth):
             message = {"of": [message], "sizes": []}
-        return typed("Node", fields, message)
+        return typed_document("Node", fields, message)
 
-    assert TypedData.parse(data(nested(7)))
+    assert TypedData.parse(encode_document(nested(7)))
     assert "nested deeper than 16 levels" in refusal(nested(8))
 
 
@@ -249,13 +251,13 @@ def test_what_is_nested_too_deep_is_refused() -> None:
 
 def test_r34_a_permit_is_said_like_a_payment() -> None:
     (allowed,) = effects(permit())
-    assert sentence(allowed) == (
+    assert describe_effect(allowed) == (
         f"Let {PAYEE_TEXT} take 12,500,000,000 base units of token {USDC_TEXT} on Ethereum, at any time (if"
         " handed in by 2027-01-15 08:00:00 UTC)."
     )
     # Of another account, which may count this key among its owners.
-    assert f" from {OWNER_TEXT}, " in sentence(effects(permit(), PAYEE_TEXT)[0])
-    assert sentence(effects(permit(deadline=UNLIMITED, value=UNLIMITED))[0]) == (
+    assert f" from {OWNER_TEXT}, " in describe_effect(effects(permit(), PAYEE_TEXT)[0])
+    assert describe_effect(effects(permit(deadline=UNLIMITED, value=UNLIMITED))[0]) == (
         f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, at any time."
     )
 
@@ -278,7 +280,7 @@ def test_dais_older_permit_is_for_all_or_nothing() -> None:
             "allowed": allowed,
         }
         types = [{"name": name, "type": type} for name, type in fields.items()]
-        return sentence(effects(typed("Permit", types, values))[0])
+        return describe_effect(effects(typed_document("Permit", types, values))[0])
 
     # 0: it does not expire.
     assert said(True) == f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, at any time."
@@ -310,11 +312,11 @@ def permit2(amount: int, expiration: int, **changes: Any) -> dict[str, Any]:
 
 def test_unlimited_has_160_bits_in_permit2() -> None:
     (allowed,) = effects(permit2(2**160 - 1, 1_800_000_000))
-    assert sentence(allowed) == (
+    assert describe_effect(allowed) == (
         f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, until 2027-01-15 08:00:00 UTC."
     )
     (allowed,) = effects(permit2(5, 1_800_000_000))
-    assert sentence(allowed).startswith(
+    assert describe_effect(allowed).startswith(
         f"Let {PAYEE_TEXT} take 5 base units of token {USDC_TEXT} on Ethereum"
     )
 
@@ -326,7 +328,7 @@ def test_a_permit_for_nothing_is_not_silent() -> None:
     types["PermitBatch"] = [details | {"type": "PermitDetails[]"}, *others]
     message = {"details": [], "spender": PAYEE_TEXT, "sigDeadline": 1}
     (unknown,) = effects(permit2(1, 1, types=types, primaryType="PermitBatch", message=message))
-    assert "(PermitBatch)" in sentence(unknown)
+    assert "(PermitBatch)" in describe_effect(unknown)
 
 
 @pytest.mark.parametrize("witness", [False, True])
@@ -352,8 +354,8 @@ def test_a_transfer_by_permit2_is_allowed_once(witness: bool) -> None:
     words = (
         f"Let {PAYEE_TEXT} take 7 base units of token {USDC_TEXT} on Ethereum, until 1970-01-01 00:00:01 UTC."
     )
-    assert sentence(allowed) == words
-    assert [sentence(each) for each in more] == [
+    assert describe_effect(allowed) == words
+    assert [describe_effect(each) for each in more] == [
         f"Do what nobody here can tell: what {PAYEE_TEXT} has to do for it (witness)."
     ] * witness
 
@@ -362,48 +364,50 @@ def test_only_the_contract_says_what_a_message_is_for() -> None:
     """Its name is free text."""
     for domain in ({"name": "Permit2", "chainId": 1, "verifyingContract": PAYEE_TEXT}, {"name": "Permit2"}):
         (unknown,) = effects(permit2(1, 1, domain=domain))
-        assert isinstance(unknown, Unknown)
-    order = typed("Order", [{"name": "salt", "type": "uint8"}], {"salt": 7}, domain=permit2(1, 1)["domain"])
-    assert f"typed data (Order) for {PERMIT2}" in sentence(*effects(order))
-    assert "(Permit) for any contract on any chain" in sentence(*effects(permit() | {"domain": {}}))
+        assert isinstance(unknown, UnknownEffect)
+    order = typed_document(
+        "Order", [{"name": "salt", "type": "uint8"}], {"salt": 7}, domain=permit2(1, 1)["domain"]
+    )
+    assert f"typed data (Order) for {PERMIT2}" in describe_effect(*effects(order))
+    assert "(Permit) for any contract on any chain" in describe_effect(*effects(permit() | {"domain": {}}))
     lasting = permit() | {"domain": {"name": "USD Coin", "verifyingContract": USDC_TEXT}}
     unknown, allowed = effects(lasting)
-    assert "names no chain" in sentence(unknown)
-    assert "on any chain" in sentence(allowed)
+    assert "names no chain" in describe_effect(unknown)
+    assert "on any chain" in describe_effect(allowed)
 
 
 def test_a_message_that_nobody_knows_is_named_with_its_contract() -> None:
-    order = typed("Order", [{"name": "salt", "type": "uint256"}], {"salt": 7})
-    assert [sentence(each, EMPTY) for each in effects(order)] == [
+    order = typed_document("Order", [{"name": "salt", "type": "uint256"}], {"salt": 7})
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in effects(order)] == [
         f"Do what nobody here can tell: typed data (Order) for {USDC_TEXT} on Ethereum."
     ]
 
 
 def test_r34_a_safe_is_taken_apart() -> None:
-    transfer = call("transfer(address,uint256)", int(PAYEE_TEXT, 16), 5)
-    assert [sentence(each, EMPTY) for each in effects(safe(USDC_TEXT, transfer))] == [
-        f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {OWNER_TEXT}."
-    ]
-    (taken,) = effects(safe(PAYEE_TEXT, transfer, operation=1))
-    assert isinstance(taken, Unknown)
+    transfer = abi_call("transfer(address,uint256)", int(PAYEE_TEXT, 16), 5)
+    assert [
+        describe_effect(each, EMPTY_ADDRESS_BOOK) for each in effects(safe_transaction(USDC_TEXT, transfer))
+    ] == [f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {OWNER_TEXT}."]
+    (taken,) = effects(safe_transaction(PAYEE_TEXT, transfer, operation=1))
+    assert isinstance(taken, UnknownEffect)
     assert taken.forbidden
     assert f"DELEGATECALL: code of {PAYEE_TEXT} may take Safe {OWNER_TEXT}" in taken.why
 
 
 def test_the_older_name_that_safes_programs_say_as_well() -> None:
     """safe-eth-py does; what it says of it has to be the same."""
-    assert digest(safe(PAYEE_TEXT, dataGas=0)) == digest(safe(PAYEE_TEXT))
-    assert "do not name 'dataGas'" in refusal(safe(PAYEE_TEXT, dataGas=1))
-    other = typed("Gas", [{"name": "baseGas", "type": "uint8"}], {"baseGas": 0, "dataGas": 0})
+    assert digest(safe_transaction(PAYEE_TEXT, dataGas=0)) == digest(safe_transaction(PAYEE_TEXT))
+    assert "do not name 'dataGas'" in refusal(safe_transaction(PAYEE_TEXT, dataGas=1))
+    other = typed_document("Gas", [{"name": "baseGas", "type": "uint8"}], {"baseGas": 0, "dataGas": 0})
     assert "do not name 'dataGas'" in refusal(other)
     for message in ([], "baseGas", {"dataGas": 0}):
-        assert refusal(safe(PAYEE_TEXT) | {"message": message})
+        assert refusal(safe_transaction(PAYEE_TEXT) | {"message": message})
 
 
 def test_a_digest_in_the_name_of_a_contract_is_called_so() -> None:
     (digest,), (text,) = (effects(safe_message(content)) for content in (b"d" * 32, b"hello"))
-    assert isinstance(digest, Unknown)
-    assert isinstance(text, Unknown)
+    assert isinstance(digest, UnknownEffect)
+    assert isinstance(text, UnknownEffect)
     assert (digest.forbidden, text.forbidden) == (True, False)
     assert digest.why == f"{text.why}: 32 bytes, as a digest has"
 
@@ -449,15 +453,23 @@ def missing(test: dict[str, Any], tokens: dict[str, dict[str, Any]]) -> list[str
         chain, read = test["data"]["domain"]["chainId"], effects(test["data"])
     else:
         message = bytes.fromhex(test["rawTx"][2:])
-        chain, read = Transaction.parse(message).chain_id, [*registry.effects("ecdsa", "keccak256", message)]
-    book = Book(
+        chain, read = (
+            EvmTransaction.parse(message).chain_id,
+            [*registry.decode_effects("ecdsa", "keccak256", message)],
+        )
+    book = AddressBook(
         tokens=tuple(
-            Token(f"chain {chain}", evm_address(bytes.fromhex(each[2:])), token["symbol"], token["decimals"])
+            NamedToken(
+                f"chain {chain}",
+                evm_checksum_address(bytes.fromhex(each[2:])),
+                token["symbol"],
+                token["decimals"],
+            )
             for each, token in tokens.items()
         )
     )
-    words = " ".join(sentence(each, book) for each in read).replace(",", "")
-    unclear = [sentence(each, EMPTY) for each in read if not is_clear(each)]
+    words = " ".join(describe_effect(each, book) for each in read).replace(",", "")
+    unclear = [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in read if not is_fully_decoded(each)]
     assert all(re.search("0x[0-9a-fA-F]{40}", each) for each in unclear)
     return unclear + [fact for fact in map(fact_of, test["expected"]["fields"]) if fact not in words]
 
@@ -507,23 +519,25 @@ ANYTHING = [
 @given(st.data())
 def test_nothing_breaks_the_reader(choice: st.DataObject) -> None:
     """Any part of a good document may be anything."""
-    document = json.loads(data(choice.draw(st.sampled_from([permit(), safe(PAYEE_TEXT), permit2(1, 2)]))))
+    document = json.loads(
+        encode_document(choice.draw(st.sampled_from([permit(), safe_transaction(PAYEE_TEXT), permit2(1, 2)])))
+    )
     where, key = document, choice.draw(st.sampled_from([*document]))
     while where[key] and isinstance(where[key], dict | list) and choice.draw(st.booleans()):
         where = where[key]
         key = choice.draw(st.sampled_from([*where] if isinstance(where, dict) else range(len(where))))
     where[key] = choice.draw(st.sampled_from(ANYTHING))
     try:
-        assert all(map(sentence, effects(document)))
-    except Unreadable:
+        assert all(map(describe_effect, effects(document)))
+    except DecodeError:
         return
 
 
 @settings(max_examples=50)
 @given(st.binary(max_size=60), st.integers(0, 700), st.integers(0, 60))
 def test_no_bytes_break_the_reader_of_typed_data(content: bytes, start: int, size: int) -> None:
-    good = data(permit())
+    good = encode_document(permit())
     try:
         TypedData.parse(good[:start] + content + good[start + size :])
-    except Unreadable:
+    except DecodeError:
         return

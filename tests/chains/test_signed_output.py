@@ -1,7 +1,7 @@
 """Tests of signed transactions and encoded signatures, against those of other implementations."""
 
-from chains.decoders.ethereum import Transaction
-from chains.decoders.signed_output import finished
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
 from tests.chains.test_solana import LASTING, NEWEST, TRANSFER
 
@@ -16,16 +16,18 @@ SIGNED = (
 )
 
 
-def made(signature: str, recovery_id: int = 0, key: bytes = b"") -> Signature:
+def make_signature(signature: str, recovery_id: int = 0, key: bytes = b"") -> Signature:
     return Signature(bytes.fromhex(signature), key, recovery_id)
 
 
 def test_a_transaction_of_ethereum() -> None:
-    signature = made(SIGNED[-130:-66] + SIGNED[-64:])
-    assert finished("ecdsa", "keccak256", UNSIGNED, signature) == {"transaction": SIGNED}
-    assert finished("ecdsa", "sha256", UNSIGNED, signature) == {}
+    signature = make_signature(SIGNED[-130:-66] + SIGNED[-64:])
+    assert build_signed_output("ecdsa", "keccak256", UNSIGNED, signature) == {"transaction": SIGNED}
+    assert build_signed_output("ecdsa", "sha256", UNSIGNED, signature) == {}
     assert (
-        Transaction.parse(UNSIGNED).signed(made("00" * 31 + "01" + "00" * 31 + "02", 1)).hex()[-6:]
+        EvmTransaction.parse(UNSIGNED)
+        .signed(make_signature("00" * 31 + "01" + "00" * 31 + "02", 1))
+        .hex()[-6:]
         == "260102"
     )
 
@@ -38,15 +40,19 @@ def test_a_text_that_people_sign() -> None:
         "3e5bfbbf4d3e39b1a2fd816a7680c19ebebaf3a141b239934ad43cb33fcec8ce"
     )
     message = b"\x19Ethereum Signed Message:\n6" + text
-    assert finished("ecdsa", "keccak256", message, made(signature, 1)) == {"signature": signature + "1c"}
-    assert finished("ecdsa", "keccak256", text, made(signature, 1)) == {}
+    assert build_signed_output("ecdsa", "keccak256", message, make_signature(signature, 1)) == {
+        "signature": signature + "1c"
+    }
+    assert build_signed_output("ecdsa", "keccak256", text, make_signature(signature, 1)) == {}
 
 
 def test_a_transaction_of_solana_that_nobody_else_signs() -> None:
     """LASTING needs another signature, which nobody here has."""
-    ours = made("aa" * 64, key=b"\1" * 32)
-    assert finished("ed25519", "none", TRANSFER, ours) == {"transaction": "01" + "aa" * 64 + TRANSFER.hex()}
-    assert finished("ed25519", "none", TRANSFER, made("aa" * 64, key=b"\2" * 32)) == {}
-    assert finished("ed25519", "none", LASTING, ours) == {}
+    ours = make_signature("aa" * 64, key=b"\1" * 32)
+    assert build_signed_output("ed25519", "none", TRANSFER, ours) == {
+        "transaction": "01" + "aa" * 64 + TRANSFER.hex()
+    }
+    assert build_signed_output("ed25519", "none", TRANSFER, make_signature("aa" * 64, key=b"\2" * 32)) == {}
+    assert build_signed_output("ed25519", "none", LASTING, ours) == {}
     # Version 1 has the signatures behind it.
-    assert finished("ed25519", "none", NEWEST, ours) == {"transaction": NEWEST.hex() + "aa" * 64}
+    assert build_signed_output("ed25519", "none", NEWEST, ours) == {"transaction": NEWEST.hex() + "aa" * 64}

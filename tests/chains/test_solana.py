@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chains.decoders.effects import Text, Unreadable
-from chains.decoders.registry import effects
-from chains.decoders.solana import Message
-from chains.solana_token_account import token_account
+from chains.decoders.effects import DecodeError, TextEffect
+from chains.decoders.registry import decode_effects
+from chains.decoders.solana import SolanaMessage
+from chains.solana_token_account import derive_token_account
 from mpc.base58 import b58decode, b58encode
-from wire.address_book import EMPTY, Book, Payee
-from wire.sign_batch import Batch, BatchItem
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
+from wire.sign_batch import BatchItem, SignBatch
 from wire.summaries import transaction_expiry
-from wire.summaries.effects import sentence
+from wire.summaries.effects import describe_effect
 
 # Account n is 32 times the byte n; 1 signs.
 ONE, TWO = "4vJ9JU1bJJE96FWSJKvHsmmFADCg4gpZQff4P3bkLKi", "8qbHbw2BbbTHBW1sbeqakYXVKRQM8Ne7pLK7m6CVfeR"
@@ -69,74 +69,74 @@ NEWEST = bytes.fromhex(
 TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
 
 
-def said(message: bytes) -> list[str]:
-    return [sentence(each, EMPTY) for each in effects("ed25519", "none", message)]
+def effect_sentences(message: bytes) -> list[str]:
+    return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects("ed25519", "none", message)]
 
 
 def test_transfers_are_payments() -> None:
-    assert said(TRANSFER) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000005 SOL."]
-    assert said(TOKENS) == [
+    assert effect_sentences(TRANSFER) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000005 SOL."]
+    assert effect_sentences(TOKENS) == [
         f"Pay 12,500 of token {FOUR} to token account {FIVE} on Solana.",
         "Fee at most 0.000205001 SOL.",
     ]
 
 
 def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -> None:
-    assert said(TO_A_PERSON) == [
+    assert effect_sentences(TO_A_PERSON) == [
         f"Pay at most 0.00203928 SOL to {TWO} on Solana, as rent for its token account.",
         f"Pay 12,500 of token {FOUR} to {TWO} on Solana.",
         "Fee at most 0.000005 SOL.",
     ]
     # By another program than Solana's, which could give the account to anybody.
-    foreign = said(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
+    foreign = effect_sentences(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
     assert foreign[0].startswith("Call ATokenGP")
-    account = b58encode(token_account(b"\2" * 32, b"\4" * 32))
+    account = b58encode(derive_token_account(b"\2" * 32, b"\4" * 32))
     assert foreign[1] == f"Pay 12,500 of token {FOUR} to token account {account} on Solana."
-    book = Book(payees=(Payee("payroll", "Solana", TWO),))
-    _, paid, _ = effects("ed25519", "none", TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
-    assert f"to payroll (token account {account}) on Solana" in sentence(paid, book)
+    book = AddressBook(payees=(NamedRecipient("payroll", "Solana", TWO),))
+    _, paid, _ = decode_effects("ed25519", "none", TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
+    assert f"to payroll (token account {account}) on Solana" in describe_effect(paid, book)
 
 
 def test_version_1_has_its_settings_in_front() -> None:
-    assert said(NEWEST) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000006234 SOL."]
+    assert effect_sentences(NEWEST) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000006234 SOL."]
     for spoilt in (
         NEWEST.replace(b"\x17\0\0\0", b"\x37\0\0\0"),  # a setting that nobody knows
         NEWEST.replace(b"\x17\0\0\0", b"\x16\0\0\0"),  # half of the price
         NEWEST.replace(b"\2" * 32, b"\1" * 32),  # one account twice
         NEWEST + b"\0",
     ):
-        with pytest.raises(Unreadable):
-            Message.parse(spoilt)
+        with pytest.raises(DecodeError):
+            SolanaMessage.parse(spoilt)
 
 
 def test_who_pays_is_said_where_several_sign() -> None:
-    paid, fee = said(LASTING)
+    paid, fee = effect_sentences(LASTING)
     assert paid == f"Pay 1.5 SOL to {TWO} on Solana from {ONE}."
     assert fee == f"Fee at most 0.00001 SOL from {SIX}."
 
 
 def test_how_long_a_message_lasts() -> None:
-    batch = Batch("ed25519", "none", (BatchItem(LASTING), BatchItem(TRANSFER), BatchItem(NEWEST)))
-    stays, lapses = transaction_expiry.notes(batch)
+    batch = SignBatch("ed25519", "none", (BatchItem(LASTING), BatchItem(TRANSFER), BatchItem(NEWEST)))
+    stays, lapses = transaction_expiry.expiry_notes(batch)
     assert stays.endswith(f"it stays good until it is sent, or the nonce of {SEVEN} changes.")
     assert "recent blockhash, which Solana forgets after about a minute" in lapses
     # Anywhere else it uses up a nonce, and the message lapses all the same.
-    parsed = Message.parse(LASTING)
+    parsed = SolanaMessage.parse(LASTING)
     later = replace(parsed, instructions=parsed.instructions[::-1]).encode()
-    assert [*transaction_expiry.notes(replace(batch, items=(BatchItem(later),)))] == [lapses]
-    assert said(later)[1].startswith(f"Call {'1' * 32} on Solana (0x04000000)")
-    assert not [*transaction_expiry.notes(replace(batch, items=(BatchItem(b"hello"),)))]
+    assert [*transaction_expiry.expiry_notes(replace(batch, items=(BatchItem(later),)))] == [lapses]
+    assert effect_sentences(later)[1].startswith(f"Call {'1' * 32} on Solana (0x04000000)")
+    assert not [*transaction_expiry.expiry_notes(replace(batch, items=(BatchItem(b"hello"),)))]
 
 
 def test_what_is_not_in_the_message_is_not_guessed() -> None:
-    unknown, fee = said(WITH_A_TABLE)
+    unknown, fee = effect_sentences(WITH_A_TABLE)
     assert "accounts that are not in the message" in unknown
     assert fee == "Fee at most 0.000005 SOL."
 
 
 def test_other_instructions_are_calls() -> None:
     # The system program's 8, which gives an account its size.
-    called, _ = said(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
+    called, _ = effect_sentences(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
     assert called.startswith(f"Call {'1' * 32} on Solana (0x08000000002f6859): what that does nobody")
 
 
@@ -150,7 +150,7 @@ def test_other_instructions_are_calls() -> None:
     ],
 )
 def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
-    called, _ = said(message)
+    called, _ = effect_sentences(message)
     assert called.startswith("Call ")
 
 
@@ -170,17 +170,17 @@ def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
 )
 def test_a_message_has_one_form(spoilt: bytes) -> None:
     assert spoilt != TRANSFER
-    with pytest.raises(Unreadable):
-        Message.parse(spoilt)
+    with pytest.raises(DecodeError):
+        SolanaMessage.parse(spoilt)
 
 
 def test_no_text_passes_as_a_message() -> None:
     """33 signatures, the fewest that visible letters ask for, are more than a transaction holds."""
     text = "! !C" + "a" * 32 * 67 + "b" * 32
     data = text.encode() + b"\0"
-    with pytest.raises(Unreadable, match="more than a transaction"):
-        Message.parse(data)
-    assert effects("ed25519", "none", text.encode()) == (Text(text),)
+    with pytest.raises(DecodeError, match="more than a transaction"):
+        SolanaMessage.parse(data)
+    assert decode_effects("ed25519", "none", text.encode()) == (TextEffect(text),)
 
 
 @settings(max_examples=50)
@@ -189,8 +189,8 @@ def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
     try:
-        parsed = Message.parse(changed)
-    except Unreadable:
+        parsed = SolanaMessage.parse(changed)
+    except DecodeError:
         return
     assert parsed.encode() == changed
-    assert [sentence(each, EMPTY) for each in parsed.effects()]
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in parsed.effects()]

@@ -5,14 +5,14 @@ from coincurve import PublicKey
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chains.addresses import tron
-from chains.decoders.effects import Unreadable
-from chains.decoders.registry import effects
-from chains.decoders.signed_output import finished
-from chains.decoders.tron import Transaction
+from chains.addresses import tron_address
+from chains.decoders.effects import DecodeError
+from chains.decoders.registry import decode_effects
+from chains.decoders.signed_output import build_signed_output
+from chains.decoders.tron import TronTransaction
 from mpc.signing import Signature
-from wire.address_book import Book, Payee, Token
-from wire.summaries.effects import sentence
+from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.summaries.effects import describe_effect
 
 # 125 TRX, with its signature.
 COINS = bytes.fromhex(
@@ -35,28 +35,32 @@ TOKENS = bytes.fromhex(
 TETHER = "TXYZopYRdj2D9XRtbG411XZZ3kM5VkAeBf"
 
 
-def said(message: bytes, book: Book | None = None) -> list[str]:
-    return [sentence(each, book or Book()) for each in effects("ecdsa", "sha256", message)]
+def effect_sentences(message: bytes, book: AddressBook | None = None) -> list[str]:
+    return [
+        describe_effect(each, book or AddressBook()) for each in decode_effects("ecdsa", "sha256", message)
+    ]
 
 
 def test_coins_and_tokens_are_payments() -> None:
-    paid, fee = said(COINS)
+    paid, fee = effect_sentences(COINS)
     assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
     assert fee == f"Fee at most 1.368 TRX from {OWNER}."
-    paid, fee = said(TOKENS)
+    paid, fee = effect_sentences(TOKENS)
     assert paid.startswith(f"Pay 100 base units of token {TETHER} to TH")
     assert "Fee at most 151." in fee
     payee = paid.split()[8]
-    book = Book((Payee("payroll", "Tron", payee),), (Token("Tron", TETHER, "USDT", 6),))
-    assert said(TOKENS, book)[0].startswith(f"Pay 0.0001 USDT to payroll ({payee}) on Tron from T")
+    book = AddressBook((NamedRecipient("payroll", "Tron", payee),), (NamedToken("Tron", TETHER, "USDT", 6),))
+    assert effect_sentences(TOKENS, book)[0].startswith(
+        f"Pay 0.0001 USDT to payroll ({payee}) on Tron from T"
+    )
 
 
 def test_it_is_signed_as_it_was() -> None:
     made = bytes.fromhex(SIGNED)
     key = PublicKey.from_signature_and_message(made + b"\0", COINS)
-    assert tron(key.format()) == OWNER
+    assert tron_address(key.format()) == OWNER
     signature = Signature(made, key.format())
-    assert finished("ecdsa", "sha256", COINS, signature) == {
+    assert build_signed_output("ecdsa", "sha256", COINS, signature) == {
         "transaction": f"0a{len(COINS):02x}01{COINS.hex()}1241{SIGNED}1b"
     }
 
@@ -74,12 +78,12 @@ def test_it_is_signed_as_it_was() -> None:
 )
 def test_a_second_form_of_a_transaction_is_none(spoilt: bytes) -> None:
     assert spoilt != COINS
-    with pytest.raises(Unreadable):
-        Transaction.parse(spoilt)
+    with pytest.raises(DecodeError):
+        TronTransaction.parse(spoilt)
 
 
 @given(st.sampled_from([COINS, TOKENS]), st.data())
 def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
-    assert said(changed)
+    assert effect_sentences(changed)

@@ -10,9 +10,9 @@ import pytest
 from client import Quorate, steps
 from config.middleware.response_signing import public_key
 from quorate.audit import throttle
-from tests.fixture_cache import standing
-from tests.tss.simulation import SYSTEM, Site, fresh
-from tests.vaults.client import SignedCall, send
+from tests.fixture_cache import cached_setup
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tests.vaults.client import SignedApiRequest, send
 from tss.models import TssRequest
 from vaults import services
 from vaults.scopes import ALL_SCOPES
@@ -21,14 +21,14 @@ PASSED_ON = ("biz-", "content-type", "idempotency-key")
 
 
 @dataclass
-class World:
+class ClientWorld:
     """A vault whose Main group has a key.
 
     `faults` are applied to the next requests, one each, and decide whether the coordinator sees the request.
     `seen` records all requests.
     """
 
-    site: Site
+    site: SimulatedCoordinator
     secret: str
     faults: list[Callable[[Callable[[], httpx2.Response]], httpx2.Response]] = field(default_factory=list)
     seen: list[httpx2.Request] = field(default_factory=list)
@@ -42,14 +42,14 @@ class World:
         def site() -> httpx2.Response:
             path, _, query = request.url.raw_path.decode().partition("?")
             headers = {name: value for name, value in request.headers.items() if name.startswith(PASSED_ON)}
-            reply = send(SignedCall(request.method, path, query, request.content, headers))
+            reply = send(SignedApiRequest(request.method, path, query, request.content, headers))
             return httpx2.Response(reply.status, headers=reply.headers, content=reply.body)
 
         self.seen.append(request)
         return self.faults.pop(0)(site) if self.faults else site()
 
     def row(self, request: Any) -> TssRequest:
-        return fresh(TssRequest(pk=request.id))
+        return reload_request(TssRequest(pk=request.id))
 
     def decide(self, request: Any) -> None:
         """Let all holders approve the request, and let the nodes sign it."""
@@ -57,11 +57,11 @@ class World:
 
 
 @pytest.fixture
-def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> World:
-    throttle.forget()
+def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> ClientWorld:
+    throttle.reset()
     monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0.0)
-    site = standing(Site.with_key)
+    site = cached_setup(SimulatedCoordinator.with_key)
     key = services.generate_api_key(
         actor=SYSTEM, organisation=site.organisation, name="client", scopes=ALL_SCOPES
     )
-    return World(site, key.secret)
+    return ClientWorld(site, key.secret)

@@ -20,25 +20,25 @@ from client import bitcoin, bitcoin_core, configuration
 from config.middleware.response_signing import public_key
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
-from tests.client.conftest import World
+from tests.client.conftest import ClientWorld
 from tss.models import TssRequest
 
 Command = Callable[..., tuple[int, str, str]]
 
 
-def built(world: World, *kinds: str) -> PSBT:
+def build_psbt(world: ClientWorld, *kinds: str) -> PSBT:
     xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     coins = [Coin(10**8, kind) for kind in kinds]
     return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
 
 
-def newest() -> TssRequest:
+def latest_request() -> TssRequest:
     return TssRequest.objects.latest("created_at")
 
 
 @pytest.fixture
 def command(
-    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    world: ClientWorld, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Command:
     """Its exit code, and what it prints."""
     config = tmp_path / "client.toml"
@@ -62,26 +62,26 @@ def command(
     return run
 
 
-def approving(world: World) -> Callable[[Callable[[], httpx2.Response]], httpx2.Response]:
+def with_approval(world: ClientWorld) -> Callable[[Callable[[], httpx2.Response]], httpx2.Response]:
     """Return a fault hook that lets the nodes sign whatever the next HTTP request asks for."""
 
     def call(site: Callable[[], httpx2.Response]) -> httpx2.Response:
         answer = site()
-        world.decide(newest())
+        world.decide(latest_request())
         return answer
 
     return call
 
 
 def test_a_file_comes_out_signed_once_people_have_approved_it(
-    world: World, command: Command, tmp_path: Path
+    world: ClientWorld, command: Command, tmp_path: Path
 ) -> None:
     file = tmp_path / "rent.psbt"
-    file.write_text(built(world, "p2tr").to_base64())
+    file.write_text(build_psbt(world, "p2tr").to_base64())
     asked = "sign", str(file), "--note", "Rent", "--timeout", "0"
     code, _, said = command(*asked)
-    assert (code, "Waits for approval: http" in said, newest().description) == (1, True, "Rent")
-    world.decide(newest())
+    assert (code, "Waits for approval: http" in said, latest_request().description) == (1, True, "Rent")
+    world.decide(latest_request())
     signed, sent = tmp_path / "rent.signed.psbt", tmp_path / "rent.txn"
     assert command(*asked)[:2] == (0, f"Signed: {signed}\nReady to be sent: {sent}\n")
     assert TssRequest.objects.filter(type="Sign").count() == 1
@@ -92,7 +92,7 @@ def test_a_file_comes_out_signed_once_people_have_approved_it(
 
 
 @pytest.mark.paired
-def test_core_has_all_kinds_of_coins_signed_in_one_call(world: World, command: Command) -> None:
+def test_core_has_all_kinds_of_coins_signed_in_one_call(world: ClientWorld, command: Command) -> None:
     code, answer, _ = command("enumerate")
     (signer,) = json.loads(answer)
     descriptors = json.loads(command("--chain", "main", "getdescriptors", "--account", "0")[1])
@@ -111,24 +111,24 @@ def test_core_has_all_kinds_of_coins_signed_in_one_call(world: World, command: C
         assert shown == {"address": receiving.derive(7).address(NETWORKS["main"])}
         assert command(*core, "displayaddress", "--desc", one.replace("/0/7]", "/1/7]"))[0] == 1
 
-    psbt = built(world, *PATHS)
+    psbt = build_psbt(world, *PATHS)
     vault = world.client().vault("Treasury")
-    world.faults += [approving(world), lambda site: site(), approving(world)]
-    signed = bitcoin_core.Signer(vault).signtx(psbt.to_base64())
+    world.faults += [with_approval(world), lambda site: site(), with_approval(world)]
+    signed = bitcoin_core.ExternalSigner(vault).signtx(psbt.to_base64())
     sent = finalize_psbt(PSBT.from_base64(signed["psbt"]))
     assert sent.vout[0].serialize() == psbt.tx.vout[0].serialize()
 
 
 def test_core_is_told_what_it_cannot_wait_for(
-    world: World, command: Command, monkeypatch: pytest.MonkeyPatch
+    world: ClientWorld, command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(bitcoin_core, "_PATIENCE_S", 0.0)
-    psbt = built(world, "p2tr").to_base64()
+    monkeypatch.setattr(bitcoin_core, "_WAIT_TIMEOUT_S", 0.0)
+    psbt = build_psbt(world, "p2tr").to_base64()
     for given in (f"signtx {psbt}", f'signtx "{psbt}"'):
         code, answer, said = command("--stdin", "--chain", "main", given=given.encode())
         assert (code, answer, said.count("\n")) == (1, "", 1)
         assert "People have to approve this payment" in said
-        assert newest().state == "Cancelled"
+        assert latest_request().state == "Cancelled"
     assert "The vault's fingerprint is" in command("--fingerprint", "00000000", "enumerate")[2]
 
 

@@ -8,13 +8,13 @@ import httpx2
 import pytest
 
 import client
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from client import ApiError, Cancelled, NotVerified, QuorateError, Rejected, StillWaiting, Unreachable
-from client.endpoint import Site
+from client.endpoint import ApiEndpoint
 from mpc.signing import Signature
-from tests.chains.eip712_builders import data, permit
+from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.test_solana import LASTING, TRANSFER
-from tests.client.conftest import World
+from tests.client.conftest import ClientWorld
 from tss.models import TssRequest
 from vaults import services
 
@@ -29,24 +29,24 @@ PAYMENT = {
 }
 
 
-def lost(site: Any) -> httpx2.Response:
+def lose_response(site: Any) -> httpx2.Response:
     """Let the coordinator handle the request, and then break the connection."""
     site()
     raise httpx2.ReadError("gone")
 
 
-def away(site: Any) -> httpx2.Response:
+def bad_gateway(site: Any) -> httpx2.Response:
     return httpx2.Response(502, content=b"<html>")
 
 
-def busy(site: Any) -> httpx2.Response:
+def service_unavailable(site: Any) -> httpx2.Response:
     return httpx2.Response(503, content=b"")
 
 
 @pytest.mark.paired
-def test_a_payment_is_signed_once_whatever_the_network_does(world: World) -> None:
+def test_a_payment_is_signed_once_whatever_the_network_does(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
-    world.faults += [lost, away, lost, busy]
+    world.faults += [lose_response, bad_gateway, lose_response, service_unavailable]
     request = vault.sign(evm=PAYMENT, note="Invoice 17")
     assert TssRequest.objects.filter(type="Sign").count() == 1
     assert request.url.endswith(f"/{request.id}/")
@@ -54,7 +54,7 @@ def test_a_payment_is_signed_once_whatever_the_network_does(world: World) -> Non
     signed = request.wait()
     assert (signed.state, signed.answer["description"]) == ("Succeeded", "Invoice 17")
     (made,) = signed.signatures
-    asked = Transaction.parse(bytes.fromhex(_unsigned(PAYMENT)))
+    asked = EvmTransaction.parse(bytes.fromhex(_unsigned(PAYMENT)))
     assert signed.transaction == asked.signed(Signature(made.signature, b"", made.recovery_id))
 
 
@@ -65,21 +65,21 @@ def _unsigned(payment: dict[str, Any]) -> str:
 @pytest.mark.parametrize(
     "wanted",
     [
-        {"typed": data(permit()).decode()},
+        {"typed": encode_document(permit()).decode()},
         {"text": "I agree"},
         {"evm": [PAYMENT, PAYMENT | {"nonce": 1}]},
         {"evm": PAYMENT, "path": "m/44/60/0/0/3", "idempotency_key": "inv-17"},
     ],
     ids=["typed", "text", "two", "named"],
 )
-def test_everything_that_can_be_asked_for(world: World, wanted: dict[str, Any]) -> None:
+def test_everything_that_can_be_asked_for(world: ClientWorld, wanted: dict[str, Any]) -> None:
     vault = world.client().vault(str(world.site.vault.id))
     first, second = (vault.sign(**wanted) for _ in range(2))
     assert first.state == "AwaitingApproval"
     assert (first.id == second.id) == ("idempotency_key" in wanted)
 
 
-def test_it_says_what_a_request_waits_for_and_how_it_ended(world: World) -> None:
+def test_it_says_what_a_request_waits_for_and_how_it_ended(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
     request = vault.sign(text="I agree")
     with pytest.raises(StillWaiting, match="waits for the approval of Holder A") as waiting:
@@ -93,7 +93,7 @@ def test_it_says_what_a_request_waits_for_and_how_it_ended(world: World) -> None
         vault.sign(text="I agree").cancel().wait()
 
 
-def test_it_says_what_lapses_before_people_decide(world: World) -> None:
+def test_it_says_what_lapses_before_people_decide(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
     (note,) = vault.sign(solana=LASTING).notes
     assert "stays good until it is sent" in note
@@ -103,7 +103,7 @@ def test_it_says_what_lapses_before_people_decide(world: World) -> None:
         request.wait(timeout=0)
 
 
-def test_errors_say_what_to_do(world: World) -> None:
+def test_errors_say_what_to_do(world: ClientWorld) -> None:
     quorate = world.client()
     with pytest.raises(QuorateError, match=r"No vaults are called Tresaury\. Give the vault's id"):
         quorate.vault("Tresaury")
@@ -114,14 +114,14 @@ def test_errors_say_what_to_do(world: World) -> None:
         world.client(key="11" * 32).get("/wallets/mpc/vaults", vault_type="Org-Controlled")
     with pytest.raises(NotVerified, match="response_key"):
         world.client(response_key="11" * 32).vault("Treasury")
-    world.faults += [away] * 5
+    world.faults += [bad_gateway] * 5
     with pytest.raises(Unreachable, match="answers 502"):
         quorate.vault("Treasury")
     with pytest.raises(TypeError, match="maxFeePerGas, chainId"):
         quorate.vault("Treasury").sign(evm={"nonce": 0, "gas": 1, "maxPriorityFeePerGas": 1})
 
 
-def test_a_vault_is_found_on_any_page(world: World) -> None:
+def test_a_vault_is_found_on_any_page(world: ClientWorld) -> None:
     site = world.site
     for number in range(60):
         services.create_vault(
@@ -144,7 +144,7 @@ def test_both_clients_have_the_same_calls() -> None:
 
 
 @pytest.mark.paired
-def test_signed_asks_the_site_to_wait_and_goes_on_where_it_does_not(world: World) -> None:
+def test_signed_asks_the_site_to_wait_and_goes_on_where_it_does_not(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
 
     def decided(site: Any) -> httpx2.Response:
@@ -163,9 +163,9 @@ def test_signed_asks_the_site_to_wait_and_goes_on_where_it_does_not(world: World
         vault.signed(text="I agree", timeout=0)
 
 
-def test_a_proxy_that_cuts_a_call_that_waits_is_asked_once_more_without(world: World) -> None:
+def test_a_proxy_that_cuts_a_call_that_waits_is_asked_once_more_without(world: ClientWorld) -> None:
     request = world.client().vault("Treasury").sign(text="I agree").cancel()
-    world.faults.append(away)
+    world.faults.append(bad_gateway)
     world.seen.clear()
     with pytest.raises(Cancelled):
         request.wait()
@@ -184,7 +184,7 @@ def test_more_requests_are_waited_for_at_once_than_httpx_has_connections() -> No
 
         async with await asyncio.start_server(answer, "127.0.0.1", backlog=count) as server:
             url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            async with httpx2.AsyncClient(**Site(url, "11" * 32, "22" * 32).options()) as http:
+            async with httpx2.AsyncClient(**ApiEndpoint(url, "11" * 32, "22" * 32).options()) as http:
                 await asyncio.gather(*(http.get(url) for _ in range(count)))
 
     asyncio.run(asyncio.wait_for(run(101), 20))

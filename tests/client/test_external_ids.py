@@ -7,21 +7,23 @@ import pytest
 from client import ApiError, steps
 from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
-from tests.chains.eip712_builders import data, permit
+from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_solana import TRANSFER
 from tests.client.test_client import PAYMENT
 from tests.tss.simulation import SYSTEM
 from tss import proofs
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from vaults import services
 from vaults.scopes import ALL_SCOPES
 from wire.signed_request import verify
 
 
-def verified(world, request):
-    shown = proofs.documents(world.row(request))
-    return verify(shown["signed_request"], intent_of(shown["intent"])) if "signed_request" in shown else None
+def verify_forwarded_request(world, request):
+    shown = proofs.build_documents(world.row(request))
+    return (
+        verify(shown["signed_request"], parse_intent(shown["intent"])) if "signed_request" in shown else None
+    )
 
 
 @pytest.mark.paired
@@ -29,11 +31,13 @@ def test_every_kind_of_request_has_a_verified_requester(world):
     vault = world.client().vault("Treasury")
     kinds = [
         {"evm": [PAYMENT, PAYMENT | {"nonce": 1}]},
-        {"typed": data(permit()).decode()},
+        {"typed": encode_document(permit()).decode()},
         {"text": "I agree"},
     ]
     kinds.append({"solana": TRANSFER, "note": "cafe\u0301", "group": str(world.site.group.id)})
-    assert len({verified(world, vault.sign(**each)).external_id for each in kinds}) == len(kinds)
+    assert len({verify_forwarded_request(world, vault.sign(**each)).external_id for each in kinds}) == len(
+        kinds
+    )
 
     xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     outputs = [(10**7, PAYEE), Coin(10**7, place="1/0")]
@@ -42,7 +46,7 @@ def test_every_kind_of_request_has_a_verified_requester(world):
     psbt.inputs[0].bip32_derivations.clear()
     first = vault.sign(psbt=psbt.serialize(), idempotency_key="inv-17")
     world.decide(first)
-    original, bump = verified(world, first), verified(world, first.replace())
+    original, bump = verify_forwarded_request(world, first), verify_forwarded_request(world, first.replace())
     assert (bump.external_id, bump.payments_hash) == ("inv-17", original.payments_hash)
 
 
@@ -51,7 +55,7 @@ def test_an_idempotency_key_from_before_the_upgrade_of_the_client_returns_its_re
     vault = client.vault("Treasury")
     path, body = f"/vaults/{vault.id}/requests", sign_request({"evm": PAYMENT})
     # The client of release 0.2.0 sent no external_id.
-    earlier = client.run(steps.ask("POST", path, body=body, once="inv-17"))
+    earlier = client.run(steps.request_json("POST", path, body=body, once="inv-17"))
     assert vault.sign(evm=PAYMENT, idempotency_key="inv-17").id == earlier["tss_request_id"]
     with pytest.raises(ApiError, match="12009"):
         vault.sign(evm=PAYMENT | {"nonce": 1}, idempotency_key="inv-17")
@@ -72,4 +76,4 @@ def test_only_the_same_key_with_the_same_external_id_is_the_requester_of_a_repla
         actor=SYSTEM, organisation=world.site.organisation, name="other", scopes=ALL_SCOPES
     )
     replacement = world.client(key=other.secret).request(first.id).replace()
-    assert (replacement.external_id, verified(world, replacement)) == ("inv-17", None)
+    assert (replacement.external_id, verify_forwarded_request(world, replacement)) == ("inv-17", None)

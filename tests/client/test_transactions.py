@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from chains.decoders import rlp
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from client.ethereum_transaction import signed, unsigned, v_of
 from mpc.signing import Signature
 
@@ -17,7 +17,7 @@ FEES = {"maxFeePerGas": 200, "maxPriorityFeePerGas": 127}
 OURS = {"nonce": 0, "gas": 21_000, "to": PAYEE, "value": 10**18, "data": b"", "chain_id": 5}
 OURS |= {"type": 2, "gas_price": 200, "tip": 127}
 LISTED = ((PAYEE, (b"\7" * 32,)),)
-READ = (b"\1", PAYEE, *map(rlp.integer, (3, 1, 2**255, 5)))
+READ = (b"\1", PAYEE, *map(rlp.encode_integer, (3, 1, 2**255, 5)))
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ READ = (b"\1", PAYEE, *map(rlp.integer, (3, 1, 2**255, 5)))
 )
 def test_they_are_the_same_bytes(fields: dict[str, Any], expected: dict[str, Any]) -> None:
     asked = {**COMMON, **fields}
-    ours = Transaction(**{**OURS, **expected})
+    ours = EvmTransaction(**{**OURS, **expected})
     assert unsigned(asked) == ours.encode()
     r, s = b"\1" * 32, b"\2" * 32
     sent = signed(asked, v_of(asked, 1), int.from_bytes(r), int.from_bytes(s))

@@ -29,7 +29,7 @@ def browser(organisation: Any, username: str) -> tuple[Browser, User]:
     return client, User.objects.get(username=username)
 
 
-def name_of(model: Any) -> str:
+def admin_url_name(model: Any) -> str:
     return f"admin:{model._meta.app_label}_{model._meta.model_name}"
 
 
@@ -45,13 +45,13 @@ def test_nobody_changes_a_row(tenant: Tenant) -> None:
     client, _ = browser(tenant.organisation, "root")
     tried = 0
     for model in (*OURS, User):
-        assert client.get(reverse(f"{name_of(model)}_add")).status_code == 403, model
+        assert client.get(reverse(f"{admin_url_name(model)}_add")).status_code == 403, model
         row = model._default_manager.first()  # type: ignore[attr-defined]
         if row is None:
             continue
-        page = reverse(f"{name_of(model)}_change", args=[row.pk])
+        page = reverse(f"{admin_url_name(model)}_change", args=[row.pk])
         assert client.post(page, {"name": "changed"}).status_code == 403, model
-        assert client.post(reverse(f"{name_of(model)}_delete", args=[row.pk])).status_code == 403
+        assert client.post(reverse(f"{admin_url_name(model)}_delete", args=[row.pk])).status_code == 403
         tried += 1
     assert tried >= 12
 
@@ -73,17 +73,17 @@ def test_no_secrets_are_shown(tenant: Tenant) -> None:
     assert user.password[:10] not in page
 
 
-def test_an_organisations_admin_sees_its_own_rows_only(tenant: Tenant, other: Tenant) -> None:
-    mine, theirs = ids_of(tenant), ids_of(other)
-    browser(other.organisation, "site")
+def test_an_organisations_admin_sees_its_own_rows_only(tenant: Tenant, other_tenant: Tenant) -> None:
+    mine, theirs = ids_of(tenant), ids_of(other_tenant)
+    browser(other_tenant.organisation, "site")
     client, user = browser(tenant.organisation, "second")
     assert not user.is_superuser
     for model in OURS:
-        listing = client.get(reverse(f"{name_of(model)}_changelist"))
+        listing = client.get(reverse(f"{admin_url_name(model)}_changelist"))
         assert listing.status_code in (200, 403)
         text = listing.content.decode()
-        assert str(other.organisation.id) not in text, model
-        for value in (*theirs.values(), other.client.public_key):
+        assert str(other_tenant.organisation.id) not in text, model
+        for value in (*theirs.values(), other_tenant.client.public_key):
             assert value not in text, model
     vaults = client.get(reverse("admin:vaults_vault_changelist")).content.decode()
     assert mine["vault_id"] in vaults
@@ -107,14 +107,14 @@ def logged_in(username: str) -> Browser:
     return client
 
 
-def test_who_administers_the_organisation_now_sees_its_tables(tenant: Tenant, other: Tenant) -> None:
+def test_who_administers_the_organisation_now_sees_its_tables(tenant: Tenant, other_tenant: Tenant) -> None:
     client, ann = member(tenant, "ann", "admin")
     services.add_member(
-        actor=ACTOR, organisation=other.organisation, user=ann.user, role="auditor", name="Ann"
+        actor=ACTOR, organisation=other_tenant.organisation, user=ann.user, role="auditor", name="Ann"
     )
     keys = client.get(reverse("admin:vaults_apikey_changelist")).content.decode()
     assert tenant.api_key.public_key in keys
-    assert other.api_key.public_key not in keys, "an auditor there"
+    assert other_tenant.api_key.public_key not in keys, "an auditor there"
     assert client.get(reverse("admin:auth_user_changelist")).status_code == 403
     services.change_role(actor=ACTOR, member=ann, role="auditor")
     client = logged_in("ann")
@@ -124,7 +124,7 @@ def test_who_administers_the_organisation_now_sees_its_tables(tenant: Tenant, ot
         assert client.get(reverse("admin:vaults_vault_changelist")).status_code == 403
 
 
-def test_site_administration_can_be_taken_away(tenant: Tenant, other: Tenant) -> None:
+def test_site_administration_can_be_taken_away(tenant: Tenant, other_tenant: Tenant) -> None:
     _, user = browser(tenant.organisation, "root")
     services.set_site_administrator(actor=ACTOR, user=user, enabled=False)
     client = Browser()
@@ -132,7 +132,7 @@ def test_site_administration_can_be_taken_away(tenant: Tenant, other: Tenant) ->
     assert client.get(reverse("admin:auth_user_changelist")).status_code == 403
     keys = client.get(reverse("admin:vaults_apikey_changelist")).content.decode()
     assert tenant.api_key.public_key in keys
-    assert other.api_key.public_key not in keys
+    assert other_tenant.api_key.public_key not in keys
 
 
 def test_no_column_is_read_by_asking_for_it(tenant: Tenant, rf: RequestFactory) -> None:
@@ -197,7 +197,7 @@ def test_users_of_no_organisation_see_nothing(tenant: Tenant) -> None:
     assert client.get(reverse("admin:index")).status_code == 302
 
 
-def test_keys_are_revoked_by_the_service(tenant: Tenant, other: Tenant) -> None:
+def test_keys_are_revoked_by_the_service(tenant: Tenant, other_tenant: Tenant) -> None:
     client, user = browser(tenant.organisation, "root")
     selected = {"action": "revoke", "_selected_action": [str(tenant.api_key.pk)]}
     client.post(reverse("admin:vaults_apikey_changelist"), selected)
@@ -208,7 +208,7 @@ def test_keys_are_revoked_by_the_service(tenant: Tenant, other: Tenant) -> None:
     second, _ = browser(tenant.organisation, "second")
     mine, theirs = (
         services.generate_api_key(actor=ACTOR, organisation=each.organisation, name="b", scopes=()).api_key
-        for each in (tenant, other)
+        for each in (tenant, other_tenant)
     )
     selected["_selected_action"] = [str(mine.pk), str(theirs.pk)]
     second.post(reverse("admin:vaults_apikey_changelist"), selected)

@@ -11,7 +11,7 @@ import pytest
 import uvicorn
 
 from config.asgi import application
-from tests.vaults.client import Reply, verify
+from tests.vaults.client import ApiReply, verify
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,7 @@ def port() -> Iterator[int]:
     thread.join(10)
 
 
-def exchange(port: int, head: str, *chunks: bytes) -> Reply:
+def exchange(port: int, head: str, *chunks: bytes) -> ApiReply:
     with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
         connection.sendall(head.replace("\n", "\r\n").encode() + b"\r\n")
         for chunk in chunks:
@@ -40,7 +40,7 @@ def exchange(port: int, head: str, *chunks: bytes) -> Reply:
     top, _, body = data.partition(b"\r\n\r\n")
     lines = top.decode().split("\r\n")
     headers = {name.lower(): value for name, _, value in (line.partition(": ") for line in lines[1:])}
-    return Reply(int(lines[0].split()[1]), headers, body)
+    return ApiReply(int(lines[0].split()[1]), headers, body)
 
 
 HEAD = "POST /v2/wallets/mpc/vaults HTTP/1.1\nHost: 127.0.0.1\n"

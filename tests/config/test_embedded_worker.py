@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quickstart.processes import python
+from quickstart.processes import python_command
 
 pytestmark = pytest.mark.slow
 
@@ -20,7 +20,7 @@ from django.core.management import call_command
 call_command("migrate", verbosity=0)
 from config import embedded_worker
 from quorate.runtime import heartbeats
-from tests.tss.simulation import Site, fresh
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
 
 def until(probe, what):
@@ -29,22 +29,22 @@ def until(probe, what):
         assert time.monotonic() < end, what
         time.sleep(0.01)
 
-site = Site.make()
+site = SimulatedCoordinator.make()
 request = site.approved()  # rung before anybody works, as before a crash
 TssRequest.objects.update(look_at="2999-01-01T00:00:00Z")  # held by a process that is gone
 embedded_worker.start()
 embedded_worker.start()
-until(lambda: fresh(request).state == "Running", "the first sweep starts what was left")
+until(lambda: reload_request(request).state == "Running", "the first sweep starts what was left")
 site.signers[0].abort(request.ceremonies.get(), 0, code="operator", message="next")
 
 began = time.monotonic()
 second = site.approved()
-until(lambda: fresh(second).state == "Running", "the last approval rings the worker")
+until(lambda: reload_request(second).state == "Running", "the last approval rings the worker")
 print("started after", round(time.monotonic() - began, 3))
-until(lambda: all(heartbeats.alive().values()), "worker, beat and sweeps show that they live")
+until(lambda: all(heartbeats.check_alive().values()), "worker, beat and sweeps show that they live")
 ceremony = second.ceremonies.get()
 site.run(ceremony)
-until(lambda: fresh(second).state == "Succeeded", "the certificate rings the worker")
+until(lambda: reload_request(second).state == "Succeeded", "the certificate rings the worker")
 
 began = time.monotonic()
 embedded_worker.stop()
@@ -64,7 +64,7 @@ def test_work_is_done_in_the_process_and_ends_with_it(tmp_path: Path) -> None:
         "QUORATE_STATE": str(tmp_path),
     }
     result = subprocess.run(
-        python("-c", SCRIPT), env=environment, capture_output=True, text=True, timeout=100
+        python_command("-c", SCRIPT), env=environment, capture_output=True, text=True, timeout=100
     )
     assert result.returncode == 0, result.stderr
     assert result.stdout.splitlines()[-1] == "stopped"

@@ -21,7 +21,7 @@ from quorate.webhooks.models import OutboxEvent
 from quorate.webhooks.outbox import emit
 from quorate.webhooks.representation import payload
 from tests.quorate.webhooks.test_event_feed import open_transaction
-from tests.vaults.client import Client, SignedCall, double_sha256
+from tests.vaults.client import Client, SignedApiRequest, double_sha256
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.api.stream_limit import StreamSlot
@@ -78,17 +78,17 @@ class Stream:
         return content
 
 
-def opened(
+def open_event_stream(
     client: Client, query: str = "", *, headers: dict[str, str] | None = None
 ) -> AbstractAsyncContextManager[Stream]:
-    return streaming(client.sign("GET", PATH, query=query), headers or {})
+    return open_stream(client.sign("GET", PATH, query=query), headers or {})
 
 
 @asynccontextmanager
-async def streaming(call: SignedCall, headers: dict[str, str]) -> AsyncIterator[Stream]:
+async def open_stream(call: SignedApiRequest, headers: dict[str, str]) -> AsyncIterator[Stream]:
     """Send a request whose response is read as it arrives."""
     stream, gone = Stream(), asyncio.Event()
-    task = asyncio.create_task(application(scope(call, headers), receiver(gone), stream.put))
+    task = asyncio.create_task(application(asgi_scope(call, headers), asgi_receive(gone), stream.put))
     try:
         await stream.begin()
         yield stream
@@ -98,7 +98,7 @@ async def streaming(call: SignedCall, headers: dict[str, str]) -> AsyncIterator[
             await task
 
 
-def scope(call: SignedCall, headers: dict[str, str]) -> dict[str, Any]:
+def asgi_scope(call: SignedApiRequest, headers: dict[str, str]) -> dict[str, Any]:
     sent = {"Host": "127.0.0.1", **call.headers, **headers}
     return {
         "type": "http",
@@ -116,7 +116,7 @@ def scope(call: SignedCall, headers: dict[str, str]) -> dict[str, Any]:
     }
 
 
-def receiver(gone: asyncio.Event) -> Callable[[], Awaitable[dict[str, Any]]]:
+def asgi_receive(gone: asyncio.Event) -> Callable[[], Awaitable[dict[str, Any]]]:
     first = iter([{"type": "http.request", "body": b"", "more_body": False}])
 
     async def receive() -> dict[str, Any]:
@@ -138,14 +138,14 @@ async def in_thread(act: Callable[[], Any]) -> Any:
     return await sync_to_async(run, thread_sensitive=False)()
 
 
-def test_a01_own_events_arrive_signed(tenant: Tenant, other: Tenant) -> None:
+def test_a01_own_events_arrive_signed(tenant: Tenant, other_tenant: Tenant) -> None:
     async def run() -> list[dict[str, Any]]:
-        async with opened(tenant.client) as stream:
+        async with open_event_stream(tenant.client) as stream:
             assert stream.status == 200
             assert stream.headers["content-type"] == "text/event-stream"
             assert "biz-resp-signature" not in stream.headers
             assert await stream.block() == "retry: 5000"
-            await in_thread(other.vault)
+            await in_thread(other_tenant.vault)
             await in_thread(tenant.vault)
             await in_thread(tenant.project)
             await in_thread(tenant.vault)
@@ -161,16 +161,16 @@ def test_a01_own_events_arrive_signed(tenant: Tenant, other: Tenant) -> None:
 
 
 @pytest.mark.parametrize("how", ["header", "query"])
-def test_resume_from_the_last_event(tenant: Tenant, other: Tenant, how: str) -> None:
+def test_resume_from_the_last_event(tenant: Tenant, other_tenant: Tenant, how: str) -> None:
     """Everything after it in order, also what came while nobody listened; nothing twice."""
     organisation = str(tenant.organisation.id)
     rows = [emit(organisation_id=organisation, type=TYPE, data={"n": n}) for n in range(250)]
-    emit(organisation_id=str(other.organisation.id), type=TYPE, data={"n": "theirs"})
+    emit(organisation_id=str(other_tenant.organisation.id), type=TYPE, data={"n": "theirs"})
     last = str(rows[9].sequence)
 
     async def run() -> list[dict[str, Any]]:
         query, headers = (f"last_event_id={last}", {}) if how == "query" else ("", {"Last-Event-ID": last})
-        async with opened(tenant.client, query, headers=headers) as stream:
+        async with open_event_stream(tenant.client, query, headers=headers) as stream:
             missed = [await stream.event() for _ in range(240)]
             await in_thread(lambda: emit(organisation_id=organisation, type=TYPE, data={"n": 250}))
             return [*missed, await stream.event()]
@@ -191,9 +191,13 @@ def test_a_ring_brings_an_event_and_not_the_next_look(
     settings.QUORATE = settings.QUORATE | {"STREAM_HEARTBEAT_S": 600, "WAKEUPS": "memory"}
     monkeypatch.setattr(event_stream, "_RECHECK_S", 600)
     monkeypatch.setattr(event_stream, "_RECHECK_SOON_S", 600)
-    organisation, read, looks = str(tenant.organisation.id), event_stream.Reader.read, SimpleQueue()
+    organisation, read, looks = (
+        str(tenant.organisation.id),
+        event_stream.EventStreamReader.read,
+        SimpleQueue(),
+    )
 
-    def looking(reader: event_stream.Reader, *, check: bool) -> list[str] | None:
+    def looking(reader: event_stream.EventStreamReader, *, check: bool) -> list[str] | None:
         found = read(reader, check=check)
         looks.put(reader.held)
         return found
@@ -206,11 +210,11 @@ def test_a_ring_brings_an_event_and_not_the_next_look(
             assert [looks.get(timeout=PATIENCE) for _ in range(1 + held)] == [held] * (1 + held)
 
     async def run() -> dict[str, Any]:
-        async with opened(tenant.client, "types=mpc_vaults.*") as stream:
+        async with open_event_stream(tenant.client, "types=mpc_vaults.*") as stream:
             await in_thread(happen)
             return await stream.event()
 
-    monkeypatch.setattr(event_stream.Reader, "read", looking)
+    monkeypatch.setattr(event_stream.EventStreamReader, "read", looking)
     assert asyncio.run(run())["type"] == "mpc_vaults.created"
 
 
@@ -218,7 +222,9 @@ def test_types(tenant: Tenant) -> None:
     organisation = str(tenant.organisation.id)
 
     async def run() -> list[str]:
-        async with opened(tenant.client, "types=quorate.group.*&types=%20quorate.node.online") as stream:
+        async with open_event_stream(
+            tenant.client, "types=quorate.group.*&types=%20quorate.node.online"
+        ) as stream:
             for type in ("quorate.node.offline", "quorate.group.created", TYPE):
                 await in_thread(partial(emit, organisation_id=organisation, type=type, data={}))
             return [(await stream.event())["type"] for _ in range(2)]
@@ -252,7 +258,7 @@ def test_only_who_may_read_events(tenant: Tenant) -> None:
     assert Client(key.secret).get(PATH).error == (403, 2025, "")
     call = tenant.client.sign("GET", PATH)
     forged = {**call.headers, "Biz-Api-Signature": "00" * 64}
-    assert tenant.client.send(SignedCall("GET", call.path, "", b"", forged)).error == (401, 2023, "")
+    assert tenant.client.send(SignedApiRequest("GET", call.path, "", b"", forged)).error == (401, 2023, "")
     assert tenant.client.post(PATH).error == (405, 2002, "")
 
 
@@ -260,22 +266,29 @@ def test_a_key_has_so_many_streams_and_gets_them_back(tenant: Tenant, settings: 
     settings.QUORATE = settings.QUORATE | {"STREAMS_PER_KEY": 2}
 
     async def run() -> None:
-        async with opened(tenant.client), opened(tenant.client), opened(tenant.client) as third:
+        async with (
+            open_event_stream(tenant.client),
+            open_event_stream(tenant.client),
+            open_event_stream(tenant.client) as third,
+        ):
             assert third.status == 429
             assert third.headers["retry-after"] == "5"
             assert "biz-resp-signature" in third.headers
-        async with opened(tenant.client) as again:
+        async with open_event_stream(tenant.client) as again:
             assert again.status == 200
 
     asyncio.run(run())
-    assert StreamSlot._taken.total() == 0
+    assert StreamSlot._open_streams.total() == 0
 
 
-def test_a_process_has_so_many_streams(tenant: Tenant, other: Tenant, settings: LazySettings) -> None:
+def test_a_process_has_so_many_streams(tenant: Tenant, other_tenant: Tenant, settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAMS": 1}
 
     async def run() -> tuple[int, int]:
-        async with opened(tenant.client) as first, opened(other.client) as second:
+        async with (
+            open_event_stream(tenant.client) as first,
+            open_event_stream(other_tenant.client) as second,
+        ):
             return first.status, second.status
 
     assert asyncio.run(run()) == (200, 429)
@@ -285,7 +298,7 @@ def test_a_revoked_key_reads_no_further(tenant: Tenant, settings: LazySettings) 
     settings.QUORATE = settings.QUORATE | {"STREAM_HEARTBEAT_S": 0}
 
     async def run() -> list[str]:
-        async with opened(tenant.client) as stream:
+        async with open_event_stream(tenant.client) as stream:
             beats = [await stream.block() for _ in range(2)]
             await in_thread(lambda: services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key))
             while await stream.block():
@@ -299,7 +312,7 @@ def test_what_happens_after_a_key_was_revoked_is_not_told(tenant: Tenant) -> Non
     """However long the next heartbeat takes."""
 
     async def run() -> list[str]:
-        async with opened(tenant.client) as stream:
+        async with open_event_stream(tenant.client) as stream:
             await in_thread(tenant.vault)
             told = [await stream.block(), await stream.block()]
             await in_thread(lambda: services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key))
@@ -315,7 +328,7 @@ def test_a_stream_ends_in_time(tenant: Tenant, settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_S": 0}
 
     async def run() -> list[str]:
-        async with opened(tenant.client) as stream:
+        async with open_event_stream(tenant.client) as stream:
             return [await stream.block(), await stream.block()]
 
     assert asyncio.run(run()) == ["retry: 5000", ""]

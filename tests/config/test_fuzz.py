@@ -21,7 +21,7 @@ from hypothesis.errors import Unsatisfiable
 from schemathesis import GenerationMode
 from schemathesis.core.result import Ok
 
-from tests.vaults.client import SignedCall
+from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document
 from tests.vaults.test_tenants import ids_of
@@ -63,7 +63,9 @@ class Fuzz:
         headers = {
             name: value for name, value in headers.items() if name.lower() not in ("content-length", "host")
         }
-        call = SignedCall(signed.method, signed.path, query, content, {**_text(headers), **signed.headers})
+        call = SignedApiRequest(
+            signed.method, signed.path, query, content, {**_text(headers), **signed.headers}
+        )
         # Checks signature, status, headers and body of the answer.
         reply = self._tenant.client.send(call)
         assert reply.status < 500, (call, reply.body)

@@ -20,7 +20,7 @@ from quorate.runtime import heartbeats
 from quorate.webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 from tests.services import provide_redis
 from tests.services.server import free_port
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import Node
 
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 TOKEN = "a token of more than thirty-two characters"
 
 
-def ready() -> tuple[int, dict[str, Any]]:
+def get_readiness() -> tuple[int, dict[str, Any]]:
     answer = Client().get("/readyz")
     assert "no-store" in answer["Cache-Control"]
     return answer.status_code, answer.json()
@@ -39,14 +39,14 @@ def ready() -> tuple[int, dict[str, Any]]:
 def workers(monkeypatch: pytest.MonkeyPatch, settings: Settings) -> None:
     """Fresh heartbeats of a worker, beat and the sweeper, written by this process."""
     settings.QUORATE = settings.QUORATE | {"WAKEUPS": "memory"}
-    monkeypatch.setattr(heartbeats, "_given", {})
-    for part in heartbeats.FRESH_S:
-        heartbeats.give(part)
+    monkeypatch.setattr(heartbeats, "_last_recorded", {})
+    for part in heartbeats.MAX_AGE_S:
+        heartbeats.record(part)
 
 
 @pytest.mark.usefixtures("workers")
 def test_a_site_in_order_is_ready() -> None:
-    status, body = ready()
+    status, body = get_readiness()
     assert status == 200
     assert body["ready"] is True
     assert set(body["checks"].values()) == {"ok"}
@@ -58,7 +58,7 @@ def test_a_site_in_order_is_ready() -> None:
 
 def test_a_missing_migration_is_seen() -> None:
     MigrationRecorder.Migration.objects.filter(app="audit").delete()
-    status, body = ready()
+    status, body = get_readiness()
     assert (status, body["checks"]["migrations"]) == (503, "failed")
 
 
@@ -67,20 +67,20 @@ def test_what_redis_says(settings: Settings, monkeypatch: pytest.MonkeyPatch) ->
     gone, is no Redis."""
     with provide_redis() as server:
         settings.QUORATE = settings.QUORATE | {"WAKEUPS": "redis", "REDIS_URL": server.url}
-        monkeypatch.setattr(heartbeats, "_given", {})
-        for part in heartbeats.FRESH_S:
-            heartbeats.give(part)
+        monkeypatch.setattr(heartbeats, "_last_recorded", {})
+        for part in heartbeats.MAX_AGE_S:
+            heartbeats.record(part)
         client, day = redis.Redis.from_url(server.url), 24 * 3600
         client.pexpire("quorate:alive:sweep", (day - 60) * 1000)
         client.pexpire("quorate:alive:worker", (day + 600) * 1000)
-        body = ready()[1]
+        body = get_readiness()[1]
         assert 60 <= body["last_sweep_s"] < 90
-        found = {part: body["checks"][part] for part in ("redis", *heartbeats.FRESH_S)}
+        found = {part: body["checks"][part] for part in ("redis", *heartbeats.MAX_AGE_S)}
         assert found == {"redis": "ok", "worker": "missing", "beat": "ok", "sweep": "missing"}
         client.config_set("maxmemory", 1)
-        status, body = ready()
+        status, body = get_readiness()
         assert (status, body["checks"]["redis"]) == (503, "failed")
-    status, body = ready()
+    status, body = get_readiness()
     assert (status, body["checks"]["redis"]) == (503, "failed")
     assert "127.0.0.1" not in str(body)
 
@@ -88,20 +88,20 @@ def test_what_redis_says(settings: Settings, monkeypatch: pytest.MonkeyPatch) ->
 def test_a_clock_that_is_wrong_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     if connection.vendor != "postgresql":
         pytest.skip("one machine")
-    assert ready()[1]["checks"]["clock"] == "ok"
+    assert get_readiness()[1]["checks"]["clock"] == "ok"
     monkeypatch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) - timedelta(minutes=1))
-    status, body = ready()
+    status, body = get_readiness()
     assert (status, body["checks"]["clock"]) == (200, "off")
 
 
 def approved_90_s_ago() -> None:
-    Site.make().approved()
+    SimulatedCoordinator.make().approved()
     TssRequest.objects.update(updated_at=timezone.now() - timedelta(seconds=90))
 
 
 def test_a_late_job_is_told_and_no_reason_to_take_the_site_away() -> None:
     approved_90_s_ago()
-    status, body = ready()
+    status, body = get_readiness()
     assert (status, body["checks"]["jobs"]) == (200, "late")
     assert body["oldest_due_job_s"] >= 90
 
@@ -117,9 +117,9 @@ def test_asking_often_costs_once(
     settings: Settings, django_assert_num_queries: DjangoAssertNumQueries
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"READINESS_S": 3600}
-    ready()
+    get_readiness()
     with django_assert_num_queries(0):
-        assert ready()[0] == 200
+        assert get_readiness()[0] == 200
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/metrics"])
@@ -148,7 +148,7 @@ def test_health_is_asked_for_by_address(settings: Settings, path: str, host: str
     assert Client(raise_request_exception=False).get(path, HTTP_HOST=host).status_code == status
 
 
-def figures() -> dict[tuple[str, frozenset[tuple[str, str]]], float]:
+def scrape_metrics() -> dict[tuple[str, frozenset[tuple[str, str]]], float]:
     answer = Client().get("/metrics")
     assert answer.status_code == 200
     families = text_string_to_metric_families(answer.content.decode())
@@ -156,57 +156,60 @@ def figures() -> dict[tuple[str, frozenset[tuple[str, str]]], float]:
     return {(sample.name, frozenset(sample.labels.items())): sample.value for sample in samples}
 
 
-def figure(name: str, **labels: str) -> float:
-    return figures()[name, frozenset(labels.items())]
+def metric_value(name: str, **labels: str) -> float:
+    return scrape_metrics()[name, frozenset(labels.items())]
 
 
 @pytest.mark.slow
-def test_metrics_tell_what_the_rows_tell(site: Site) -> None:
-    site.succeeded()
+def test_metrics_tell_what_the_rows_tell(coordinator: SimulatedCoordinator) -> None:
+    coordinator.succeeded()
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:1", detail={})
     rows = audit.head()[0]
-    assert figure("quorate_audit_rows") == rows
-    assert figure("quorate_audit_checkpoint_rows") == rows - 1
-    assert figure("quorate_requests_day", state="Succeeded") == 1
-    assert figure("quorate_requests_open", state="Running") == 0
-    assert figure("quorate_decisions_day", decision="approve") == 3
-    assert figure("quorate_jobs_open") == 0
+    assert metric_value("quorate_audit_rows") == rows
+    assert metric_value("quorate_audit_checkpoint_rows") == rows - 1
+    assert metric_value("quorate_requests_day", state="Succeeded") == 1
+    assert metric_value("quorate_requests_open", state="Running") == 0
+    assert metric_value("quorate_decisions_day", decision="approve") == 3
+    assert metric_value("quorate_jobs_open") == 0
     for phase in ("approval", "queue", "round_0", "round_3", "certificate"):
-        assert figure("quorate_phase_seconds_count", phase=phase) == 1
-        assert figure("quorate_phase_seconds_bucket", phase=phase, le="+Inf") == 1
-    assert figure("quorate_nodes", kind="API", online="no") == 3
-    Node.objects.filter(pk=site.signers[0].node_id).update(last_seen_at=timezone.now())
-    assert figure("quorate_nodes", kind="API", online="yes") == 1
+        assert metric_value("quorate_phase_seconds_count", phase=phase) == 1
+        assert metric_value("quorate_phase_seconds_bucket", phase=phase, le="+Inf") == 1
+    assert metric_value("quorate_nodes", kind="API", online="no") == 3
+    Node.objects.filter(pk=coordinator.signers[0].node_id).update(last_seen_at=timezone.now())
+    assert metric_value("quorate_nodes", kind="API", online="yes") == 1
 
 
 @pytest.mark.usefixtures("workers")
 def test_metrics_tell_who_lives(settings: Settings) -> None:
-    assert (figure("quorate_alive", part="worker"), figure("quorate_alive", part="beat")) == (1, 1)
+    assert (metric_value("quorate_alive", part="worker"), metric_value("quorate_alive", part="beat")) == (
+        1,
+        1,
+    )
     away = {"WAKEUPS": "redis", "REDIS_URL": f"redis://127.0.0.1:{free_port()}/0"}
     settings.QUORATE = settings.QUORATE | away
-    assert figure("quorate_alive", part="worker") == 0
+    assert metric_value("quorate_alive", part="worker") == 0
 
 
 def test_metrics_tell_which_deliveries_are_late() -> None:
     organisation = uuid.uuid4()
     event = OutboxEvent.objects.create(organisation_id=organisation, type="t", data={})
     endpoint = WebhookEndpoint.objects.create(organisation_id=organisation, url="https://example.com")
-    assert figure("quorate_deliveries_open") == 0
+    assert metric_value("quorate_deliveries_open") == 0
     due = timezone.now() - timedelta(seconds=90)
     Delivery.objects.create(endpoint=endpoint, event=event, type="t", next_attempt_at=due)
-    assert figure("quorate_deliveries_open") == 1
-    assert figure("quorate_delivery_oldest_due_seconds") >= 90
-    assert figure("quorate_webhook_endpoints", status="STATUS_ACTIVE") == 1
+    assert metric_value("quorate_deliveries_open") == 1
+    assert metric_value("quorate_delivery_oldest_due_seconds") >= 90
+    assert metric_value("quorate_webhook_endpoints", status="STATUS_ACTIVE") == 1
 
 
 @pytest.mark.slow
 def test_metrics_are_read_in_a_bounded_number_of_queries(
-    site: Site, django_assert_max_num_queries: DjangoAssertNumQueries
+    coordinator: SimulatedCoordinator, django_assert_max_num_queries: DjangoAssertNumQueries
 ) -> None:
-    site.succeeded()
+    coordinator.succeeded()
     with django_assert_max_num_queries(21):
-        figures()
+        scrape_metrics()
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ from django.conf import settings
 from django.core.exceptions import PermissionDenied
 
 from config.asgi import application
-from config.json_logging import JsonFormatter, RefusalsInOneLine
+from config.json_logging import ClientErrorTracebackFilter, JsonFormatter
 from quorate.audit import log_context
-from tests.tss.simulation import Site, run_job
+from tests.tss.simulation import SimulatedCoordinator, run_job
 from tss.ceremonies import driver
 from tss.jobs import JobKind
 
@@ -22,7 +22,7 @@ logger = logging.getLogger("quorate.test")
 
 
 @pytest.fixture
-def lines() -> Iterator[Any]:
+def log_records() -> Iterator[Any]:
     """The JSON objects that the root logger has written."""
     stream = StringIO()
     handler = logging.StreamHandler(stream)
@@ -36,23 +36,23 @@ def lines() -> Iterator[Any]:
     root.setLevel(level)
 
 
-def test_a_line_carries_the_ids_of_its_work(lines: Any) -> None:
-    with log_context.about(request_id="r1"), log_context.about(ceremony_id="c1"):
+def test_a_line_carries_the_ids_of_its_work(log_records: Any) -> None:
+    with log_context.bind_ids(request_id="r1"), log_context.bind_ids(ceremony_id="c1"):
         logger.info("one %s\ntwo", "text")
     logger.info("after")
-    first, second = lines()
+    first, second = log_records()
     assert (first["message"], first["level"], first["logger"]) == ("one text\ntwo", "INFO", "quorate.test")
     assert (first["request_id"], first["ceremony_id"]) == ("r1", "c1")
     assert first["time"].endswith("+00:00")
     assert "request_id" not in second
 
 
-def test_an_exception_stays_on_one_line(lines: Any) -> None:
+def test_an_exception_stays_on_one_line(log_records: Any) -> None:
     try:
         raise ValueError("first\nsecond")
     except ValueError:
         logger.exception("it failed")
-    (line,) = lines()
+    (line,) = log_records()
     assert line["exception"].startswith("Traceback")
     assert "second" in line["exception"]
 
@@ -63,22 +63,22 @@ def test_a_refusal_is_one_line(error: type[Exception], told: bool) -> None:
     assert "refusals" in settings.LOGGING["handlers"]["stderr"]["filters"]
     stream = StringIO()
     handler = logging.StreamHandler(stream)
-    handler.addFilter(RefusalsInOneLine())
+    handler.addFilter(ClientErrorTracebackFilter())
     handler.handle(logging.makeLogRecord({"msg": "refused", "exc_info": (error, error(), None)}))
     assert (len(stream.getvalue().splitlines()) > 1) == told
 
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.slow
-def test_a_call_has_its_id_in_the_answer_and_in_its_lines(lines: Any) -> None:
-    answer = asyncio.run(call("/v2/wallets/mpc/vaults"))
+def test_a_call_has_its_id_in_the_answer_and_in_its_lines(log_records: Any) -> None:
+    answer = asyncio.run(send_request("/v2/wallets/mpc/vaults"))
     assert answer["status"] == 401
     request_id = dict(answer["headers"])[b"x-request-id"].decode()
     assert len(request_id) == 32
-    assert {line["request_id"] for line in lines() if line["logger"] == "quorate.api"} == {request_id}
+    assert {line["request_id"] for line in log_records() if line["logger"] == "quorate.api"} == {request_id}
 
 
-async def call(path: str) -> dict[str, Any]:
+async def send_request(path: str) -> dict[str, Any]:
     sent: list[Any] = []
     coming = [{"type": "http.request", "body": b"", "more_body": False}]
 
@@ -106,13 +106,15 @@ async def call(path: str) -> dict[str, Any]:
 
 
 @pytest.mark.django_db
-def test_a_jobs_lines_name_what_it_works_on(site: Site, lines: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    request = site.approved()
+def test_a_jobs_lines_name_what_it_works_on(
+    coordinator: SimulatedCoordinator, log_records: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request = coordinator.approved()
 
     def step(reference: str) -> None:
         logger.info("working")
 
     monkeypatch.setitem(driver._STEPS, JobKind.START_CEREMONY, step)
     assert run_job(JobKind.START_CEREMONY, request.id)
-    (line,) = [line for line in lines() if line["message"] == "working"]
+    (line,) = [line for line in log_records() if line["message"] == "working"]
     assert line["tss_request_id"] == request.id

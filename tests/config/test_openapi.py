@@ -15,18 +15,18 @@ from django.contrib.staticfiles import finders
 from django.urls import get_resolver
 
 from config.views import openapi
-from tests.vaults.client import Reply, SignedCall, send
-from tests.vaults.openapi_conformance import conforms
+from tests.vaults.client import ApiReply, SignedApiRequest, send
+from tests.vaults.openapi_conformance import assert_conforms
 from tests.vaults.test_tenants import patterns, routes
-from vaults.api.base import ApiView, Call
-from vaults.api.operations import Operation
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.operations import ApiOperation
 
 # Responses are signed with a key that may come from the database.
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
-def get(path: str, **headers: str) -> Reply:
-    return send(SignedCall("GET", path, "", b"", headers))
+def get(path: str, **headers: str) -> ApiReply:
+    return send(SignedApiRequest("GET", path, "", b"", headers))
 
 
 def path_template(path: str) -> str:
@@ -63,12 +63,12 @@ def test_every_operation_says_what_it_takes_and_answers() -> None:
 
 def test_a_method_that_says_nothing_is_not_answered() -> None:
     class Undescribed(ApiView):
-        def handle_post(self, call: Call, **ids: str) -> Any:
+        def handle_post(self, call: ApiRequest, **ids: str) -> Any:
             raise NotImplementedError
 
     class Described(Undescribed):
-        @Operation("webhook.edit", "Say more")
-        def handle_post(self, call: Call, **ids: str) -> Any:
+        @ApiOperation("webhook.edit", "Say more")
+        def handle_post(self, call: ApiRequest, **ids: str) -> Any:
             raise NotImplementedError
 
     assert (Undescribed().allowed_methods, Described().allowed_methods) == ([], ["POST"])
@@ -112,7 +112,7 @@ def test_a_response_that_differs_from_its_type_fails_the_conformance_check() -> 
     def check(body: dict[str, Any]) -> None:
         headers = dict.fromkeys(("biz-timestamp", "biz-resp-signature", "etag"), "")
         headers["content-type"] = "application/json"
-        conforms("GET", "/v2/developers/callback_messages", 200, headers, json.dumps(body).encode())
+        assert_conforms("GET", "/v2/developers/callback_messages", 200, headers, json.dumps(body).encode())
 
     cursors = {"before": "", "after": ""}
     check({"data": [], "pagination": cursors | {"total_count": 0}})
@@ -126,7 +126,7 @@ def test_anybody_may_read_it_and_its_answer_is_signed() -> None:
     assert reply.status == 200
     assert reply.json == json.loads(json.dumps(openapi.document()))
     assert get("/v2/openapi.json", **{"If-None-Match": reply.headers["etag"]}).status == 304
-    assert send(SignedCall("POST", "/v2/openapi.json", "", b"{}", {})).error == (405, 2002, "")
+    assert send(SignedApiRequest("POST", "/v2/openapi.json", "", b"{}", {})).error == (405, 2002, "")
 
 
 def test_the_page_needs_nothing_from_elsewhere() -> None:

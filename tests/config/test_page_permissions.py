@@ -142,7 +142,7 @@ def labels(tables: dict[str, str]) -> list[str]:
     return [f"{app}.{name}" for app, names in tables.items() for name in names.split()]
 
 
-def paths() -> Iterator[str]:
+def page_paths() -> Iterator[str]:
     """Yield the path of every page, except those that other tests cover.
 
     These are the two APIs (test_scopes.py, tests/quorate/waas/test_endpoint_permissions.py), the forms
@@ -155,7 +155,7 @@ def paths() -> Iterator[str]:
 
 
 def test_no_page_is_without_an_entry() -> None:
-    assert {call.split(" ")[1] for call in PAGES} == set(paths())
+    assert {call.split(" ")[1] for call in PAGES} == set(page_paths())
     tables = sorted(model._meta.label_lower for model in admin.site._registry)
     assert sorted(labels(SITE) + labels(ORGANISATION)) == tables
 
@@ -177,12 +177,12 @@ def member(tenant: Tenant, username: str, role: str) -> User:
 
 
 @pytest.fixture
-def people(tenant: Tenant, other: Tenant) -> dict[str, Client]:
+def browsers(tenant: Tenant, other_tenant: Tenant) -> dict[str, Client]:
     root = User.objects.create(username="root", is_staff=True, is_superuser=True)
     return {
         "nobody": Client(),
         "reader": browser(member(tenant, "reader", "auditor")),
-        "stranger": browser(member(other, "stranger", "admin")),
+        "stranger": browser(member(other_tenant, "stranger", "admin")),
         "administrator": browser(member(tenant, "administrator", "admin")),
         "root": browser(root),
     }
@@ -194,7 +194,7 @@ def statuses(people: dict[str, Client], method: str, address: str) -> tuple[int,
     return tuple(getattr(each, method.lower())(address, **options).status_code for each in people.values())
 
 
-def test_pages(tenant: Tenant, people: dict[str, Client]) -> None:
+def test_pages(tenant: Tenant, browsers: dict[str, Client]) -> None:
     ids = ids_of(tenant)
     device = Authenticator().credential("key")
     owner = User.objects.get(username="administrator")
@@ -218,13 +218,13 @@ def test_pages(tenant: Tenant, people: dict[str, Client]) -> None:
     for call, expected in PAGES.items():
         method, path = call.split(" ")
         address = re.sub(r"<([\w:]+)>", lambda match: values[match[1]], f"/{path}")
-        found = statuses(people, method, address)
+        found = statuses(browsers, method, address)
         if found != expected:
             wrong[call] = found
     assert wrong == {}
 
 
-def test_tables(tenant: Tenant, people: dict[str, Client], rf: RequestFactory) -> None:
+def test_tables(tenant: Tenant, browsers: dict[str, Client], rf: RequestFactory) -> None:
     ids_of(tenant)
     request = rf.get("/")
     request.user = User.objects.get(username="administrator")
@@ -233,15 +233,15 @@ def test_tables(tenant: Tenant, people: dict[str, Client], rf: RequestFactory) -
         name = model._meta.label_lower
         own = name in labels(ORGANISATION)
         page = f"admin:{name.replace('.', '_')}"
-        seen = statuses(people, "GET", reverse(f"{page}_changelist"))
+        seen = statuses(browsers, "GET", reverse(f"{page}_changelist"))
         assert seen == ((302, 403, 200, 200, 200) if own else (302, 403, 403, 403, 200)), name
         row = table.get_queryset(request).first() if own else model._default_manager.first()
         if row is None:
             continue
         rows += 1
         # The framework leads away from a row that is not there, and so from one of somebody else.
-        seen = statuses(people, "GET", reverse(f"{page}_change", args=[row.pk]))
+        seen = statuses(browsers, "GET", reverse(f"{page}_change", args=[row.pk]))
         assert seen == ((302, 403, 302, 200, 200) if own else (302, 403, 403, 403, 200)), name
-        seen = statuses(people, "GET", reverse(f"{page}_history", args=[row.pk]))
+        seen = statuses(browsers, "GET", reverse(f"{page}_history", args=[row.pk]))
         assert seen == ((302, 302, 302, 200, 200) if own else (302, 302, 302, 302, 200)), name
     assert rows >= 15

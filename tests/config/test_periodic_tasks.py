@@ -8,7 +8,7 @@ from celery import Celery
 
 from config.celery import app
 from quorate.runtime import celery_scheduler, task_queue
-from quorate.runtime.celery_heartbeats import Scheduler
+from quorate.runtime.celery_heartbeats import HeartbeatScheduler
 
 # Celery's own, and what each worker sends to itself.
 OTHERS = ("celery.", "runtime.pulse.")
@@ -35,7 +35,7 @@ def test_no_task_ends_by_the_clock_of_another_machine() -> None:
 
 def test_beat_goes_on_when_its_clock_was_set_back() -> None:
     with Celery(broker="memory://") as alone:
-        scheduler = celery_scheduler.Scheduler(alone, lazy=True)
+        scheduler = celery_scheduler.ClockSafeScheduler(alone, lazy=True)
         scheduler.add(name="sweep", task="tss.tasks.sweep", schedule=2.0)
         scheduler.schedule["sweep"].last_run_at += timedelta(minutes=10)
         assert scheduler.tick() <= 2
@@ -43,12 +43,12 @@ def test_beat_goes_on_when_its_clock_was_set_back() -> None:
 
 def test_nothing_piles_up_while_no_worker_lives(monkeypatch: pytest.MonkeyPatch) -> None:
     """Beat goes on ringing when somebody works again."""
-    monkeypatch.setattr(task_queue, "_CROWD", 3)
+    monkeypatch.setattr(task_queue, "_MAX_QUEUED_TASKS", 3)
     with Celery(broker="memory://") as alone:
         alone.conf.task_default_queue = "nobody works on this"
         alone.set_current()
         try:
-            scheduler = Scheduler(alone, lazy=True)
+            scheduler = HeartbeatScheduler(alone, lazy=True)
             entry = scheduler.Entry(name="sweep", task="tss.tasks.sweep", schedule=2.0, app=alone)
             sent = [scheduler.apply_async(entry) is not None for _ in range(5)]
             with alone.connection() as connection:

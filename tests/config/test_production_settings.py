@@ -17,11 +17,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db.utils import ConnectionHandler
 from psycopg import sql
 
-from config.database import postgres
-from config.url_parsing import redis_url
-from quickstart.processes import python
+from config.database import postgres_settings
+from config.url_parsing import normalize_redis_url
+from quickstart.processes import python_command
 from tests.services import provide_redis
-from tests.services.databases import own_database
+from tests.services.databases import temporary_database
 from tests.services.server import free_port
 
 GOOD = {
@@ -36,9 +36,9 @@ GOOD = {
 HARD = ["#hash", "a/b", "what?", "me@home", "100%", "x@y/z?a#b:c%", "a b+c&d=e"]
 
 
-def check(**changes):
+def run_deploy_check(**changes):
     return subprocess.run(
-        python("manage.py", "check", "--deploy", "--fail-level", "WARNING"),
+        python_command("manage.py", "check", "--deploy", "--fail-level", "WARNING"),
         env={**os.environ, **GOOD, **changes},
         capture_output=True,
         text=True,
@@ -47,7 +47,7 @@ def check(**changes):
 
 
 @pytest.fixture
-def settings_of(monkeypatch):
+def load_settings(monkeypatch):
     """A function that loads the settings from valid variables and the given overrides."""
 
     def run(module="production", **changes):
@@ -60,7 +60,7 @@ def settings_of(monkeypatch):
 
 @pytest.mark.slow
 def test_deployment_check_has_nothing_to_say():
-    result = check()
+    result = run_deploy_check()
     assert result.returncode == 0, result.stderr
 
 
@@ -76,7 +76,7 @@ def test_deployment_check_has_nothing_to_say():
 )
 def test_every_program_refuses_with_one_line(program):
     environment = {**os.environ, **GOOD, "DATABASE_URL": "postgresql://quorate:secret@h:port/quorate"}
-    done = subprocess.run(python(*program), env=environment, capture_output=True, text=True)
+    done = subprocess.run(python_command(*program), env=environment, capture_output=True, text=True)
     assert done.returncode == 1
     assert (done.stdout, done.stderr.count("\n")) == ("", 1)
     assert done.stderr.startswith("DATABASE_URL cannot be read: in its user and password write")
@@ -90,7 +90,9 @@ import logging, uvicorn
 uvicorn.Config("config.asgi:application", access_log={wanted}).load()
 print(logging.getLogger("uvicorn.access").hasHandlers())
 """
-    done = subprocess.run(python("-c", script), env={**os.environ, **GOOD}, capture_output=True, text=True)
+    done = subprocess.run(
+        python_command("-c", script), env={**os.environ, **GOOD}, capture_output=True, text=True
+    )
     assert done.stdout == f"{wanted}\n", done.stderr
 
 
@@ -98,17 +100,17 @@ print(logging.getLogger("uvicorn.access").hasHandlers())
 def test_a_command_without_its_database_says_so_in_one_line():
     url = f"postgresql://quorate:secret@127.0.0.1:{free_port()}/quorate"
     environment = {**os.environ, **GOOD, "DATABASE_URL": url}
-    command = python("manage.py", "create_organisation", "--name", "x", "--admin-username", "ann")
+    command = python_command("manage.py", "create_organisation", "--name", "x", "--admin-username", "ann")
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (1, "", 1)
     assert done.stderr.startswith("error: the database cannot be used: connection failed")
     assert "secret" not in done.stderr
 
 
-def test_letters_need_a_server_and_a_sender(settings_of):
-    assert settings_of(EMAIL_HOST="mail.example", EMAIL_FROM="quorate@example.com")["QUORATE"]["LETTERS"]
+def test_letters_need_a_server_and_a_sender(load_settings):
+    assert load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="quorate@example.com")["QUORATE"]["LETTERS"]
     with pytest.raises(ImproperlyConfigured, match="EMAIL_FROM"):
-        settings_of(EMAIL_HOST="mail.example", EMAIL_FROM="")
+        load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="")
 
 
 @pytest.mark.parametrize(
@@ -153,9 +155,9 @@ def test_letters_need_a_server_and_a_sender(settings_of):
         ("ETHEREUM_NODES", "1=wss://node.example/secret"),
     ],
 )
-def test_unsafe_value_is_refused_by_name(name, value, settings_of):
+def test_unsafe_value_is_refused_by_name(name, value, load_settings):
     with pytest.raises(ImproperlyConfigured, match=name) as refused:
-        settings_of(**{name: value})
+        load_settings(**{name: value})
     assert "\n" not in str(refused.value)
     assert "secret" not in str(refused.value)
     if len(value) > 5:
@@ -193,38 +195,38 @@ def test_unsafe_value_is_refused_by_name(name, value, settings_of):
         ({}, "CELERY_BROKER_URL", "rediss://redis.example/?ssl_cert_reqs=required"),
     ],
 )
-def test_what_is_clear_is_taken_as_it_is_meant(variables, name, expected, settings_of):
-    settings = settings_of(**variables)
+def test_what_is_clear_is_taken_as_it_is_meant(variables, name, expected, load_settings):
+    settings = load_settings(**variables)
     assert settings.get(name, settings["QUORATE"].get(name)) == expected
 
 
-def test_a_file_may_end_with_a_line(settings_of, tmp_path, monkeypatch):
+def test_a_file_may_end_with_a_line(load_settings, tmp_path, monkeypatch):
     file = tmp_path / "url"
     file.write_bytes(b"\xef\xbb\xbfpostgresql://quorate:pw@db.example/quorate\r\n")
     monkeypatch.setenv("DATABASE_URL_FILE", str(file))
-    assert settings_of(DATABASE_URL="")["DATABASES"]["default"]["NAME"] == "quorate"
+    assert load_settings(DATABASE_URL="")["DATABASES"]["default"]["NAME"] == "quorate"
     file.write_text("\n")
     with pytest.raises(ImproperlyConfigured, match="DATABASE_URL_FILE names is empty"):
-        settings_of(DATABASE_URL="")
+        load_settings(DATABASE_URL="")
 
 
 @pytest.mark.parametrize("way", ["celery", "poll"])
-def test_how_the_service_signer_was_run_is_accepted_and_changes_nothing(settings_of, way):
-    assert settings_of(SERVICE_SIGNER=way)["QUORATE"] == settings_of()["QUORATE"]
+def test_how_the_service_signer_was_run_is_accepted_and_changes_nothing(load_settings, way):
+    assert load_settings(SERVICE_SIGNER=way)["QUORATE"] == load_settings()["QUORATE"]
 
 
-def test_a_relay_and_the_service_signer_read_their_variables_alike(settings_of, tmp_path):
-    relay = settings_of("relay", RELAY_STATE=str(tmp_path), ALLOWED_HOSTS="*, Relay.Example")
+def test_a_relay_and_the_service_signer_read_their_variables_alike(load_settings, tmp_path):
+    relay = load_settings("relay", RELAY_STATE=str(tmp_path), ALLOWED_HOSTS="*, Relay.Example")
     assert relay["ALLOWED_HOSTS"] == ["*", "relay.example"]
     signer = {"SERVICE_SIGNER_STATE": "/x", "SERVICE_SIGNER_KEY_FILE": "/y"}
     with pytest.raises(ImproperlyConfigured, match="SERVICE_SIGNER_DATABASE_URL cannot be read") as refused:
-        settings_of("service_signer", SERVICE_SIGNER_DATABASE_URL="postgresql://u:secret@h:p/db", **signer)
+        load_settings("service_signer", SERVICE_SIGNER_DATABASE_URL="postgresql://u:secret@h:p/db", **signer)
     assert "secret" not in str(refused.value)
 
 
 def test_postgres_lets_in_whoever_has_a_hard_password():
     """As it stands in the address, and percent-encoded."""
-    with own_database() as url, psycopg.connect(url, autocommit=True) as admin:
+    with temporary_database() as url, psycopg.connect(url, autocommit=True) as admin:
         role = f"hard_{secrets.token_hex(4)}"
         admin.execute(sql.SQL("CREATE ROLE {} LOGIN").format(sql.Identifier(role)))
         try:
@@ -233,7 +235,9 @@ def test_postgres_lets_in_whoever_has_a_hard_password():
                 admin.execute(change.format(sql.Identifier(role), password))
                 for written in (password, quote(password, safe="")):
                     place = url.rpartition("@")[2]
-                    settings = postgres(f"postgresql://{role}:{written}@{place}?options=-c%20geqo%3Doff")
+                    settings = postgres_settings(
+                        f"postgresql://{role}:{written}@{place}?options=-c%20geqo%3Doff"
+                    )
                     site = ConnectionHandler({"default": {}, "site": settings})["site"]
                     with psycopg.connect(**site.get_connection_params()) as connection:
                         found = connection.execute("SELECT current_user, current_setting('geqo')")
@@ -259,7 +263,7 @@ def test_redis_lets_in_whoever_has_a_hard_password():
                 channels=["*"],
             )
             for written in (password, quote(password, safe="")):
-                url = redis_url(f"redis://site:{written}@{place}")
+                url = normalize_redis_url(f"redis://site:{written}@{place}")
                 assert redis.Redis.from_url(url).ping()
                 with kombu.Connection(url) as broker:
                     assert broker.default_channel.client.ping()
@@ -267,17 +271,19 @@ def test_redis_lets_in_whoever_has_a_hard_password():
 
 
 def test_percent_encoding_is_understood():
-    found = postgres("postgresql://me%40corp:p%2Fw%25@%2Frun%2Fpostgresql/quorate")
+    found = postgres_settings("postgresql://me%40corp:p%2Fw%25@%2Frun%2Fpostgresql/quorate")
     assert (found["USER"], found["PASSWORD"], found["HOST"]) == ("me@corp", "p/w%", "/run/postgresql")
 
 
 def test_several_servers_keep_their_ports():
-    found = postgres("postgresql://q:pw@a.example:5433,[::1]:5434/quorate?target_session_attrs=read-write")
+    found = postgres_settings(
+        "postgresql://q:pw@a.example:5433,[::1]:5434/quorate?target_session_attrs=read-write"
+    )
     assert (found["HOST"], found["PORT"]) == ("a.example,::1", "5433,5434")
 
 
-def test_t09_reads_and_writes_have_one_database(settings_of):
+def test_t09_reads_and_writes_have_one_database(load_settings):
     """A replica that lags could show a vote that was taken back, or a share set that was superseded."""
-    settings = settings_of()
+    settings = load_settings()
     assert list(settings["DATABASES"]) == ["default"]
     assert not settings.get("DATABASE_ROUTERS")

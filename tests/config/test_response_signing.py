@@ -9,12 +9,12 @@ from asgiref.sync import async_to_sync
 from django.conf import LazySettings
 from nacl.signing import SigningKey
 
-from config.middleware.response_signing import ResponseSigning, public_key
-from tests.vaults.client import Client, Reply, SignedCall, send, verify
+from config.middleware.response_signing import ResponseSigningMiddleware, public_key
+from tests.vaults.client import ApiReply, Client, SignedApiRequest, send, verify
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.api import views
-from vaults.api.signatures import sign_answer
+from vaults.api.signatures import sign_response
 from vaults.errors import ServiceError
 
 # The site's key is read from the database, once in a process.
@@ -30,11 +30,11 @@ SIGNATURE = (
 def test_worked_example() -> None:
     key = SigningKey(b"\x11" * 32)
     assert bytes(key.verify_key).hex() == "d04ab232742bb4ab3a1368bd4615e4e6d0224ab71a016baf8520a332c9778737"
-    assert sign_answer(key, BODY, "1720690000456") == SIGNATURE
+    assert sign_response(key, BODY, "1720690000456") == SIGNATURE
 
 
-def unsigned(method: str, path: str, **changes: Any) -> Reply:
-    return send(SignedCall(method, path, "", b"", {}), **changes)
+def unsigned(method: str, path: str, **changes: Any) -> ApiReply:
+    return send(SignedApiRequest(method, path, "", b"", {}), **changes)
 
 
 @pytest.mark.parametrize("path", ["/v2", "/v2/", "/v2/nothing/here", "/v2/wallets/mpc/vaults/", "/v2/%00"])
@@ -93,7 +93,7 @@ def test_internal_error_tells_nothing_but_its_id(
         assert "the secret detail" in str(lines[0].exc_info[1])
 
 
-def through_layer(app: Any, *, method: str = "GET") -> list[dict[str, Any]]:
+def through_middleware(app: Any, *, method: str = "GET") -> list[dict[str, Any]]:
     sent: list[dict[str, Any]] = []
 
     async def receive() -> dict[str, Any]:
@@ -103,13 +103,13 @@ def through_layer(app: Any, *, method: str = "GET") -> list[dict[str, Any]]:
         sent.append(message)
 
     scope = {"type": "http", "method": method, "path": "/v2/x"}
-    async_to_sync(ResponseSigning(app))(scope, receive, take)
+    async_to_sync(ResponseSigningMiddleware(app))(scope, receive, take)
     return sent
 
 
-def as_reply(sent: list[dict[str, Any]]) -> Reply:
+def as_reply(sent: list[dict[str, Any]]) -> ApiReply:
     headers = {name.decode(): value.decode() for name, value in sent[0]["headers"]}
-    return Reply(sent[0]["status"], headers, sent[1]["body"])
+    return ApiReply(sent[0]["status"], headers, sent[1]["body"])
 
 
 def test_not_modified_is_signed_without_a_body() -> None:
@@ -117,7 +117,7 @@ def test_not_modified_is_signed_without_a_body() -> None:
         await send({"type": "http.response.start", "status": 304, "headers": [(b"etag", b'"1"')]})
         await send({"type": "http.response.body", "body": b""})
 
-    reply = as_reply(through_layer(app))
+    reply = as_reply(through_middleware(app))
     verify(reply)
     assert (reply.body, "content-length" in reply.headers) == (b"", False)
 
@@ -128,7 +128,7 @@ def test_an_answer_in_pieces_is_signed_as_one() -> None:
         await send({"type": "http.response.body", "body": b'{"a":', "more_body": True})
         await send({"type": "http.response.body", "body": b"1}"})
 
-    reply = as_reply(through_layer(app))
+    reply = as_reply(through_middleware(app))
     verify(reply)
     assert json.loads(reply.body) == {"a": 1}
 
@@ -138,7 +138,7 @@ def test_a_crash_outside_the_framework_is_a_signed_500() -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})
         raise RuntimeError("detail")
 
-    reply = as_reply(through_layer(app))
+    reply = as_reply(through_middleware(app))
     verify(reply)
     assert reply.error == (500, 2000, "")
     assert b"detail" not in reply.body
@@ -162,7 +162,9 @@ def test_an_event_stream_passes_at_once() -> None:
     async def take(message: Any) -> None:
         sent.append(message)
 
-    async_to_sync(ResponseSigning(app))({"type": "http", "method": "GET", "path": "/v2/x"}, receive, take)
+    async_to_sync(ResponseSigningMiddleware(app))(
+        {"type": "http", "method": "GET", "path": "/v2/x"}, receive, take
+    )
     assert seen == [2]
     assert (b"biz-timestamp" in dict(sent[0]["headers"])) is False
 
@@ -176,7 +178,7 @@ def test_the_key_is_published(settings: LazySettings) -> None:
 
 
 def test_each_client_learns_the_next_key_in_its_own_time(
-    tenant: Tenant, other: Tenant, settings: LazySettings
+    tenant: Tenant, other_tenant: Tenant, settings: LazySettings
 ) -> None:
     seed, old = b"\x22" * 32, public_key()
     new = bytes(SigningKey(seed).verify_key).hex()
@@ -198,8 +200,8 @@ def test_each_client_learns_the_next_key_in_its_own_time(
     ask(tenant.client, old)
     move(new)
     ask(tenant.client, new)
-    ask(other.client, old)
+    ask(other_tenant.client, old)
     # The next key has become the site's.
     settings.QUORATE = settings.QUORATE | {"RESPONSE_SIGNING_KEY": seed, "NEXT_RESPONSE_SIGNING_KEY": None}
     ask(tenant.client, new)
-    ask(other.client, new)
+    ask(other_tenant.client, new)

@@ -12,7 +12,7 @@ import time
 import urllib3
 
 from client import Quorate
-from quickstart.processes import Processes
+from quickstart.processes import ProcessSupervisor
 from tests.docker.docker_files import DOCKER, compose, start_order
 from tests.services import programs
 
@@ -33,7 +33,7 @@ class Boot:
         self.port = port
         self.secrets = folder / "secrets"
         self.volumes = {name: folder / "volumes" / name for name in ("demo", "service_signer")}
-        self.processes = Processes(folder / "logs")
+        self.processes = ProcessSupervisor(folder / "logs")
         subprocess.run([sys.executable, DOCKER / "make_secrets.py", self.secrets], check=True)
 
     def command(self, name, arguments):

@@ -24,7 +24,7 @@ def compose(**variables: str) -> dict[str, Any]:
     return loaded
 
 
-def instructions() -> list[tuple[str, str]]:
+def dockerfile_instructions() -> list[tuple[str, str]]:
     """Return the Dockerfile as (instruction, text) pairs, with continued lines joined and comments
     removed.
     """
@@ -33,7 +33,7 @@ def instructions() -> list[tuple[str, str]]:
     return [(word, rest) for word, _, rest in (line.partition(" ") for line in lines if line.strip())]
 
 
-def packaged() -> dict[str, str]:
+def packaged_paths() -> dict[str, str]:
     """Return the image's contents as a map from checkout paths to installed paths."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]

@@ -8,16 +8,16 @@ import shutil
 
 import pytest
 
-from quickstart.processes import python
+from quickstart.processes import python_command
 from tests.docker.boot import Boot
-from tests.docker.docker_files import ROOT, packaged
+from tests.docker.docker_files import ROOT, packaged_paths
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-class Machine(Boot):
+class LocalBoot(Boot):
     """A runner that starts the services as local processes."""
 
     def __init__(self, folder, postgres, redis):
@@ -30,7 +30,7 @@ class Machine(Boot):
             "/demo": str(self.volumes["demo"]),
             "8000": str(self.port),
         }
-        for source, target in packaged().items():
+        for source, target in packaged_paths().items():
             place = self.packages / target
             place.parent.mkdir(parents=True, exist_ok=True)
             if (ROOT / source).is_dir():
@@ -72,15 +72,15 @@ class Machine(Boot):
     def _program(self, program, *arguments):
         """The interpreter and the command `quorate` as the image's PATH has them."""
         if program == "sh":
-            quorate = " ".join(python("-m", "quorate"))
+            quorate = " ".join(python_command("-m", "quorate"))
             return (program, *(text.replace("quorate signer", f"{quorate} signer") for text in arguments))
-        return python(*(("-m", "quorate") if program == "quorate" else ()), *arguments)
+        return python_command(*(("-m", "quorate") if program == "quorate" else ()), *arguments)
 
 
 @pytest.fixture
 def machine(tmp_path):
     with provide_postgres() as postgres, provide_redis() as redis:
-        machine = Machine(tmp_path, postgres, redis)
+        machine = LocalBoot(tmp_path, postgres, redis)
         yield machine
         machine.processes.stop()
 

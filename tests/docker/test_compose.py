@@ -15,7 +15,14 @@ import pytest
 
 from product import VERSION
 from quorate import cli as commands
-from tests.docker.docker_files import DOCKER, ROOT, compose, instructions, packaged, start_order
+from tests.docker.docker_files import (
+    DOCKER,
+    ROOT,
+    compose,
+    dockerfile_instructions,
+    packaged_paths,
+    start_order,
+)
 
 FILE = compose()
 SERVICES: dict[str, Any] = FILE["services"]
@@ -103,11 +110,11 @@ def test_every_command_is_one_of_ours(name: str) -> None:
     assert (program, arguments[0]) == ("python", "-m")
     module = arguments[1].split(".")
     assert (ROOT.joinpath(*module).with_suffix(".py")).is_file()
-    assert module[0] in packaged()
+    assert module[0] in packaged_paths()
 
 
 def test_the_image_is_built_in_two_stages_from_an_exact_tag_and_runs_as_nobody() -> None:
-    found = instructions()
+    found = dockerfile_instructions()
     bases = [text for word, text in found if word == "FROM"]
     assert [base.split()[0] for base in bases] == ["${PYTHON_IMAGE}"] * 2
     (argument,) = [text for word, text in found if word == "ARG"]
@@ -127,16 +134,16 @@ def test_the_image_is_built_in_two_stages_from_an_exact_tag_and_runs_as_nobody()
 def test_the_image_gets_every_package_and_nothing_else() -> None:
     """It holds what pip installs; the context of the build has that, and nothing that is secret or big."""
     packages = {path.parent.name for path in ROOT.glob("*/__init__.py")} - {"tests", "bin", "benchmarks"}
-    assert packages <= {*packaged()}
+    assert packages <= {*packaged_paths()}
     ignored = (DOCKER / "Dockerfile.dockerignore").read_text().splitlines()
 
     def kept_back(name: str) -> bool:
         return any(fnmatch(name, pattern) for pattern in ignored)
 
-    needed = {*packaged(), "pyproject.toml", "README.md", "LICENSE", "bin", "requirements"}
+    needed = {*packaged_paths(), "pyproject.toml", "README.md", "LICENSE", "bin", "requirements"}
     assert [name for name in needed if kept_back(name)] == []
     assert all(map(kept_back, (".git", ".venv", ".cache", "docker", "var", "tests")))
-    last = [text for word, text in instructions() if word == "COPY"][-1]
+    last = [text for word, text in dockerfile_instructions() if word == "COPY"][-1]
     assert last.startswith("--from=packages /opt/quorate/.venv/ ")
 
 

@@ -12,7 +12,7 @@ _PASSWORD = "long enough for a test of pages"
 
 
 @dataclass
-class Authenticator:
+class VirtualAuthenticator:
     """The browser's built-in virtual authenticator. Its user is always present and verified."""
 
     at: Tab
@@ -40,7 +40,7 @@ class Authenticator:
         )["credentials"]
         return held
 
-    def sync_from(self, other: "Authenticator") -> None:
+    def sync_from(self, other: "VirtualAuthenticator") -> None:
         """Copy the other authenticator's credentials, as cloud sync between a user's devices does."""
         for each in other.credentials():
             self._session.send("WebAuthn.addCredential", {"authenticatorId": self._id, "credential": each})

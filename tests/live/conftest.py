@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.campaigns.kill_matrix import SETTINGS
-from tests.live.stack import Stack, running
+from tests.live.stack import Stack, running_stack
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -18,5 +18,5 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """A stack whose nodes approve automatically. A test may kill any process, but must leave all of them
     running.
     """
-    with running(tmp_path_factory.mktemp("stack"), **SETTINGS) as started:
+    with running_stack(tmp_path_factory.mktemp("stack"), **SETTINGS) as started:
         yield started

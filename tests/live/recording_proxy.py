@@ -70,7 +70,7 @@ def sent_envelopes(path: str, body: bytes) -> list[Envelope]:
     return [Envelope.parse(base64.b64decode(item)) for item in json.loads(body).get("messages", [])]
 
 
-class Proxy:
+class RecordingProxy:
     """A proxy that listens on a free loopback port and forwards to `upstream` (scheme://host:port)."""
 
     def __init__(self, upstream: str) -> None:

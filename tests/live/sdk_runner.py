@@ -76,7 +76,7 @@ FIELDS = {
 
 
 @dataclass(frozen=True)
-class Seen:
+class SdkOutput:
     """The results, result types and exceptions of an SDK scenario, by step."""
 
     version: str
@@ -95,7 +95,7 @@ def javascript(script: str, part: str) -> tuple[str, ...]:
     return (str(NODE / "bin" / "node"), str(ROOT / "tests" / "sdk" / "javascript" / script), part)
 
 
-def run(command: Sequence[str], parameters: dict[str, Any]) -> Seen:
+def run(command: Sequence[str], parameters: dict[str, Any]) -> SdkOutput:
     """Run the SDK scenario and return its results. Raises AssertionError with its output if it fails."""
     done = subprocess.run(
         command,
@@ -108,10 +108,10 @@ def run(command: Sequence[str], parameters: dict[str, Any]) -> Seen:
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    return Seen(**json.loads(done.stdout))
+    return SdkOutput(**json.loads(done.stdout))
 
 
-def drive(stack: Stack, command: Sequence[str], **parameters: Any) -> Seen:
+def run_on_stack(stack: Stack, command: Sequence[str], **parameters: Any) -> SdkOutput:
     """Run an SDK scenario against the stack."""
     common = {
         "host": f"{stack.site_url}/v2",
@@ -122,7 +122,7 @@ def drive(stack: Stack, command: Sequence[str], **parameters: Any) -> Seen:
     return run(command, common | parameters)
 
 
-def assert_documented(seen: Seen) -> None:
+def assert_documented(seen: SdkOutput) -> None:
     """Assert that every response has a documented type and that type's fields."""
     for step, type_name in seen.types.items():
         answer = seen.results[step]
@@ -131,7 +131,7 @@ def assert_documented(seen: Seen) -> None:
             assert not missing, f"{step}, {type_name}: {missing} are missing"
 
 
-def assert_error(seen: Seen, step: str, kind: str, code: int) -> None:
+def assert_error(seen: SdkOutput, step: str, kind: str, code: int) -> None:
     """Assert that the SDK raised its typed exception with the whole error body, as it does for a signed
     response.
     """

@@ -17,20 +17,20 @@ from mpc.polynomial import evaluate
 from quickstart.nodes import DemoNode
 from signers.store.encryption import read_key_file
 from signers.store.sessions import RUNNING
-from signers.store.shares import share_place
-from signers.workflow.node import Node, open_store
+from signers.store.shares import share_associated_data
+from signers.workflow.node import SignerNode, open_store
 from tests.live.stack import Stack
 
 CHUNK = 1 << 20
 
 
-def unlocked(node: DemoNode) -> Node:
-    return Node.unlock(open_store(node.folder), read_key_file(node.key_file), node.folder)
+def unlock_node(node: DemoNode) -> SignerNode:
+    return SignerNode.unlock(open_store(node.folder), read_key_file(node.key_file), node.folder)
 
 
 def long_term_secrets(node: DemoNode) -> dict[str, bytes]:
     """Return the node's identity keys, store key and key shares."""
-    opened = unlocked(node)
+    opened = unlock_node(node)
     try:
         identity = opened.identity
         found = {
@@ -40,7 +40,7 @@ def long_term_secrets(node: DemoNode) -> dict[str, bytes]:
             "key file": bytes.fromhex(node.key_file.read_text().strip()),
         }
         for record in opened.store.shares.final():
-            encoded = opened.data_key.open(share_place(record, identity.node_id), record.sealed)
+            encoded = opened.data_key.open(share_associated_data(record, identity.node_id), record.sealed)
             share = KeyShare.parse(encoded)
             for curve, secret in zip(share.statement.context.curves, share.secret_shares, strict=True):
                 found[f"{curve} share {record.group_id}"] = secret
@@ -54,13 +54,13 @@ def session_secrets(node: DemoNode) -> dict[str, bytes]:
     """Return the secrets of the running ceremony: seeds and, for a dealer, its polynomials and each
     receiver's share.
     """
-    opened = unlocked(node)
+    opened = unlock_node(node)
     try:
-        running = [each for each in opened.store.sessions.listed() if each.state == RUNNING]
+        running = [each for each in opened.store.sessions.not_closed() if each.state == RUNNING]
         if not running:
             return {}  # This source holder was not chosen as a dealer.
         (record,) = running
-        machine = opened.runner._ceremonies.machine(record, opened.runner._ceremonies.of(record))
+        machine = opened.runner._ceremonies.load_machine(record, opened.runner._ceremonies.load(record))
     finally:
         opened.store.close()
     kept, context = machine._secrets, machine.context
@@ -78,7 +78,7 @@ def session_secrets(node: DemoNode) -> dict[str, bytes]:
     return {f"{node.name} {context.protocol} {label}": value for label, value in found.items()}
 
 
-def spellings(secret: bytes) -> Iterator[bytes]:
+def encodings_of(secret: bytes) -> Iterator[bytes]:
     """Yield the encodings in which 32 bytes can appear in rows, logs, JSON and memory."""
     yield secret
     yield secret[::-1]
@@ -93,11 +93,11 @@ def spellings(secret: bytes) -> Iterator[bytes]:
         yield encoded[4 if shift else 0 : -4].replace(b"+", b"-").replace(b"/", b"_")
 
 
-class Search:
+class SecretSearch:
     """A search for many secrets in a single pass over the data."""
 
     def __init__(self, secrets: dict[str, bytes]) -> None:
-        forms = [(form, name) for name, secret in secrets.items() for form in spellings(secret)]
+        forms = [(form, name) for name, secret in secrets.items() for form in encodings_of(secret)]
         self._names = [name for _, name in forms]
         self._automaton = BytesAhoCorasick([form for form, _ in forms])
 

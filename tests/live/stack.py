@@ -21,9 +21,9 @@ import urllib3
 
 from client import Quorate
 from quickstart.nodes import DemoNode, in_parallel
-from quickstart.processes import ROOT, Processes, python
+from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.site_setup import NODES
-from tests.live.recording_proxy import Proxy
+from tests.live.recording_proxy import RecordingProxy
 from tests.services import PgBouncer, provide_postgres, provide_redis
 from tests.services.clocks import Clock
 
@@ -72,7 +72,7 @@ class Stack:
         # A separate Redis keeps another stack's worker from taking this stack's tasks.
         self.redis = self._resources.enter_context(provide_redis(self._clocks.get("redis")))
         self.redis_url = self.redis.url
-        self.processes = Processes(folder / "logs")
+        self.processes = ProcessSupervisor(folder / "logs")
         self.nodes = {name: DemoNode(name, folder / "nodes" / name) for name in (*NODES, "service")}
         self.nodes["service"].database = service_database
         for name in in_postgres:
@@ -82,7 +82,7 @@ class Stack:
         self.site_url = f"http://127.0.0.1:{self.port}"
         # The port for a chain that a test may start.
         self.ethereum_port = _free_port()
-        self.proxies: dict[str, Proxy] = {}
+        self.proxies: dict[str, RecordingProxy] = {}
         self._proxied = proxied
         self._web_processes = web_processes
         self._environment = {
@@ -106,7 +106,7 @@ class Stack:
                 if node.database and node.name != "service":
                     connection.execute(f'CREATE DATABASE "{self.database_name}_{node.name}"')
         setup = subprocess.run(
-            python("-m", "quickstart.site_setup"),
+            python_command("-m", "quickstart.site_setup"),
             cwd=ROOT,
             env={**os.environ, **self._environment},
             capture_output=True,
@@ -115,7 +115,7 @@ class Stack:
         )
         assert setup.returncode == 0, setup.stderr
         self.setup: dict[str, Any] = json.loads(setup.stdout)
-        site = python(
+        site = python_command(
             "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port)
         )
         many = ("--workers", str(self._web_processes)) if self._web_processes > 1 else ()
@@ -124,17 +124,17 @@ class Stack:
             (*site, *many, "--no-access-log", "--timeout-graceful-shutdown", "2"),
             self._environment_of("site"),
         )
-        worker = python("-m", "celery", "-A", "config", "worker", "--loglevel", "INFO")
+        worker = python_command("-m", "celery", "-A", "config", "worker", "--loglevel", "INFO")
         options = ("--concurrency", "2", "--queues", "coordinator", "--without-gossip", "--without-mingle")
         self.processes.start("worker", (*worker, *options), self._environment_of("worker"))
-        beat = python("-m", "celery", "-A", "config", "beat")
+        beat = python_command("-m", "celery", "-A", "config", "beat")
         self.processes.start("sweeper", beat, self._environment_of("sweeper"))
         key = self.wait_for(self._response_key, "the site")
         self.api = Quorate(f"{self.site_url}/v2", self.setup["api_secret"], key)
         self.response_key = key
         (self.folder / "nodes").mkdir(parents=True)
         if self._proxied:
-            self.proxies = {name: Proxy(self.site_url) for name in self.nodes}
+            self.proxies = {name: RecordingProxy(self.site_url) for name in self.nodes}
 
         def create(node: DemoNode) -> str:
             return node.create(
@@ -167,7 +167,7 @@ class Stack:
                 "SERVICE_SIGNER_KEY_FILE": str(node.key_file),
                 "REDIS_URL": self.redis_url,
             }
-            worker = python("-m", "celery", "-A", "config", "worker", "--queues", "service_signer")
+            worker = python_command("-m", "celery", "-A", "config", "worker", "--queues", "service_signer")
             self.processes.start(
                 f"node-{name}", (*worker, "--concurrency", "1", "--loglevel", "INFO"), environment
             )
@@ -295,7 +295,7 @@ class Stack:
     def python(self, *arguments: str) -> str:
         """Run Python in the coordinator's environment and return its output."""
         done = subprocess.run(
-            python(*arguments),
+            python_command(*arguments),
             cwd=ROOT,
             env={**os.environ, **self._environment},
             capture_output=True,
@@ -327,7 +327,7 @@ class Stack:
             value = probe()
             if value:
                 return value
-            time.sleep(pause(waited))
+            time.sleep(poll_interval(waited))
         logs = "\n".join(f"--- {c.name}\n{c.log_tail()}" for c in self.processes.children.values())
         raise AssertionError(f"waited {seconds} s for {what}\n{logs}")
 
@@ -342,7 +342,7 @@ class Stack:
 
 
 @contextmanager
-def running(folder: Path, **options: Any) -> Iterator[Stack]:
+def running_stack(folder: Path, **options: Any) -> Iterator[Stack]:
     """Yield a started stack, and stop it when the block ends."""
     stack = Stack(folder, **options)
     try:
@@ -352,7 +352,7 @@ def running(folder: Path, **options: Any) -> Iterator[Stack]:
         stack.stop()
 
 
-def pause(waited: float) -> float:
+def poll_interval(waited: float) -> float:
     """Return the seconds until the next poll. The interval grows, because constant polling slows a busy
     machine.
     """

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from embit.bip32 import HDKey
 
-from quickstart.nodes import NodeError, in_parallel
+from quickstart.nodes import DemoNodeError, in_parallel
 from quickstart.processes import ROOT
 from tests.live import secret_search
-from tests.live.secret_search import Search
+from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
-from tests.live.test_key_lifecycle import all_hold, root_keys, succeeded
+from tests.live.test_key_lifecycle import root_keys, succeeded, wait_for_epoch
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -41,7 +41,7 @@ def restore(stack: Stack, name: str, file: Path) -> None:
     node = stack.nodes[name]
     shutil.rmtree(node.folder)
     node.key_file.unlink()
-    node.call("restore", str(file), "--backup-password-file", str(password_of(file)))
+    node.run_command("restore", str(file), "--backup-password-file", str(password_of(file)))
     stack.restart(f"node-{name}")
 
 
@@ -74,22 +74,24 @@ def test_d04_backups_outlive_everything(tmp_path_factory: pytest.TempPathFactory
         keys = root_keys(stack, vault_id)
         (old_bob,) = back_up(stack, ["bob"], "old")
         succeeded(stack, vault_id, stack.native(vault_id, "Refresh", main))
-        all_hold(stack, main, MAIN, 2)
+        wait_for_epoch(stack, main, MAIN, 2)
 
         # Yesterday's backup: the site shows the node what it lacks. Its operator approves the next Refresh,
         # in which the others deal, and that heals it.
         stack.kill("node-bob")
         restore(stack, "bob", old_bob)
         bob = stack.nodes["bob"]
-        stack.wait_for(lambda: "rolled_back" in bob.call("quarantine", "list"), "bob's quarantine")
+        stack.wait_for(lambda: "rolled_back" in bob.run_command("quarantine", "list"), "bob's quarantine")
         request_id = stack.native(vault_id, "Refresh", main)
-        stack.wait_for(lambda: request_id in bob.call("requests"), "bob to hear of the request")
-        bob.call("approve", request_id, "--yes")
+        stack.wait_for(lambda: request_id in bob.run_command("requests"), "bob to hear of the request")
+        bob.run_command("approve", request_id, "--yes")
         succeeded(stack, vault_id, request_id)
-        all_hold(stack, main, MAIN, 3)
-        assert bob.call("quarantine", "list") == ""
-        with pytest.raises(NodeError, match="backup_superseded"):
-            bob.call("backup", "drill", str(old_bob), "--backup-password-file", str(password_of(old_bob)))
+        wait_for_epoch(stack, main, MAIN, 3)
+        assert bob.run_command("quarantine", "list") == ""
+        with pytest.raises(DemoNodeError, match="backup_superseded"):
+            bob.run_command(
+                "backup", "drill", str(old_bob), "--backup-password-file", str(password_of(old_bob))
+            )
 
         # New backups of t holders: the site says that this would be enough.
         assert not backups_shown(stack, vault_id)["recoverable"]
@@ -123,7 +125,7 @@ def test_d04_backups_outlive_everything(tmp_path_factory: pytest.TempPathFactory
     assert (mixed.returncode, "bob.old: holds a share of epoch 1" in mixed.stdout) == (1, True)
 
     # No secret is in a log, in what `verify` prints, or readable in a backup.
-    search = Search({**known, "root": root.key.secret})
+    search = SecretSearch({**known, "root": root.key.secret})
     places = [("verify", proved.stdout.encode()), *((file.name, file.read_bytes()) for file in files)]
     assert search.find([*logs, *places]) == set()
     assert search.find([("reveal", revealed.stdout.encode())]) >= {("root", "reveal")}

@@ -41,7 +41,7 @@ def succeeded(stack: Stack, vault_id: str, request_id: str) -> dict[str, Any]:
     return request
 
 
-def all_hold(stack: Stack, group_id: str, names: list[str], epoch: int) -> None:
+def wait_for_epoch(stack: Stack, group_id: str, names: list[str], epoch: int) -> None:
     stack.wait_for(
         lambda: all(stack.stored_epoch(name, group_id) == epoch for name in names),
         f"{', '.join(names)} to hold epoch {epoch}",
@@ -61,7 +61,7 @@ def explain(stack: Stack, request_id: str) -> dict[str, Any]:
     return answer
 
 
-def verified_elsewhere(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None:
+def run_verifier(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None:
     """R3: run the stand-alone verifier with only the coordinator's response and a holder's trust anchor."""
     answer = stack.api.get(f"/requests/{request_id}/intent")
     child = HDKey.from_string(xpub).derive("m/0/7")
@@ -82,7 +82,7 @@ def verified_elsewhere(stack: Stack, request_id: str, anchor: Path, xpub: str) -
 
 def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack) -> None:
     vault_id, main = stack.main_key("one lost", MAIN)
-    all_hold(stack, main, MAIN, 1)
+    wait_for_epoch(stack, main, MAIN, 1)
     keys = root_keys(stack, vault_id)
     recovery = share_with(stack, vault_id, main, ["service", "carol", "erin"], "RecoveryGroup")
     stack.pin_anchor(vault_id, ["dave"])
@@ -98,7 +98,7 @@ def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack
     request_id = stack.reshare("Recovery", vault_id, main, recovery)
     succeeded(stack, vault_id, request_id)
 
-    all_hold(stack, main, ["alice", "dave", "carol"], 2)
+    wait_for_epoch(stack, main, ["alice", "dave", "carol"], 2)
     assert root_keys(stack, vault_id) == keys
     after = group_of(stack, vault_id, main)
     assert after["epoch"] == 2
@@ -107,7 +107,7 @@ def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack
     }
     assert {each["status"] for each in after["key_share_holders"]} == {"Valid"}
     anchor = stack.nodes["alice"].export_anchor(vault_id)
-    verified_elsewhere(stack, request_id, anchor, keys["SECP256K1"])
+    run_verifier(stack, request_id, anchor, keys["SECP256K1"])
     # R28: of the old set, alice and carol have signed that theirs is erased, which makes bob's worthless.
     erased = stack.wait_for(
         lambda: (
@@ -125,7 +125,7 @@ def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack
     stack.restart("node-bob")
     refresh = stack.native(vault_id, "Refresh", main)
     succeeded(stack, vault_id, refresh)
-    all_hold(stack, main, ["alice", "dave", "carol"], 3)
+    wait_for_epoch(stack, main, ["alice", "dave", "carol"], 3)
     assert stack.stored_epoch("bob", main) <= 1
 
 
@@ -143,7 +143,7 @@ def test_d02_more_nodes_lost_than_the_threshold_forgives(stack: Stack, record_pr
     record_property("seconds_to_recover", round(time.monotonic() - began, 2))
     for name in ("alice", "bob"):
         stack.restart(f"node-{name}")
-    all_hold(stack, main, ["dave", "erin", "carol"], 2)
+    wait_for_epoch(stack, main, ["dave", "erin", "carol"], 2)
     assert root_keys(stack, vault_id) == keys
     succeeded(stack, vault_id, stack.native(vault_id, "Refresh", main))
 
@@ -157,7 +157,7 @@ def test_members_and_threshold_change(stack: Stack) -> None:
     holders = [{"tss_node_id": stack.node_ids[name], "name": name} for name in names]
     request_id = stack.native(vault_id, "Reshare", main, holders=holders, threshold=3)
     succeeded(stack, vault_id, request_id)
-    all_hold(stack, main, names, 2)
+    wait_for_epoch(stack, main, names, 2)
     group = group_of(stack, vault_id, main)
     assert (group["participants"], group["threshold"], group["epoch"]) == (4, 3, 2)
     assert root_keys(stack, vault_id) == keys
@@ -219,7 +219,7 @@ def test_r26_a_node_that_missed_the_end_completes_the_set_when_it_is_back(stack:
     stack.restart("node-carol")
 
     stack.wait_for(lambda: stack.request(vault_id, request_id)["state"] == "Succeeded", "the set to complete")
-    all_hold(stack, main, MAIN, 2)
+    wait_for_epoch(stack, main, MAIN, 2)
     assert stack.sql("SELECT count(*) FROM tss_ceremony WHERE request_id = %s", request_id) == [(1,)]
 
 
@@ -256,7 +256,7 @@ def test_a_scheduled_refresh_comes_by_itself(stack: Stack) -> None:
     # Thirty days pass.
     stack.sql("UPDATE vaults_group SET next_refresh_at = now() - interval '1 second' WHERE id = %s", main)
     stack.wait_for(lambda: group_of(stack, vault_id, main)["epoch"] == 2, "the Refresh")
-    all_hold(stack, main, MAIN, 2)
+    wait_for_epoch(stack, main, MAIN, 2)
     rows = stack.sql(
         "SELECT type, state FROM tss_tssrequest WHERE vault_id = %s ORDER BY created_at", vault_id
     )
@@ -267,7 +267,7 @@ def test_a_scheduled_refresh_comes_by_itself(stack: Stack) -> None:
 def test_n07_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(stack: Stack) -> None:
     vault_id, main = stack.main_key("restored", MAIN)
     # The site knows of the key a moment before the last node has stored its share for good.
-    all_hold(stack, main, MAIN, 1)
+    wait_for_epoch(stack, main, MAIN, 1)
     bob = stack.nodes["bob"]
     backup = stack.folder / "backup of bob"
     stack.kill("node-bob")
@@ -275,7 +275,7 @@ def test_n07_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_sha
     stack.restart("node-bob")
     for epoch in (2, 3):
         succeeded(stack, vault_id, stack.native(vault_id, "Refresh", main))
-        all_hold(stack, main, MAIN, epoch)
+        wait_for_epoch(stack, main, MAIN, epoch)
     stack.kill("node-bob")
     shutil.rmtree(bob.folder)
     shutil.copytree(backup, bob.folder)
@@ -283,21 +283,21 @@ def test_n07_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_sha
 
     stack.restart("node-bob")
 
-    listed = stack.wait_for(lambda: bob.call("quarantine", "list").strip(), "bob to find out")
+    listed = stack.wait_for(lambda: bob.run_command("quarantine", "list").strip(), "bob to find out")
     assert vault_id in listed
     assert "rolled_back" in listed
     # By rule it approves nothing any more; its operator may let it receive.
     request_id = stack.native(vault_id, "Refresh", main)
-    stack.wait_for(lambda: request_id in bob.call("requests"), "bob to be asked")
+    stack.wait_for(lambda: request_id in bob.run_command("requests"), "bob to be asked")
     assert stack.node_ids["bob"] not in stack.request(vault_id, request_id)["approvals"]["by"]
-    bob.call("approve", request_id, "--yes")
+    bob.run_command("approve", request_id, "--yes")
     succeeded(stack, vault_id, request_id)
-    all_hold(stack, main, MAIN, 4)
+    wait_for_epoch(stack, main, MAIN, 4)
     dealers = stack.sql(
         "SELECT dealers FROM tss_ceremony WHERE request_id = %s ORDER BY attempt DESC LIMIT 1", request_id
     )[0][0]
     assert stack.node_ids["bob"] not in dealers
-    stack.wait_for(lambda: vault_id not in bob.call("quarantine", "list"), "the quarantine to end")
+    stack.wait_for(lambda: vault_id not in bob.run_command("quarantine", "list"), "the quarantine to end")
 
 
 @pytest.mark.story

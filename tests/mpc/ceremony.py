@@ -110,7 +110,7 @@ def reshare_context(
     )
 
 
-def honest(number: int, sender: int, receiver: int, body: bytes) -> bytes:
+def no_tampering(number: int, sender: int, receiver: int, body: bytes) -> bytes:
     return body
 
 
@@ -175,14 +175,14 @@ class Ceremony:
         assert machine.to_bytes() == data
         self.machines[index] = machine
 
-    def inbox(self, receiver: int, number: int, tamper: Tamper = honest) -> Mapping[int, bytes]:
+    def inbox(self, receiver: int, number: int, tamper: Tamper = no_tampering) -> Mapping[int, bytes]:
         return {
             sender: tamper(number, sender, receiver, body)
             for sender, body in self.sent[number].items()
             if sender != receiver
         }
 
-    def deliver(self, receiver: int, number: int, tamper: Tamper = honest) -> None:
+    def deliver(self, receiver: int, number: int, tamper: Tamper = no_tampering) -> None:
         """Give `receiver` all message bodies of one round, and collect its output."""
         machine = self.machines[receiver]
         assert machine.round == number
@@ -197,7 +197,7 @@ class Ceremony:
         if step.certificate is not None:
             self.certificates[receiver] = step.certificate
 
-    def run_round(self, number: int, tamper: Tamper = honest) -> "Ceremony":
+    def run_round(self, number: int, tamper: Tamper = no_tampering) -> "Ceremony":
         for receiver in self.context.indices:
             self.deliver(receiver, number, tamper)
         return self
@@ -219,12 +219,12 @@ class Ceremony:
         return self
 
 
-def complete(threshold: int, size: int, *, curves: tuple[str, ...] = CURVE_NAMES) -> Ceremony:
+def run_keygen(threshold: int, size: int, *, curves: tuple[str, ...] = CURVE_NAMES) -> Ceremony:
     """Run a KeyGen to its end."""
     return Ceremony(make_context(threshold, size, curves=curves)).run_until(4)
 
 
-def complete_for_ecdsa(threshold: int, size: int) -> Ceremony:
+def run_ecdsa_keygen(threshold: int, size: int) -> Ceremony:
     """Run a KeyGen on secp256k1 with the pairwise ECDSA setup."""
     context = make_context(threshold, size, curves=("secp256k1",), pair_setup=PairSetup.BASE_OT)
     return Ceremony(context).run_until(4)

@@ -48,12 +48,12 @@ def deal_instead(
     `constants` are the secrets that a KeyGen dealer uses in its proofs of possession. Its sealed shares
     remain those of its honest polynomials. `change` alters the finished deal.
     """
-    promise(ceremony, index, commitments)
+    forge_commitment(ceremony, index, commitments)
     ceremony.run_until(1)
-    reveal(ceremony, index, commitments, constants, change)
+    forge_reveal(ceremony, index, commitments, constants, change)
 
 
-def promise(ceremony: Ceremony, index: int, commitments: Sequence[Sequence[Point]]) -> None:
+def forge_commitment(ceremony: Ceremony, index: int, commitments: Sequence[Sequence[Point]]) -> None:
     """Make dealer `index` commit to `commitments` in round 0."""
     context, entropy = ceremony.context, _entropy(ceremony)
     hello = parse_hello(context, index, ceremony.sent[0][index])
@@ -61,7 +61,7 @@ def promise(ceremony: Ceremony, index: int, commitments: Sequence[Sequence[Point
     ceremony.forge(0, index, replace(hello, commitment=commitment).encode())
 
 
-def reveal(
+def forge_reveal(
     ceremony: Ceremony,
     index: int,
     commitments: Sequence[Sequence[Point]],

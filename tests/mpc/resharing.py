@@ -7,9 +7,9 @@ nodes 2, 4 and 5, and the holders of shares 1 and 2 deal.
 import pytest
 
 from mpc.errors import FaultyParticipant
-from tests.mpc.ceremony import Ceremony, complete, reshare
+from tests.mpc.ceremony import Ceremony, reshare, run_keygen
 
-MAIN = complete(2, 3)
+MAIN = run_keygen(2, 3)
 NODES = (2, 4, 5)
 # Indices in the reshare: node 2 deals and receives, nodes 4 and 5 only receive, node 1 only deals.
 BOTH, RECEIVER, OTHER, PURE = 1, 2, 3, 4
@@ -17,7 +17,7 @@ DEALERS = (BOTH, PURE)
 RECEIVERS = (BOTH, RECEIVER, OTHER)
 
 
-def mixed() -> Ceremony:
+def mixed_reshare() -> Ceremony:
     return reshare(MAIN, 2, NODES, (1, 2))
 
 

@@ -5,13 +5,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from mpc.base_ot import CHOICES_SIZE, SEED_SIZE, TRANSFERS, Chosen, Offered
+from mpc.base_ot import CHOICES_SIZE, SEED_SIZE, TRANSFERS, OtReceiverSeeds, OtSenderSeeds
 from mpc.bits import unpack
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pair, Pairs
 from mpc.protocol import BROADCAST, Outgoing
 from mpc.schemes import combine, start
-from mpc.signing import Item, Signature, SigningContext, SigningMachine
+from mpc.signing import Signature, SigningContext, SigningItem, SigningMachine
 from tests.mpc.ceremony import Ceremony, node_at, signer
 
 # (round, sender, receiver, body) -> what the receiver gets instead.
@@ -19,7 +19,7 @@ Tamper = Callable[[int, int, int, bytes], bytes]
 
 
 def signing_context(
-    base: Ceremony, protocol: str, signers: Iterable[int], items: Sequence[Item], *, attempt: int = 1
+    base: Ceremony, protocol: str, signers: Iterable[int], items: Sequence[SigningItem], *, attempt: int = 1
 ) -> SigningContext:
     """Return a signing context. `signers` are indices in the share set of the finished ceremony `base`."""
     statement = base.statement
@@ -115,15 +115,15 @@ def dealt_pairs(base: Ceremony) -> dict[int, Pairs]:
     return {index: Pairs(certificate_hash, index, pairs) for index, pairs in made.items()}
 
 
-def _dealt_transfers() -> tuple[Chosen, Offered]:
+def _dealt_transfers() -> tuple[OtReceiverSeeds, OtSenderSeeds]:
     choices = secrets.token_bytes(CHOICES_SIZE)
     zeros, ones = (tuple(secrets.token_bytes(SEED_SIZE) for _ in range(TRANSFERS)) for _ in range(2))
     bits = unpack(choices).tolist()
     seeds = tuple(both[bit] for bit, both in zip(bits, zip(zeros, ones, strict=True), strict=True))
-    return Chosen(choices, seeds), Offered(zeros, ones)
+    return OtReceiverSeeds(choices, seeds), OtSenderSeeds(zeros, ones)
 
 
-def sign(base: Ceremony, protocol: str, signers: Iterable[int], *items: Item) -> tuple[Signature, ...]:
+def sign(base: Ceremony, protocol: str, signers: Iterable[int], *items: SigningItem) -> tuple[Signature, ...]:
     """Run a signing session, and return the signatures on which all signers and the coordinator agree."""
     context = signing_context(base, protocol, signers, items)
     session = SigningSession(context, base.shares, pairs=base.pairs).run()

@@ -53,12 +53,12 @@ def cases(name: str, kind: str) -> list[Any]:
     ]
 
 
-def chosen(group: dict[str, Any], case: dict[str, Any], what: str) -> tuple[bytes, ...]:
+def select_by_indices(group: dict[str, Any], case: dict[str, Any], what: str) -> tuple[bytes, ...]:
     return tuple(bytes.fromhex(group[f"{what}s"][at]) for at in case[f"{what}_indices"])
 
 
 def signers_of(group: dict[str, Any], case: dict[str, Any]) -> SignersContext:
-    thresh_pk, pubshares = bytes.fromhex(group["thresh_pk"]), chosen(group, case, "pubshare")
+    thresh_pk, pubshares = bytes.fromhex(group["thresh_pk"]), select_by_indices(group, case, "pubshare")
     return SignersContext(group["n"], group["t"], tuple(case["ids"]), pubshares, thresh_pk)
 
 
@@ -66,7 +66,8 @@ def tweaks_of(group: dict[str, Any], case: dict[str, Any]) -> tuple[Tweak, ...]:
     if "tweaks" not in group:
         return ()
     return tuple(
-        Tweak(tweak, mode) for tweak, mode in zip(chosen(group, case, "tweak"), case["is_xonly"], strict=True)
+        Tweak(tweak, mode)
+        for tweak, mode in zip(select_by_indices(group, case, "tweak"), case["is_xonly"], strict=True)
     )
 
 
@@ -97,10 +98,10 @@ def test_nonce_gen(case: dict[str, Any]) -> None:
 def test_nonce_agg() -> None:
     for document in load("bip445/nonce_agg_vectors.json"):
         for case in document["valid_tests"]:
-            assert nonce_agg(chosen(document, case, "pubnonce")).hex().upper() == case["expected"]
+            assert nonce_agg(select_by_indices(document, case, "pubnonce")).hex().upper() == case["expected"]
         for case in document["error_tests"]:
             with pytest.raises(InvalidContribution) as caught:
-                nonce_agg(chosen(document, case, "pubnonce"))
+                nonce_agg(select_by_indices(document, case, "pubnonce"))
             assert (caught.value.signer, caught.value.field) == (case["error"]["signer_index"], "pubnonce")
 
 
@@ -110,7 +111,7 @@ def test_nonce_agg() -> None:
 def test_sign_and_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
     psig = signature_of(group, case)
     assert psig.hex().upper() == case["expected"]
-    pubnonces = chosen(group, case, "pubnonce")
+    pubnonces = select_by_indices(group, case, "pubnonce")
     message, tweaks = bytes.fromhex(case["msg"]), tweaks_of(group, case)
     place = case["ids"].index(case["my_id"])
     assert partial_sig_verify(psig, pubnonces, signers_of(group, case), tweaks, message, place)
@@ -136,7 +137,7 @@ def test_verify_errors(group: dict[str, Any], case: dict[str, Any]) -> None:
 def verifies(group: dict[str, Any], case: dict[str, Any]) -> bool:
     return partial_sig_verify(
         bytes.fromhex(case["psig"]),
-        chosen(group, case, "pubnonce"),
+        select_by_indices(group, case, "pubnonce"),
         signers_of(group, case),
         (),
         bytes.fromhex(case["msg"]),

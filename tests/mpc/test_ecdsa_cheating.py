@@ -34,20 +34,20 @@ from mpc.errors import (
 )
 from mpc.keyshare import KeyShare
 from mpc.ot_extension import request_size
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Item
-from tests.mpc.ceremony import Ceremony, complete, complete_for_ecdsa, reshare, signer
+from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, SigningItem
+from tests.mpc.ceremony import Ceremony, reshare, run_ecdsa_keygen, run_keygen, signer
 from tests.mpc.signing import SigningSession, signing_context
 
-ITEMS = (Item(b"\x01" * 32), Item(b"\x02" * 32, (5,)))
+ITEMS = (SigningItem(b"\x01" * 32), SigningItem(b"\x02" * 32, (5,)))
 PROTOCOLS = (SIGN_ECDSA, SIGN_ECDSA_1)
 
 
 @cache
-def standing() -> Ceremony:
-    return complete_for_ecdsa(2, 3)
+def cached_keygen() -> Ceremony:
+    return run_ecdsa_keygen(2, 3)
 
 
-class Places:
+class FieldOffsets:
     """The offsets of a protocol version's fields with two signers. `factor` and `product` are the second
     item's.
     """
@@ -63,13 +63,13 @@ class Places:
         self.product = self.factor + before_product
 
 
-REQUEST, PRODUCT = Places(SIGN_ECDSA).request, Places(SIGN_ECDSA).product
+REQUEST, PRODUCT = FieldOffsets(SIGN_ECDSA).request, FieldOffsets(SIGN_ECDSA).product
 
 
 def session(
     base: Ceremony | None = None, signers: tuple[int, ...] = (1, 2), protocol: str = SIGN_ECDSA
 ) -> SigningSession:
-    base = base or standing()
+    base = base or cached_keygen()
     context = signing_context(base, protocol, signers, ITEMS)
     return SigningSession(context, base.shares, pairs=base.pairs).start()
 
@@ -86,7 +86,7 @@ def flip(number: int, at: int, bit: int = 1) -> Callable[[int, int, int, bytes],
 
 
 # Round, place and what comes of a changed bit there.
-CHANGES: list[tuple[int, Callable[[Places], int], str]] = [
+CHANGES: list[tuple[int, Callable[[FieldOffsets], int], str]] = [
     (0, lambda at: at.request, "ot_extension_check"),  # first correction
     (0, lambda at: at.last, "ot_extension_check"),  # hash of the check
     (1, lambda at: 0, "echo_mismatch"),
@@ -110,10 +110,10 @@ ANNOUNCED = {0: "nonce", 32: "E: its negative", 65: "commitment"}
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize(("number", "place", "code"), CHANGES)
 def test_68_69_70_72_78_no_changed_field_gives_a_signature(
-    number: int, place: Callable[[Places], int], code: str, protocol: str
+    number: int, place: Callable[[FieldOffsets], int], code: str, protocol: str
 ) -> None:
     running = session(protocol=protocol)
-    expect_no_signature(running, flip(number, place(Places(protocol))), code)
+    expect_no_signature(running, flip(number, place(FieldOffsets(protocol))), code)
 
 
 @pytest.mark.parametrize("at", ANNOUNCED, ids=ANNOUNCED.values())
@@ -143,7 +143,7 @@ def test_r31_after_a_failed_check_there_is_no_second_try() -> None:
         running.deliver(1, 0)
 
 
-def announces_two_things(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
+def equivocate_on_nonces(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
     """Let signer 2 of 3 commit to different nonce points towards signer 3, with valid signatures."""
     running = session(signers=(1, 2, 3), protocol=protocol)
 
@@ -152,7 +152,7 @@ def announces_two_things(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
             return body
         said = body[:65] + bytes(32)
         signature = signer(2)(announced_bytes(running.context, 2, said)) if protocol == SIGN_ECDSA else b""
-        return said + signature + body[Places(protocol).request :]
+        return said + signature + body[FieldOffsets(protocol).request :]
 
     with pytest.raises(ProtocolAbort) as caught:
         running.run(tamper)
@@ -160,7 +160,7 @@ def announces_two_things(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
 
 
 def test_13_who_announces_two_nonces_to_two_signers_has_signed_the_proof() -> None:
-    running, error = announces_two_things(SIGN_ECDSA)
+    running, error = equivocate_on_nonces(SIGN_ECDSA)
     assert isinstance(error, TwoAnnouncements)
     assert error.index == 2
     assert proves_two_announcements(running.context, 2, error.signed)
@@ -172,7 +172,7 @@ def test_13_who_announces_two_nonces_to_two_signers_has_signed_the_proof() -> No
 
 
 def test_13_in_the_first_version_nobody_can_tell_who_it_was() -> None:
-    _, error = announces_two_things(SIGN_ECDSA_1)
+    _, error = equivocate_on_nonces(SIGN_ECDSA_1)
     assert isinstance(error, FaultyParticipantOrCoordinator)
     assert error.code == "echo_mismatch"
 
@@ -199,7 +199,7 @@ def test_73_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
     opposite = SECP256K1.scalar_multiply(own[0].u, SECP256K1.encode_int(-1))
     forged = b"".join(part.encode() for part in (other[0]._replace(u=opposite), other[1]))
     with pytest.raises(UnknownFault, match="degenerate_signature"):
-        combine(running.context, standing().statement, {1: bodies[1], 2: forged})
+        combine(running.context, cached_keygen().statement, {1: bodies[1], 2: forged})
     state: Any = vars(session().machines[1])["_state"]
     item = state.items[0]
     with pytest.raises(UnknownFault, match="degenerate_nonce"):
@@ -208,15 +208,15 @@ def test_73_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
 
 @pytest.mark.slow
 def test_75_what_belongs_to_another_set_or_holder_is_not_used() -> None:
-    context = signing_context(standing(), SIGN_ECDSA, (1, 2), ITEMS)
-    other = reshare(standing(), 2, (1, 2, 3)).run_until(4)
-    for pairs in (other.pairs[1], standing().pairs[2]):
+    context = signing_context(cached_keygen(), SIGN_ECDSA, (1, 2), ITEMS)
+    other = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
+    for pairs in (other.pairs[1], cached_keygen().pairs[2]):
         with pytest.raises(InvalidParameters, match="pairs"):
-            ecdsa.EcdsaSigning.start(context, 1, standing().shares[1], signer(1), pairs)
+            ecdsa.EcdsaSigning.start(context, 1, cached_keygen().shares[1], signer(1), pairs)
 
 
 def test_a_set_without_pairs_asks_for_a_refresh() -> None:
-    base = complete(2, 2, curves=("secp256k1",))
+    base = run_keygen(2, 2, curves=("secp256k1",))
     with pytest.raises(RefreshNeeded):
         session(base)
 
@@ -224,10 +224,10 @@ def test_a_set_without_pairs_asks_for_a_refresh() -> None:
 @pytest.mark.slow
 def test_38_n17_an_old_share_does_not_sign_beside_a_new_one() -> None:
     """Not even for a thief who has the new set's transfers of that holder."""
-    new = reshare(standing(), 2, (1, 2, 3)).run_until(4)
+    new = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
     with pytest.raises(InvalidParameters, match="certificate_hash"):
-        session(replace(new, shares={**new.shares, 2: standing().shares[2]}))
-    stolen = KeyShare(2, new.statement, standing().shares[2].secret_shares)
+        session(replace(new, shares={**new.shares, 2: cached_keygen().shares[2]}))
+    stolen = KeyShare(2, new.statement, cached_keygen().shares[2].secret_shares)
     with pytest.raises(UnknownFault, match="wrong_shares"):
         session(replace(new, shares={**new.shares, 2: stolen})).run()
 
@@ -235,18 +235,20 @@ def test_38_n17_an_old_share_does_not_sign_beside_a_new_one() -> None:
 def test_a_hash_of_zero_is_not_signed() -> None:
     """Anybody can make a signature of it without the key."""
     for message in (bytes(32), SECP256K1.order.to_bytes(32, "big")):
-        context = signing_context(standing(), SIGN_ECDSA, (1, 2), [Item(message)])
+        context = signing_context(cached_keygen(), SIGN_ECDSA, (1, 2), [SigningItem(message)])
         with pytest.raises(InvalidParameters, match=r"items\.message"):
-            ecdsa.EcdsaSigning.start(context, 1, standing().shares[1], signer(1), standing().pairs[1])
+            ecdsa.EcdsaSigning.start(
+                context, 1, cached_keygen().shares[1], signer(1), cached_keygen().pairs[1]
+            )
 
 
 def test_16_no_secret_shows_in_a_machines_text_or_its_errors() -> None:
     running = session()
-    secret = standing().shares[1].secret_shares[0]
+    secret = cached_keygen().shares[1].secret_shares[0]
     assert secret.hex() not in repr(running.machines[1])
     assert repr(secret) not in repr(running.machines[1])
-    pair = standing().pairs[1].by_index[2]
-    assert pair.chosen.seeds[0].hex() not in repr(standing().pairs[1])
+    pair = cached_keygen().pairs[1].by_index[2]
+    assert pair.chosen.seeds[0].hex() not in repr(cached_keygen().pairs[1])
     # What a debugger or a report of an error would print of the parts.
     for shown in (pair, pair.chosen, pair.offered, vars(running.machines[1])["_state"]):
         assert "\\x" not in repr(shown)

@@ -42,14 +42,14 @@ def uniform(data: bytes) -> int:
     return first if 0 < first < ORDER else number(data[32:])
 
 
-def times(factor: int, point: bytes = b"") -> bytes:
+def point_multiply(factor: int, point: bytes = b"") -> bytes:
     """factor * point, or factor * G."""
     if point:
         return PublicKey(point).multiply(scalar(factor)).format()
     return PrivateKey(scalar(factor)).public_key.format()
 
 
-def plus(*points: bytes) -> bytes:
+def point_add(*points: bytes) -> bytes:
     return PublicKey.combine_keys([PublicKey(point) for point in points]).format()
 
 
@@ -78,7 +78,7 @@ def tagged_hash(tag: str, *fields: bytes) -> bytes:
     return sha256(encode_fields(tag, *fields)).digest()
 
 
-class Names:
+class SessionHashes:
     """H and H2 between a sender and a receiver of one session."""
 
     def __init__(self, session: bytes, sender: int, receiver: int) -> None:
@@ -119,7 +119,7 @@ class Pair:
     """The 128 base transfers in one direction: the receiver's choices, the sender's two seeds of each."""
 
     def __init__(self, ssid: bytes, sender: int, receiver: int, secrets: Mapping[int, bytes]) -> None:
-        names = Names(ssid, sender, receiver)
+        names = SessionHashes(ssid, sender, receiver)
         secret = uniform(sha512(encode_fields("quorate/base-ot-sender/v1", secrets[sender])).digest())
         fields = encode_fields("quorate/base-ot-secrets/v1", secrets[receiver], names.h("quorate/base-ot/v1"))
         drawn = shake_256(fields).digest(16 + 256 * 64)
@@ -131,10 +131,10 @@ class Pair:
                 return point_from_uniform(names.h2("quorate/base-ot-point/v1", bytes([k, i]), point)).encoded
 
             chosen, other = self.choices[k], point_from_uniform(wide[128 + k]).encoded
-            own = plus(times(uniform(wide[k])), times(-1, hashed(chosen, other)))
+            own = point_add(point_multiply(uniform(wide[k])), point_multiply(-1, hashed(chosen, other)))
             pair = (other, own) if chosen else (own, other)
-            exchanged = [times(secret, plus(pair[i], hashed(i, pair[1 - i]))) for i in (0, 1)]
-            assert exchanged[chosen] == times(uniform(wide[k]), times(secret))
+            exchanged = [point_multiply(secret, point_add(pair[i], hashed(i, pair[1 - i]))) for i in (0, 1)]
+            assert exchanged[chosen] == point_multiply(uniform(wide[k]), point_multiply(secret))
             self.seeds.append(
                 [
                     names.h(
@@ -164,7 +164,7 @@ def pairs() -> dict[tuple[int, int], Pair]:
 class Request:
     """What receiver r asks of sender s in round 0."""
 
-    def __init__(self, names: Names, pair: Pair, nonce: bytes, choices: bytes, mask: bytes) -> None:
+    def __init__(self, names: SessionHashes, pair: Pair, nonce: bytes, choices: bytes, mask: bytes) -> None:
         vector, binding = choices + mask, names.h("quorate/ot-expansion/v1", nonce)
         columns = [[shake_128(binding + seed).digest(len(vector)) for seed in seeds] for seeds in pair.seeds]
         sent = b"".join(xor(xor(zero, one), vector) for zero, one in columns)
@@ -182,7 +182,7 @@ class Request:
 class Product:
     """The message of s about its two scalars, and both sides' shares. bound: the second version."""
 
-    def __init__(self, names: Names, request: Request, inputs: Sequence[int], *, bound: bool) -> None:
+    def __init__(self, names: SessionHashes, request: Request, inputs: Sequence[int], *, bound: bool) -> None:
         gadget = scalars(shake_256(encode_fields("quorate/gadget/v1")).digest(32 * len(request.rows)))
         binding, item = names.h("quorate/product-pads/v1", request.challenge, u16(0)), u16(0)
 
@@ -221,9 +221,13 @@ def child_tweak() -> int:
     certificate = bytes.fromhex(SET["certificate"])
     # The statement ends with chain code and pair hash; behind it are four signatures.
     code, total = certificate[-4 * 64 - 64 : -4 * 64 - 32], 0
-    root = plus(*(times(LAGRANGE[index] * int(SET["shares"][index - 1][0], 16)) for index in SIGNERS))
+    root = point_add(
+        *(point_multiply(LAGRANGE[index] * int(SET["shares"][index - 1][0], 16)) for index in SIGNERS)
+    )
     for step in (0, 7):
-        derived = hmac.digest(code, (plus(root, times(total)) if total else root) + u32(step), "sha512")
+        derived = hmac.digest(
+            code, (point_add(root, point_multiply(total)) if total else root) + u32(step), "sha512"
+        )
         total, code = total + number(derived[:32]), derived[32:]
     return total
 
@@ -240,26 +244,26 @@ def test_the_page_gives_the_published_bytes(pairs: dict[tuple[int, int], Pair], 
     for index in SIGNERS:
         salt, fresh = drawn[index][2:4]
         commitment = tagged_hash(
-            "quorate/nonce-commitment/v1", session, u16(index), salt, times(nonce[index])
+            "quorate/nonce-commitment/v1", session, u16(index), salt, point_multiply(nonce[index])
         )
-        said[index] = fresh + times(ephemeral[index]) + commitment
+        said[index] = fresh + point_multiply(ephemeral[index]) + commitment
         message = tagged_hash("quorate/ecdsa-announcement/v1", session, u16(index), said[index])
         key = SigningKey(bytes.fromhex(SET["signing_seeds"][index - 1]))
         signed[index] = said[index] + (key.sign(message).signature if second else b"")
         other = 3 - index
         # Who asks here was the sender of the base transfers.
-        names = Names(session, other, index)
+        names = SessionHashes(session, other, index)
         requests[other, index] = Request(names, pairs[index, other], fresh, *drawn[index][5:7])
         assert body(signed[index] + requests[other, index].message) == run["bodies"][0][index - 1]
 
     ssid = tagged_hash("quorate/ecdsa-session/v1", session, said[1], said[2])
-    common = sha256(times(ephemeral[1], times(ephemeral[2]))).digest()
-    zero = uniform(Names(ssid, 1, 2).h2("quorate/zero-share/v1", u16(0), common))
+    common = sha256(point_multiply(ephemeral[1], point_multiply(ephemeral[2]))).digest()
+    zero = uniform(SessionHashes(ssid, 1, 2).h2("quorate/zero-share/v1", u16(0), common))
     shares = {index: int(SET["shares"][index - 1][0], 16) + child_tweak() for index in SIGNERS}
     secret = {index: LAGRANGE[index] * shares[index] + (zero if index == 1 else -zero) for index in SIGNERS}
     products = {
         (index, 3 - index): Product(
-            Names(ssid, index, 3 - index),
+            SessionHashes(ssid, index, 3 - index),
             requests[index, 3 - index],
             (nonce[index], secret[index], number(drawn[index][7])),
             bound=second,
@@ -269,12 +273,20 @@ def test_the_page_gives_the_published_bytes(pairs: dict[tuple[int, int], Pair], 
     psi = {index: phi[index] - products[3 - index, index].factor for index in SIGNERS}
     for index in SIGNERS:
         product = products[index, 3 - index]
-        points = times(nonce[index]) + times(secret[index]) + b"".join(map(times, product.sender))
+        points = (
+            point_multiply(nonce[index])
+            + point_multiply(secret[index])
+            + b"".join(map(point_multiply, product.sender))
+        )
         echo = signed[1] + signed[2] if second else ssid
         whole = echo + drawn[index][2] + points + scalar(psi[index]) + product.message
         assert body(whole) == run["bodies"][1][index - 1]
 
-    point, hashed, sums = plus(times(nonce[1]), times(nonce[2])), number(sha256(b"pay 1").digest()), [0, 0]
+    point, hashed, sums = (
+        point_add(point_multiply(nonce[1]), point_multiply(nonce[2])),
+        number(sha256(b"pay 1").digest()),
+        [0, 0],
+    )
     for index in SIGNERS:
         mask = phi[index] + psi[3 - index]
         both = products[index, 3 - index].sender, products[3 - index, index].receiver

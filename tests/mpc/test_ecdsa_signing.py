@@ -10,8 +10,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.hashes import SHA256
 from embit import bip32
 
-from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Item, Signature, is_low
-from tests.mpc.ceremony import Ceremony, complete, complete_for_ecdsa
+from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Signature, SigningItem, is_low
+from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen, run_keygen
 from tests.mpc.signing import dealt_pairs, sign
 
 pytestmark = pytest.mark.slow
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def two_of_three() -> Ceremony:
-    return complete_for_ecdsa(2, 3)
+    return run_ecdsa_keygen(2, 3)
 
 
 def digest() -> bytes:
@@ -48,27 +48,27 @@ SIZES = [
 @pytest.mark.many
 @pytest.mark.parametrize(("threshold", "size"), SIZES)
 def test_79_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: int) -> None:
-    base = complete_for_ecdsa(threshold, size)
+    base = run_ecdsa_keygen(threshold, size)
     root, holders = base.statement.result("secp256k1").root_key, range(1, size + 1)
     quorums = chain.from_iterable(combinations(holders, count) for count in range(threshold, size + 1))
     for quorum in quorums:
-        item = Item(digest())
+        item = SigningItem(digest())
         (signature,) = sign(base, SIGN_ECDSA, quorum, item)
         assert_valid(signature, item.message, root)
 
 
 @pytest.mark.story
 def test_79_a_random_quorum_of_a_large_group_signs() -> None:
-    base, chance = complete(14, 20, curves=("secp256k1",)), Random(79)
+    base, chance = run_keygen(14, 20, curves=("secp256k1",)), Random(79)
     base.pairs = dealt_pairs(base)
-    item = Item(digest(), (14,))
+    item = SigningItem(digest(), (14,))
     (signature,) = sign(base, SIGN_ECDSA, sorted(chance.sample(range(1, 21), 14)), item)
     assert_valid(signature, item.message, signature.public_key)
 
 
 def test_58_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_of_three: Ceremony) -> None:
     paths = ((), (0,), (0, 1), (2**31 - 1, 7, 9))
-    items = [Item(digest(), path) for path in paths]
+    items = [SigningItem(digest(), path) for path in paths]
     xpub = bip32.HDKey.from_string(two_of_three.statement.root_extended_public_keys()["secp256k1"])
     for item, signature in zip(items, sign(two_of_three, SIGN_ECDSA, (1, 3), *items), strict=True):
         assert_valid(signature, item.message, xpub.derive(list(item.path)).key.sec())
@@ -76,13 +76,13 @@ def test_58_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_
 
 def test_the_version_of_before_signs_the_same(two_of_three: Ceremony) -> None:
     """Nodes of software 0.1 know no other."""
-    item = Item(digest(), (7,))
+    item = SigningItem(digest(), (7,))
     (signature,) = sign(two_of_three, SIGN_ECDSA_1, (2, 3), item)
     assert_valid(signature, item.message, signature.public_key)
 
 
 def test_N19_no_nonce_point_comes_twice(two_of_three: Ceremony) -> None:
     """The same request signed again, in one batch and in sessions with the same names (R20)."""
-    items = [Item(bytes(31) + b"\x01")] * 4
+    items = [SigningItem(bytes(31) + b"\x01")] * 4
     signatures = [each for _ in range(3) for each in sign(two_of_three, SIGN_ECDSA, (1, 2), *items)]
     assert len({signature.signature[:32] for signature in signatures}) == len(signatures) == 12

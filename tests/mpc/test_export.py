@@ -12,8 +12,8 @@ from mpc.curves import CURVE_NAMES
 from mpc.errors import FaultyParticipant, InvalidCertificate, InvalidParameters, InvalidPoint
 from mpc.export import ExportContext, open_export, seal_shares
 from mpc.sealing import public_key, seal
-from mpc.signing import EXPORT, Item
-from tests.mpc.ceremony import Ceremony, complete
+from mpc.signing import EXPORT, SigningItem
+from tests.mpc.ceremony import Ceremony, run_keygen
 from tests.mpc.signing import SigningSession, signing_context
 
 PRIVATE_KEY = b"\x01" * 32
@@ -21,7 +21,7 @@ PRIVATE_KEY = b"\x01" * 32
 
 @pytest.fixture(scope="module")
 def base() -> Ceremony:
-    return complete(2, 3)
+    return run_keygen(2, 3)
 
 
 def context_of(base: Ceremony, **changes: Any) -> ExportContext:
@@ -50,7 +50,7 @@ def test_the_recipient_gets_the_root_private_keys(base: Ceremony, curves: tuple[
 
 
 def test_holders_export_in_a_session_like_any_other(base: Ceremony) -> None:
-    context = signing_context(base, EXPORT, (1, 3), [Item(public_key(PRIVATE_KEY))])
+    context = signing_context(base, EXPORT, (1, 3), [SigningItem(public_key(PRIVATE_KEY))])
     session = SigningSession(context, base.shares).start()
     sealed = {index: slots[0] for index, slots in session.sent[0].items()}
     for index in (1, 3):
@@ -61,7 +61,7 @@ def test_holders_export_in_a_session_like_any_other(base: Ceremony) -> None:
     keys = open_export(export, base.statement, PRIVATE_KEY, sealed)
     assert [key.public.curve for key in keys] == list(CURVE_NAMES)
     with pytest.raises(InvalidParameters, match=r"items\.message"):
-        replace(context, items=(Item(b"short"),))
+        replace(context, items=(SigningItem(b"short"),))
 
 
 def test_n20_48_51_nobody_else_opens_it(base: Ceremony) -> None:
@@ -89,7 +89,7 @@ def test_49_a_wrong_share_is_blamed_and_gives_nothing(base: Ceremony) -> None:
 
 def test_50_shares_that_are_not_of_the_root_key_give_nothing(base: Ceremony) -> None:
     """A statement whose public shares are no sharing of its root key, with shares that fit them."""
-    other = complete(2, 3)
+    other = run_keygen(2, 3)
     results = tuple(
         replace(mine, public_shares=theirs.public_shares)
         for mine, theirs in zip(base.statement.curves, other.statement.curves, strict=True)

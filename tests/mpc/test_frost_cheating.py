@@ -22,17 +22,9 @@ from mpc.errors import (
     WrongState,
 )
 from mpc.schemes import start
-from mpc.signing import (
-    MAX_STEPS,
-    SIGN_BIP340,
-    SIGN_ED25519,
-    Item,
-    SigningContext,
-    Tweak,
-    spend_nonce,
-)
+from mpc.signing import MAX_STEPS, SIGN_BIP340, SIGN_ED25519, SigningContext, SigningItem, Tweak, spend_nonce
 from mpc.xpub import HARDENED
-from tests.mpc.ceremony import Ceremony, complete, signer
+from tests.mpc.ceremony import Ceremony, run_keygen, signer
 from tests.mpc.signing import SigningSession, signing_context
 
 SIGNERS, CHEATER, HONEST = (1, 3, 4), 3, (1, 4)
@@ -42,12 +34,12 @@ NONCE_SIZE = {SIGN_BIP340: 33, SIGN_ED25519: 32}
 
 @pytest.fixture(scope="module")
 def base() -> Ceremony:
-    return complete(3, 5)
+    return run_keygen(3, 5)
 
 
-def items(protocol: str) -> tuple[Item, ...]:
+def items(protocol: str) -> tuple[SigningItem, ...]:
     tweaks = (Tweak(b"\x07" * 32, x_only=True),) if protocol == SIGN_BIP340 else ()
-    return Item(b"first"), Item(b"second", (4, 2), tweaks)
+    return SigningItem(b"first"), SigningItem(b"second", (4, 2), tweaks)
 
 
 def session_of(base: Ceremony, protocol: str) -> SigningSession:
@@ -68,7 +60,7 @@ def blame(session: SigningSession, number: int) -> set[tuple[type[ProtocolAbort]
     return said
 
 
-def flips(body: bytes) -> Sequence[bytes]:
+def corrupted_bodies(body: bytes) -> Sequence[bytes]:
     """Return variants of the body with one flipped bit, and variants with another length."""
     flipped = [body[:at] + bytes([body[at] ^ 1 << at % 8]) + body[at + 1 :] for at in range(0, len(body), 3)]
     return [*flipped, body[:-1], body + b"\x00", b""]
@@ -82,9 +74,9 @@ def flips(body: bytes) -> Sequence[bytes]:
 def test_a_changed_nonce_is_traced_to_its_signer(base: Ceremony, protocol: str) -> None:
     honest = session_of(base, protocol).sent[0][CHEATER][0]
     outcomes = set()
-    for position in range(len(flips(honest))):
+    for position in range(len(corrupted_bodies(honest))):
         session = session_of(base, protocol)
-        session.forge(0, CHEATER, flips(session.sent[0][CHEATER][0])[position])
+        session.forge(0, CHEATER, corrupted_bodies(session.sent[0][CHEATER][0])[position])
         if is_refused_at_once(session):
             outcomes.add("malformed_message")
         else:
@@ -111,7 +103,7 @@ def test_62_a_bad_partial_signature_is_blamed_on_its_signer(base: Ceremony, prot
     session = session_of(base, protocol)
     for receiver in SIGNERS:
         session.deliver(receiver, 0)
-    for body in flips(session.sent[1][CHEATER][0]):
+    for body in corrupted_bodies(session.sent[1][CHEATER][0]):
         attempt = SigningSession(session.context, session.shares, dict(session.machines), dict(session.sent))
         attempt.sent[1] = {**session.sent[1], CHEATER: {0: body}}
         with pytest.raises(ProtocolAbort) as caught:
@@ -145,12 +137,12 @@ def test_13_two_nonces_for_two_signers_do_not_make_an_honest_one_look_guilty(
 def test_55_57_hardened_and_endless_paths_are_refused(base: Ceremony, protocol: str) -> None:
     with pytest.raises(InvalidParameters, match="index"):
         SigningSession(
-            signing_context(base, protocol, SIGNERS, [Item(b"", (HARDENED,))]), base.shares
+            signing_context(base, protocol, SIGNERS, [SigningItem(b"", (HARDENED,))]), base.shares
         ).start()
-    deepest = Item(b"", (0,) * MAX_STEPS)
+    deepest = SigningItem(b"", (0,) * MAX_STEPS)
     assert SigningSession(signing_context(base, protocol, SIGNERS, [deepest]), base.shares).run().signatures
     with pytest.raises(InvalidParameters, match=r"items\.path"):
-        signing_context(base, protocol, SIGNERS, [Item(b"", (0,) * (MAX_STEPS + 1))])
+        signing_context(base, protocol, SIGNERS, [SigningItem(b"", (0,) * (MAX_STEPS + 1))])
 
 
 # ---------------------------------------------------------------------------------------- nonces
@@ -184,7 +176,9 @@ def test_60_bad_randomness_alone_repeats_no_nonce(base: Ceremony, protocol: str)
     """The same random bytes for ever, as from a cloned machine, in all items, attempts and sessions."""
     seen = []
     for attempt in (1, 2):
-        context = signing_context(base, protocol, SIGNERS, [Item(b"same"), Item(b"same")], attempt=attempt)
+        context = signing_context(
+            base, protocol, SIGNERS, [SigningItem(b"same"), SigningItem(b"same")], attempt=attempt
+        )
         _, step = start(context, 1, base.shares[1], signer(1), random=bytes)
         body, size = step.outgoing[0].body, NONCE_SIZE[protocol]
         seen += [body[at : at + size] for at in range(0, len(body), size)]
@@ -298,4 +292,4 @@ def test_67_only_a_quorum_of_the_sets_holders_signs(base: Ceremony, protocol: st
 def test_38_the_share_of_another_set_does_not_sign(base: Ceremony, protocol: str) -> None:
     context = signing_context(base, protocol, SIGNERS, items(protocol))
     with pytest.raises(InvalidParameters, match="certificate_hash"):
-        SigningSession(context, complete(3, 5).shares).start()
+        SigningSession(context, run_keygen(3, 5).shares).start()

@@ -14,13 +14,13 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from embit import bip32
 
 from mpc.bip445 import tweaked_key, xbytes
-from mpc.signing import SIGN_BIP340, SIGN_ED25519, SIGN_ED25519_COBO, Item, Signature, Tweak
+from mpc.signing import SIGN_BIP340, SIGN_ED25519, SIGN_ED25519_COBO, Signature, SigningItem, Tweak
 from mpc.xpub import COBO, ExtendedPublicKey
-from tests.mpc.ceremony import Ceremony, complete
+from tests.mpc.ceremony import Ceremony, run_keygen
 from tests.mpc.signing import sign
 from tests.mpc.vectors import load
 
-ITEMS = (Item(b""), Item(b"child", (0, 7)), Item(b"grandchild" * 500, (2**31 - 1, 1, 2)))
+ITEMS = (SigningItem(b""), SigningItem(b"child", (0, 7)), SigningItem(b"grandchild" * 500, (2**31 - 1, 1, 2)))
 
 
 def root(base: Ceremony, curve: str) -> ExtendedPublicKey:
@@ -28,13 +28,13 @@ def root(base: Ceremony, curve: str) -> ExtendedPublicKey:
     return ExtendedPublicKey(curve, result.root_key, result.chain_code)
 
 
-def check_ed25519(base: Ceremony, item: Item, signature: Signature) -> None:
+def check_ed25519(base: Ceremony, item: SigningItem, signature: Signature) -> None:
     expected = root(base, "ed25519").derive(item.path).key
     assert signature.public_key == expected
     Ed25519PublicKey.from_public_bytes(expected).verify(signature.signature, item.message)
 
 
-def check_bip340(base: Ceremony, item: Item, signature: Signature) -> None:
+def check_bip340(base: Ceremony, item: SigningItem, signature: Signature) -> None:
     """Test 58: the key is embit's CKDpub of the root extended public key."""
     xpub = bip32.HDKey.from_string(root(base, "secp256k1").encode())
     expected = xpub.derive(list(item.path)).key.xonly()
@@ -52,7 +52,7 @@ PROTOCOLS = pytest.mark.parametrize("protocol", CHECKS)
 @pytest.mark.parametrize("size", [2, 3, 4, pytest.param(5, marks=pytest.mark.slow)])
 def test_58_79_every_quorum_signs(protocol: str, size: int) -> None:
     for threshold in range(2, size + 1):
-        base = complete(threshold, size)
+        base = run_keygen(threshold, size)
         for count in range(threshold, size + 1):
             for signers in combinations(range(1, size + 1), count):
                 signatures = sign(base, protocol, signers, *ITEMS)
@@ -61,7 +61,7 @@ def test_58_79_every_quorum_signs(protocol: str, size: int) -> None:
 
 
 def test_keys_of_another_rule_for_children_sign() -> None:
-    base = complete(2, 3)
+    base = run_keygen(2, 3)
     (signature,) = sign(base, SIGN_ED25519_COBO, (1, 3), ITEMS[1])
     expected = replace(root(base, "ed25519"), rule=COBO).derive(ITEMS[1].path).key
     assert signature.public_key == expected != root(base, "ed25519").derive(ITEMS[1].path).key
@@ -70,7 +70,7 @@ def test_keys_of_another_rule_for_children_sign() -> None:
 
 @pytest.fixture(scope="module")
 def large() -> Ceremony:
-    return complete(14, 20)
+    return run_keygen(14, 20)
 
 
 @pytest.mark.slow
@@ -86,11 +86,11 @@ def test_79_random_quorums_of_a_large_group_sign(large: Ceremony, protocol: str)
 def test_a_taproot_output_key_signs(path: tuple[int, ...]) -> None:
     # Eight keys: both parities of root, child and output occur.
     for _ in range(8):
-        base = complete(2, 2, curves=("secp256k1",))
+        base = run_keygen(2, 2, curves=("secp256k1",))
         internal = bip32.HDKey.from_string(root(base, "secp256k1").encode()).derive(list(path)).key
         tag = hashlib.sha256(b"TapTweak").digest()
         tweak = Tweak(hashlib.sha256(tag + tag + internal.xonly()).digest(), x_only=True)
-        (signature,) = sign(base, SIGN_BIP340, (1, 2), Item(b"spend", path, (tweak,)))
+        (signature,) = sign(base, SIGN_BIP340, (1, 2), SigningItem(b"spend", path, (tweak,)))
         output = internal.taproot_tweak().xonly()
         assert signature.public_key == output
         assert PublicKeyXOnly(output).verify(signature.signature, b"spend")

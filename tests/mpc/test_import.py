@@ -19,7 +19,7 @@ from mpc.reconstruct import reconstruct
 from mpc.session import IMPORT, Dealer, SessionContext
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import ExtendedPublicKey
-from tests.mpc.ceremony import Ceremony, complete, make_context, reshare, roster
+from tests.mpc.ceremony import Ceremony, make_context, reshare, roster, run_keygen
 from tests.mpc.cheating import change_deal, coefficients_of, deal_instead, reseal
 
 PRIVATE_KEYS = (b"\x05" * 32, b"\x06" * 32)
@@ -42,7 +42,7 @@ def import_context(dealer: int = DEALER, curves: tuple[str, ...] = CURVE_NAMES) 
     )
 
 
-def importing(
+def import_ceremony(
     source: Source = ANNOUNCED, dealer: int = DEALER, private_keys: tuple[bytes, ...] = PRIVATE_KEYS
 ) -> Ceremony:
     return Ceremony(import_context(dealer), source, private_keys=private_keys)
@@ -51,7 +51,7 @@ def importing(
 @pytest.mark.parametrize("dealer", [2, 4], ids=["a holder deals", "somebody else deals"])
 @pytest.mark.parametrize("source", [ANNOUNCED, None], ids=["announced", "not announced"])
 def test_the_holders_share_the_imported_keys(dealer: int, source: Source) -> None:
-    ceremony = importing(source, dealer)
+    ceremony = import_ceremony(source, dealer)
     for number in range(4):
         ceremony.run_until(number)
         for index in ceremony.context.indices:
@@ -105,7 +105,7 @@ def test_n21_52_54_a_wrong_private_key_is_refused_before_anything_is_said(positi
     }[which]
     private_keys = (*PRIVATE_KEYS[:position], wrong, *PRIVATE_KEYS[position + 1 :])
     with pytest.raises(InvalidParameters, match=f"imported: {curve.name}") as caught:
-        importing(private_keys=private_keys).start()
+        import_ceremony(private_keys=private_keys).start()
     assert wrong.hex() not in str(caught.value)
 
 
@@ -113,15 +113,15 @@ def test_n21_52_54_a_wrong_private_key_is_refused_before_anything_is_said(positi
 def test_n21_54_a_dealer_of_another_key_is_blamed(position: int) -> None:
     private_keys = (*PRIVATE_KEYS[:position], b"\x09" * 32, *PRIVATE_KEYS[position + 1 :])
     # It lies to itself about what was announced.
-    cheat = importing(None, private_keys=private_keys).start()
-    ceremony = importing().start()
+    cheat = import_ceremony(None, private_keys=private_keys).start()
+    ceremony = import_ceremony().start()
     ceremony.machines[DEALER], ceremony.sent[0][DEALER] = cheat.machines[DEALER], cheat.sent[0][DEALER]
     ceremony.run_until(1)
     expect_blame(ceremony, 1, "foreign_constant")
 
 
 def test_n21_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
-    ceremony = importing().start()
+    ceremony = import_ceremony().start()
     coefficients = coefficients_of(ceremony, DEALER)
     commitments = [
         list(commit(curve_named(name), each)) for name, each in zip(CURVE_NAMES, coefficients, strict=True)
@@ -131,7 +131,7 @@ def test_n21_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
 
 
 def test_n21_53_inconsistent_shares_are_blamed_and_nothing_is_certified() -> None:
-    ceremony = importing().run_until(1)
+    ceremony = import_ceremony().run_until(1)
     reseal(ceremony, DEALER, 2, b"\x01" * 64)
     ceremony.run_round(1)
     assert 2 not in ceremony.shares
@@ -147,7 +147,7 @@ DEGENERATE: dict[str, Higher] = {
 }
 
 
-def chosen(monkeypatch: pytest.MonkeyPatch, higher: Higher) -> Ceremony:
+def import_with_polynomial(monkeypatch: pytest.MonkeyPatch, higher: Higher) -> Ceremony:
     """An import whose dealer follows the protocol with a polynomial of its choice."""
     honest = dealing.draw_coefficients
 
@@ -175,7 +175,7 @@ def chosen(monkeypatch: pytest.MonkeyPatch, higher: Higher) -> Ceremony:
 def test_a_dealer_cannot_choose_shares_that_say_more_than_they_should(
     higher: Higher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    expect_blame(chosen(monkeypatch, higher).run_until(1), 1, "degenerate_sharing")
+    expect_blame(import_with_polynomial(monkeypatch, higher).run_until(1), 1, "degenerate_sharing")
 
 
 def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
@@ -188,8 +188,8 @@ def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
 
 def test_equal_shares_of_before_are_refreshed_and_nobody_is_blamed(monkeypatch: pytest.MonkeyPatch) -> None:
     """The released version certified such sets; their holders are honest."""
-    monkeypatch.setattr(import_rules, "_shows_the_key", lambda *_: False)
-    base = chosen(monkeypatch, DEGENERATE["two equal shares"]).run_until(4)
+    monkeypatch.setattr(import_rules, "_is_degenerate_sharing", lambda *_: False)
+    base = import_with_polynomial(monkeypatch, DEGENERATE["two equal shares"]).run_until(4)
     result = base.statement.result("secp256k1")
     assert result.public_shares[0] == result.public_shares[2]
     fresh = reshare(base, 3, (1, 2, 3), (1, 2, 3)).run_until(4).statement.result("secp256k1")
@@ -198,7 +198,7 @@ def test_equal_shares_of_before_are_refreshed_and_nobody_is_blamed(monkeypatch: 
 
 
 def test_17_a_dealer_cannot_change_the_threshold() -> None:
-    ceremony = importing().run_until(1)
+    ceremony = import_ceremony().run_until(1)
     change_deal(
         ceremony,
         DEALER,
@@ -239,8 +239,8 @@ def test_an_import_has_one_dealer_and_no_source(field: str, changes: dict[str, A
 def test_only_the_dealer_brings_a_key() -> None:
     for private_keys in ((), PRIVATE_KEYS[:1]):
         with pytest.raises(InvalidParameters, match="imported"):
-            importing(private_keys=private_keys).start()
-    others: tuple[Source, ...] = (ANNOUNCED[:1], complete(2, 3).statement)
+            import_ceremony(private_keys=private_keys).start()
+    others: tuple[Source, ...] = (ANNOUNCED[:1], run_keygen(2, 3).statement)
     for source in others:
         with pytest.raises(InvalidParameters, match="source"):
-            importing(source).start()
+            import_ceremony(source).start()

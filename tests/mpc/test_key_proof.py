@@ -6,18 +6,18 @@ import pytest
 
 from mpc import key_proof
 from mpc.errors import FaultyParticipant, MalformedMessage
-from mpc.signing import KEY_PROOF, Item
-from tests.mpc.ceremony import complete
+from mpc.signing import KEY_PROOF, SigningItem
+from tests.mpc.ceremony import run_keygen
 from tests.mpc.signing import SigningSession, signing_context
 
 
 @pytest.fixture(scope="module")
 def base():
-    return complete(3, 5)
+    return run_keygen(3, 5)
 
 
 def session(base, signers=(1, 3, 4)):
-    return SigningSession(signing_context(base, KEY_PROOF, signers, [Item(b"")]), base.shares)
+    return SigningSession(signing_context(base, KEY_PROOF, signers, [SigningItem(b"")]), base.shares)
 
 
 @pytest.mark.parametrize("signers", [(1, 3, 4), (2, 3, 4, 5)])

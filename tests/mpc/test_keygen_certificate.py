@@ -15,9 +15,9 @@ from mpc.dealing import find_culprit
 from mpc.dealing_messages import parse_deal
 from mpc.encoding import tagged_hash
 from mpc.errors import EncodingError, FaultyParticipant, InvalidCertificate
-from tests.mpc.ceremony import Ceremony, complete, make_context, roster, signing_key
+from tests.mpc.ceremony import Ceremony, make_context, roster, run_keygen, signing_key
 
-CERTIFICATE = complete(2, 3).certificates[1]
+CERTIFICATE = run_keygen(2, 3).certificates[1]
 STATEMENT = CERTIFICATE.statement
 
 
@@ -158,7 +158,7 @@ def test_31_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, fo
 
 
 def test_the_statement_covers_the_transcript_through_ssid_and_shares() -> None:
-    ceremony = complete(2, 3)
+    ceremony = run_keygen(2, 3)
     statement = ceremony.certificates[1].statement
     deals = [parse_deal(ceremony.context, index, ceremony.sent[1][index]) for index in (1, 2, 3)]
     assert {deal.echo for deal in deals} == {statement.ssid}
@@ -214,4 +214,4 @@ def test_r25_who_signs_twice_does_not_change_the_certificates_hash() -> None:
     other.verify()
     assert other.encode() != CERTIFICATE.encode()
     assert other.hash() == CERTIFICATE.hash()
-    assert complete(2, 3).certificates[1].hash() != CERTIFICATE.hash()
+    assert run_keygen(2, 3).certificates[1].hash() != CERTIFICATE.hash()

@@ -19,7 +19,7 @@ from tests.mpc.cheating import change_deal, dealt_shares, private_session_key, r
 DEALER, VICTIM = 2, 3
 
 
-def dealt(threshold: int = 2, size: int = 4) -> Ceremony:
+def run_until_deals(threshold: int = 2, size: int = 4) -> Ceremony:
     return Ceremony(make_context(threshold, size)).run_until(1)
 
 
@@ -69,7 +69,7 @@ def wrong_plaintexts(ceremony: Ceremony, position: int) -> dict[str, bytes]:
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 @pytest.mark.parametrize("kind", ["another value", "zero", "the order", "the largest", "the order more"])
 def test_23_25_a_bad_share_for_one_victim_blames_its_dealer(position: int, kind: str) -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     plaintexts = wrong_plaintexts(ceremony, position)
     if kind not in plaintexts:
         # secp256k1 leaves no room for share + order; the order itself stands for it.
@@ -84,7 +84,7 @@ def test_23_25_a_bad_share_for_one_victim_blames_its_dealer(position: int, kind:
 
 
 def test_23_the_harness_itself_seals_good_shares() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, good_plaintext(ceremony))
     ceremony.run_round(1).run_round(2).run_round(3)
     assert len(ceremony.certificates) == 4
@@ -92,7 +92,7 @@ def test_23_the_harness_itself_seals_good_shares() -> None:
 
 def test_25_no_share_fits_where_a_polynomial_is_0() -> None:
     """Nobody can have dealt it: a share is never 0."""
-    ceremony = dealt()
+    ceremony = run_until_deals()
     context, deal = ceremony.context, parse_deal(ceremony.context, DEALER, ceremony.sent[1][DEALER])
     curves = [curve_named(name) for name in context.curves]
     lines = [commit(curve, [curve.encode_int(VICTIM), curve.encode_int(-1)]) for curve in curves]
@@ -105,14 +105,14 @@ def test_25_no_share_fits_where_a_polynomial_is_0() -> None:
 
 @pytest.mark.parametrize("junk", [bytes(112), b"\x09" + bytes(111)])
 def test_23_a_share_that_does_not_open_blames_its_dealer(junk: bytes) -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     change_deal(ceremony, DEALER, lambda deal: replace_sealed(ceremony, deal, DEALER, VICTIM, junk))
     ceremony.run_round(1)
     assert_verdict(ceremony, DEALER, "bad_share")
 
 
 def test_23_shares_swapped_between_recipients_blame_their_dealer() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     at = ceremony.context.other_receivers(DEALER).index(VICTIM)
     change_deal(
         ceremony,
@@ -125,7 +125,7 @@ def test_23_shares_swapped_between_recipients_blame_their_dealer() -> None:
 
 def test_23_two_errors_that_cancel_in_the_sum_harm_nobody() -> None:
     # The sum is what a holder keeps: only the sum is checked unless it is wrong.
-    ceremony = dealt()
+    ceremony = run_until_deals()
     for dealer, shift in ((1, 1), (DEALER, -1)):
         shares = dealt_shares(ceremony, dealer, VICTIM, private_session_key(ceremony, VICTIM, dealer))
         curves = [curve_named(name) for name in ceremony.context.curves]
@@ -147,7 +147,7 @@ def test_4_a_sealed_share_is_bound_to_session_dealer_and_recipient() -> None:
 
 def test_4_a_message_sealed_for_another_dealer_s_slot_does_not_open() -> None:
     # A dealer that seals the right shares, to the right key, under another recipient's context.
-    ceremony = dealt()
+    ceremony = run_until_deals()
     plaintext = good_plaintext(ceremony)
     hello = parse_hello(ceremony.context, VICTIM, ceremony.sent[0][VICTIM])
     key = session_key_for(ceremony.context, hello, VICTIM, DEALER)
@@ -164,7 +164,7 @@ def forged_complaint(ceremony: Ceremony, accused: int, key: bytes) -> None:
 
 
 def test_24_a_false_complaint_blames_the_accuser() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     key = private_session_key(ceremony, VICTIM, DEALER)
     ceremony.run_round(1)
     forged_complaint(ceremony, DEALER, key)
@@ -172,7 +172,7 @@ def test_24_a_false_complaint_blames_the_accuser() -> None:
 
 
 def test_24_a_complaint_with_another_key_blames_the_accuser() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     other = private_session_key(ceremony, VICTIM, 1)
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
@@ -183,7 +183,7 @@ def test_24_a_complaint_with_another_key_blames_the_accuser() -> None:
 
 @pytest.mark.parametrize("accused", [VICTIM, 0, 5])
 def test_24_a_complaint_must_name_another_participant(accused: int) -> None:
-    ceremony = dealt().run_round(1)
+    ceremony = run_until_deals().run_round(1)
     forged_complaint(ceremony, accused, bytes(32))
     with pytest.raises(FaultyParticipant) as caught:
         ceremony.deliver(1, 2)
@@ -191,7 +191,7 @@ def test_24_a_complaint_must_name_another_participant(accused: int) -> None:
 
 
 def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
     key = complaint_of(ceremony, VICTIM).revealed_key
@@ -208,7 +208,7 @@ def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
 
 
 def test_the_public_judgement_needs_no_secret() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
     complaint = complaint_of(ceremony, VICTIM)
@@ -219,7 +219,7 @@ def test_the_public_judgement_needs_no_secret() -> None:
 
 
 def test_a_complaint_beats_a_bad_signature_beside_it() -> None:
-    ceremony = dealt()
+    ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
     answer = parse_prepared(ceremony.context, 1, ceremony.sent[2][1])

@@ -20,7 +20,7 @@ CHEAT = 2
 CURVES = pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 
 
-def fresh(threshold: int = 2, size: int = 3) -> Ceremony:
+def start_ceremony(threshold: int = 2, size: int = 3) -> Ceremony:
     return Ceremony(make_context(threshold, size)).start()
 
 
@@ -41,7 +41,7 @@ def assert_blamed(ceremony: Ceremony, code: str, index: int = CHEAT) -> None:
 @CURVES
 @pytest.mark.parametrize("count", [0, 1, 3, 4])
 def test_17_wrong_commitment_length(position: int, count: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
     longer = [*commitments[position], *commitments[position]]
@@ -82,7 +82,7 @@ def bad_points(position: int) -> list[bytes]:
     ids=lambda value: value.hex()[:8] if isinstance(value, bytes) else str(value),
 )
 def test_18_invalid_points(position: int, encoded: bytes, at: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
     good = commitments[position][0]
@@ -102,7 +102,7 @@ def test_18_invalid_points(position: int, encoded: bytes, at: int) -> None:
 
 
 def test_18_an_uncompressed_point_does_not_fit_the_message() -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     deal = parse_deal(ceremony.context, CHEAT, ceremony.sent[1][CHEAT])
     point = deal.curves[0].commitment[0].encoded
     longer = ceremony.sent[1][CHEAT].replace(point, PublicKey(point).format(compressed=False))
@@ -121,7 +121,7 @@ def honest_proofs(ceremony: Ceremony, change: Callable[[CurveDeal], CurveDeal], 
 
 @CURVES
 def test_19_proof_of_another_index(position: int) -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     other = parse_deal(ceremony.context, 1, ceremony.sent[1][1]).curves[position].proof
     honest_proofs(ceremony, lambda dealing: replace(dealing, proof=other), position)
     assert_blamed(ceremony, "proof_of_possession")
@@ -129,7 +129,7 @@ def test_19_proof_of_another_index(position: int) -> None:
 
 @CURVES
 def test_19_proof_from_another_session(position: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     # The same dealing seed in a session whose other members sent other nonces.
     twin = Ceremony(ceremony.context).start()
     twin.machines[CHEAT] = type(ceremony.machines[CHEAT]).from_bytes(
@@ -147,7 +147,7 @@ def test_19_proof_from_another_session(position: int) -> None:
 
 @CURVES
 def test_19_proof_of_another_key(position: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
     # The proof is made with the linear coefficient's secret.
@@ -158,10 +158,10 @@ def test_19_proof_of_another_key(position: int) -> None:
 
 @CURVES
 def test_19_proof_missing(position: int) -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     honest_proofs(ceremony, lambda dealing: replace(dealing, proof=bytes(len(dealing.proof))), position)
     assert_blamed(ceremony, "proof_of_possession")
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     honest_proofs(ceremony, lambda dealing: replace(dealing, proof=b""), position)
     with pytest.raises(FaultyParticipant) as caught:
         ceremony.deliver(1, 1)
@@ -170,7 +170,7 @@ def test_19_proof_missing(position: int) -> None:
 
 @CURVES
 def test_20_rogue_key(position: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     context = ceremony.context
     curve = curve_named(context.curves[position])
     coefficients = coefficients_of(ceremony, CHEAT)
@@ -186,7 +186,7 @@ def test_20_rogue_key(position: int) -> None:
 
 @CURVES
 def test_21_copied_commitment_without_its_secret(position: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
     commitments[position] = commitments_to(ceremony.context, coefficients_of(ceremony, 1))[position]
@@ -196,7 +196,7 @@ def test_21_copied_commitment_without_its_secret(position: int) -> None:
 
 @CURVES
 def test_21_copied_constant_with_its_secret(position: int) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     stolen, own = coefficients_of(ceremony, 1), coefficients_of(ceremony, CHEAT)
     coefficients = tuple(stolen[at] if at == position else own[at] for at in (0, 1))
     commitments = commitments_to(ceremony.context, coefficients)
@@ -206,7 +206,7 @@ def test_21_copied_constant_with_its_secret(position: int) -> None:
 
 @CURVES
 def test_22_another_commitment_than_promised(position: int) -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     curve = curve_named(ceremony.context.curves[position])
     shifted = curve.base_multiply(curve.encode_int(31337))
     honest_proofs(
@@ -219,23 +219,23 @@ def test_22_another_commitment_than_promised(position: int) -> None:
 
 @pytest.mark.parametrize("field", ["entropy", "salt"])
 def test_30_chain_code_contribution_changed_after_the_commitment(field: str) -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     changes: dict[str, Any] = {field: bytes(32)}
     change_deal(ceremony, CHEAT, lambda deal: replace(deal, **changes))
     assert_blamed(ceremony, "commitment_opening")
 
 
 def test_30_the_chain_code_depends_on_every_contribution() -> None:
-    ceremony = fresh().run_until(4)
+    ceremony = start_ceremony().run_until(4)
     first = ceremony.certificates[1].statement
-    again = fresh().run_until(4).certificates[1].statement
+    again = start_ceremony().run_until(4).certificates[1].statement
     assert first.result("secp256k1").chain_code != again.result("secp256k1").chain_code
     assert first.result("secp256k1").chain_code != first.result("ed25519").chain_code
 
 
 @pytest.mark.parametrize("key", [bytes(32), b"\x01" + bytes(31)])
 def test_weak_session_keys_are_refused_by_the_dealer(key: bytes) -> None:
-    ceremony = fresh()
+    ceremony = start_ceremony()
     hello = parse_hello(ceremony.context, CHEAT, ceremony.sent[0][CHEAT])
     ceremony.forge(0, CHEAT, replace(hello, session_keys=(key, hello.session_keys[1])).encode())
     with pytest.raises(FaultyParticipant) as caught:
@@ -249,7 +249,7 @@ def test_weak_session_keys_are_refused_by_the_dealer(key: bytes) -> None:
 @pytest.mark.parametrize("number", [0, 1, 2, 3])
 @pytest.mark.parametrize("cut", [slice(0, -1), slice(0, 40), slice(0, 0), None], ids=str)
 def test_5_truncated_extended_and_empty_bodies_are_malformed(number: int, cut: slice | None) -> None:
-    ceremony = fresh().run_until(number)
+    ceremony = start_ceremony().run_until(number)
     body = ceremony.sent[number][CHEAT]
     ceremony.sent[number][CHEAT] = body + b"\x00" if cut is None else body[cut]
     state = ceremony.machines[1].to_bytes()
@@ -262,7 +262,7 @@ def test_5_truncated_extended_and_empty_bodies_are_malformed(number: int, cut: s
 
 
 def test_the_curves_cannot_be_exchanged() -> None:
-    ceremony = fresh().run_until(1)
+    ceremony = start_ceremony().run_until(1)
     change_deal(ceremony, CHEAT, lambda deal: replace(deal, curves=deal.curves[::-1]))
     with pytest.raises(FaultyParticipant) as caught:
         ceremony.deliver(1, 1)

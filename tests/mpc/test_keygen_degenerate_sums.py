@@ -18,7 +18,7 @@ from tests.mpc.ceremony import Ceremony, make_context
 Draw = Callable[[SessionContext, bytes, Sequence[bytes]], Coefficients]
 
 
-def colluding(position: int, vanishing: int) -> Draw:
+def collude(position: int, vanishing: int) -> Draw:
     """Dealers whose coefficient number `vanishing` on one curve adds up to 0; the third dealer completes the
     sum.
 
@@ -47,7 +47,7 @@ def colluding(position: int, vanishing: int) -> Draw:
 def test_28_29_sums_that_cancel(
     position: int, vanishing: int, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(dealing, "draw_coefficients", colluding(position, vanishing))
+    monkeypatch.setattr(dealing, "draw_coefficients", collude(position, vanishing))
     ceremony = Ceremony(make_context(3, 3)).run_until(1)
     assert_cancels(ceremony, position, vanishing)
     for receiver in ceremony.context.indices:

@@ -19,7 +19,7 @@ from wire import envelope
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
 
 
-def alternative(ceremony: Ceremony, number: int, sender: int) -> bytes:
+def alternative_body(ceremony: Ceremony, number: int, sender: int) -> bytes:
     """Another valid body of the sender for the same slot, which an equivocating sender or a mailbox with
     its keys would show.
     """
@@ -35,7 +35,7 @@ def substitute(culprit: int, other: bytes) -> Tamper:
 
 def test_13_two_views_of_round_0_are_found_in_round_1() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
-    other = alternative(ceremony, 0, 2)
+    other = alternative_body(ceremony, 0, 2)
     ceremony.run_round(
         0, lambda _round, sender, receiver, body: other if (sender, receiver) == (2, 3) else body
     )
@@ -68,7 +68,7 @@ def test_13_two_views_of_round_1_are_found_in_round_2() -> None:
 
 def test_13_another_prepared_signature_for_one_receiver_must_be_valid_too() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
-    other = alternative(ceremony, 2, 2)
+    other = alternative_body(ceremony, 2, 2)
     with pytest.raises(ProtocolAbort) as caught:
         ceremony.deliver(3, 2, substitute(2, other))
     assert (caught.value.index, caught.value.code) == (2, "prepared_signature")

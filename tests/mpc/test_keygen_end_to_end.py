@@ -15,7 +15,7 @@ from mpc.dealing import Dealing, find_culprit
 from mpc.errors import InvalidParameters, WrongState
 from mpc.keyshare import KeyShare
 from mpc.protocol import Machine
-from tests.mpc.ceremony import Ceremony, complete, interpolate_secret, make_context, signer
+from tests.mpc.ceremony import Ceremony, interpolate_secret, make_context, run_keygen, signer
 
 GROUPS = pytest.mark.parametrize(("threshold", "size"), [(2, 2), (2, 3), (3, 5), (5, 9)])
 
@@ -23,7 +23,7 @@ GROUPS = pytest.mark.parametrize(("threshold", "size"), [(2, 2), (2, 3), (3, 5),
 @pytest.mark.slow
 @GROUPS
 def test_all_participants_hold_the_same_valid_certificate(threshold: int, size: int) -> None:
-    ceremony = complete(threshold, size)
+    ceremony = run_keygen(threshold, size)
     encoded = {certificate.encode() for certificate in ceremony.certificates.values()}
     assert len(ceremony.certificates) == size
     assert len(encoded) == 1
@@ -39,7 +39,7 @@ def test_all_participants_hold_the_same_valid_certificate(threshold: int, size: 
 def test_any_threshold_of_stored_shares_gives_the_root_key_and_fewer_do_not(
     threshold: int, size: int
 ) -> None:
-    ceremony = complete(threshold, size)
+    ceremony = run_keygen(threshold, size)
     stored = {index: KeyShare.parse(share.encode()) for index, share in ceremony.shares.items()}
     statement = ceremony.certificates[1].statement
     for name in ("secp256k1", "ed25519"):
@@ -60,14 +60,14 @@ def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
 def test_one_curve_alone_works_too(curve: str) -> None:
-    ceremony = complete(2, 3, curves=(curve,))
+    ceremony = run_keygen(2, 3, curves=(curve,))
     certificate = ceremony.certificates[2]
     certificate.verify()
     assert list(certificate.statement.root_extended_public_keys()) == [curve]
 
 
 def test_the_root_extended_public_keys_parse_with_an_independent_library() -> None:
-    statement = complete(2, 3).certificates[1].statement
+    statement = run_keygen(2, 3).certificates[1].statement
     keys = statement.root_extended_public_keys()
     theirs = independent.HDKey.from_string(keys["secp256k1"])
     assert theirs.key.sec() == statement.result("secp256k1").root_key
@@ -78,7 +78,7 @@ def test_the_root_extended_public_keys_parse_with_an_independent_library() -> No
 
 def test_the_ed25519_root_key_verifies_signatures_of_the_shared_secret() -> None:
     # The point of it all: RFC 8032 verification accepts a signature by the secret that nobody holds.
-    ceremony = complete(2, 3)
+    ceremony = run_keygen(2, 3)
     curve = curve_named("ed25519")
     public = ceremony.certificates[1].statement.result("ed25519").root_key
     secret = curve.encode_int(
@@ -93,7 +93,7 @@ def test_the_ed25519_root_key_verifies_signatures_of_the_shared_secret() -> None
 
 def test_chain_codes_differ_by_curve_and_by_run() -> None:
     codes = [
-        result.chain_code for _ in range(2) for result in complete(2, 2).certificates[1].statement.curves
+        result.chain_code for _ in range(2) for result in run_keygen(2, 2).certificates[1].statement.curves
     ]
     assert len(set(codes)) == 4
 
@@ -134,7 +134,7 @@ def test_11_a_round_needs_every_body(missing: tuple[int, ...]) -> None:
 
 
 def test_6_a_finished_run_takes_no_more_messages() -> None:
-    ceremony = complete(2, 2)
+    ceremony = run_keygen(2, 2)
     with pytest.raises(WrongState):
         ceremony.machines[1].receive(ceremony.inbox(1, 3))
     with pytest.raises(WrongState):

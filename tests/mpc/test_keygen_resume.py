@@ -10,7 +10,7 @@ from tests.mpc.ceremony import Ceremony, make_context, signer
 from tests.mpc.cheating import reseal
 
 
-def restored(ceremony: Ceremony, index: int) -> Dealing:
+def restore_machine(ceremony: Ceremony, index: int) -> Dealing:
     data = ceremony.machines[index].to_bytes()
     machine = Dealing.from_bytes(ceremony.context, data, signer(index))
     assert machine.to_bytes() == data
@@ -20,7 +20,7 @@ def restored(ceremony: Ceremony, index: int) -> Dealing:
 @pytest.mark.parametrize("number", [0, 1, 2, 3])
 def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
-    copy = restored(ceremony, 2)
+    copy = restore_machine(ceremony, 2)
     machine = ceremony.machines[2]
     assert (copy.round, copy.notes) == (number, machine.notes)
     inbox = ceremony.inbox(2, number)
@@ -33,7 +33,7 @@ def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
     ceremony = Ceremony(make_context(3, 5)).start()
     for number in range(4):
         for index in ceremony.context.indices:
-            ceremony.machines[index] = restored(ceremony, index)
+            ceremony.machines[index] = restore_machine(ceremony, index)
         ceremony.run_round(number)
     assert len({certificate.encode() for certificate in ceremony.certificates.values()}) == 1
     ceremony.certificates[1].verify()
@@ -43,7 +43,7 @@ def test_32_a_complaint_survives_a_restart() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(1)
     reseal(ceremony, 1, 2, bytes(64))
     ceremony.run_round(1)
-    ceremony.machines[2] = restored(ceremony, 2)
+    ceremony.machines[2] = restore_machine(ceremony, 2)
     with pytest.raises(FaultyParticipant) as caught:
         ceremony.deliver(2, 2)
     assert (caught.value.index, caught.value.code) == (1, "bad_share")
@@ -52,7 +52,7 @@ def test_32_a_complaint_survives_a_restart() -> None:
 def test_a_state_rolled_back_never_uses_a_nonce_twice() -> None:
     # The mailbox shows a restored participant other bodies than before: new challenges, so new nonce points.
     ceremony = Ceremony(make_context(2, 3)).start()
-    copy = restored(ceremony, 1)
+    copy = restore_machine(ceremony, 1)
     other = Ceremony(ceremony.context).start()
     first = ceremony.machines[1].receive(ceremony.inbox(1, 0)).outgoing[0].body
     second = copy.receive(other.inbox(1, 0)).outgoing[0].body

@@ -11,7 +11,7 @@ from mpc.dealing_secrets import draw_coefficients, session_key
 from mpc.errors import EncodingError, InvalidCertificate
 from mpc.keyshare import KeyShare
 from mpc.polynomial import evaluate
-from tests.mpc.ceremony import Ceremony, complete, make_context
+from tests.mpc.ceremony import Ceremony, make_context, run_keygen
 
 
 def test_16_nothing_that_is_sent_holds_a_secret() -> None:
@@ -52,7 +52,7 @@ def test_representations_hide_secrets() -> None:
 
 
 def test_a_stored_share_reads_back_only_with_its_statement() -> None:
-    share = complete(2, 3).shares[2]
+    share = run_keygen(2, 3).shares[2]
     data = share.encode()
     assert KeyShare.parse(data) == share
     assert share.secret_share("ed25519") == share.secret_shares[1]
@@ -65,9 +65,9 @@ def test_a_stored_share_reads_back_only_with_its_statement() -> None:
 
 
 def test_a_share_that_is_not_its_statements_is_refused_without_showing_it() -> None:
-    ceremony = complete(2, 3)
+    ceremony = run_keygen(2, 3)
     share = ceremony.shares[2]
-    foreign = complete(2, 3).shares[2]
+    foreign = run_keygen(2, 3).shares[2]
     for wrong in (
         replace(share, secret_shares=foreign.secret_shares),
         replace(share, secret_shares=share.secret_shares[::-1]),
@@ -86,6 +86,6 @@ def test_a_share_that_is_not_its_statements_is_refused_without_showing_it() -> N
 
 
 def test_a_share_of_one_curve_has_no_other() -> None:
-    share = complete(2, 2, curves=("ed25519",)).shares[1]
+    share = run_keygen(2, 2, curves=("ed25519",)).shares[1]
     with pytest.raises(InvalidCertificate, match="curves"):
         share.secret_share("secp256k1")

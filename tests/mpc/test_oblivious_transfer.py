@@ -12,7 +12,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mpc import base_ot, ot_extension, vole
-from mpc.base_ot import OFFER_SIZE, POINT_SIZE, TRANSFERS, Chosen, Offered, choose, receive, send
+from mpc.base_ot import (
+    OFFER_SIZE,
+    POINT_SIZE,
+    TRANSFERS,
+    OtReceiverSeeds,
+    OtSenderSeeds,
+    choose,
+    receive,
+    send,
+)
 from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1
 from mpc.ecdsa_messages import VERSIONS
@@ -20,11 +29,11 @@ from mpc.errors import BannedParticipant
 from mpc.limbs import Limbs, differences
 from mpc.ot_extension import PAD_SIZE, accept, pads, request, request_size, sender_pads
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
-from mpc.transfer import Transfer
+from mpc.transfer import OtContext
 from mpc.vole import Products
 
 SESSION = bytes(range(32))
-BASE, EXTENSION = Transfer(SESSION, 2, 1), Transfer(SESSION, 1, 2)
+BASE, EXTENSION = OtContext(SESSION, 2, 1), OtContext(SESSION, 1, 2)
 SECRET = SECP256K1.encode_int(7)
 
 
@@ -36,7 +45,7 @@ def seeded_bytes(size: int) -> bytes:
     return hashlib.shake_128(b"choices").digest(size)
 
 
-def base_transfers(seed: bytes = seeded(0)) -> tuple[Chosen, Offered]:
+def base_transfers(seed: bytes = seeded(0)) -> tuple[OtReceiverSeeds, OtSenderSeeds]:
     offer = choose(BASE, seed)
     return receive(BASE, seed, offer, SECP256K1.base_multiply(SECRET)), send(BASE, SECRET, offer)
 
@@ -79,7 +88,7 @@ def test_choices_are_even_and_the_points_do_not_show_them() -> None:
 def test_74_seeds_belong_to_one_session_and_direction() -> None:
     seed = seeded(0)
     offer = choose(BASE, seed)
-    for other in (Transfer(SESSION, 1, 2), Transfer(bytes(32), 2, 1), Transfer(SESSION, 3, 1)):
+    for other in (OtContext(SESSION, 1, 2), OtContext(bytes(32), 2, 1), OtContext(SESSION, 3, 1)):
         assert not {*send(other, SECRET, offer).zeros} & {*OFFERED.zeros, *OFFERED.ones}
 
 
@@ -87,7 +96,7 @@ def test_a_receiver_whose_points_cancel_learns_one_seed_only() -> None:
     """One sum is neutral, so everybody knows its seed; the other follows from a hash of that very point."""
     offer = bytearray(choose(BASE, seeded(0)))
     other = bytes(offer[POINT_SIZE : 2 * POINT_SIZE])
-    offer[:POINT_SIZE] = SECP256K1.negate(base_ot._Hashes(BASE).point(0, 0, other)).encoded
+    offer[:POINT_SIZE] = SECP256K1.negate(base_ot._BatchHashes(BASE).point(0, 0, other)).encoded
     assert len(offer) == OFFER_SIZE
     made = send(BASE, SECRET, bytes(offer))
     assert made.zeros[0] != made.ones[0] != OFFERED.ones[0]
@@ -141,15 +150,15 @@ def test_68_a_receiver_with_another_choice_in_one_column_bets_on_a_bit(
     column: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It passes where the sender's secret bit is 0, and is banned where it is 1: never a second bet."""
-    expand = ot_extension._expand
+    expand = ot_extension._expand_seeds
 
-    def cheat(transfer: Transfer, nonce: bytes, seeds: tuple[bytes, ...], size: int) -> list[bytes]:
+    def cheat(transfer: OtContext, nonce: bytes, seeds: tuple[bytes, ...], size: int) -> list[bytes]:
         made = expand(transfer, nonce, seeds, size)
         if seeds is OFFERED.ones:
             made[column] = bytes([made[column][0] ^ 1]) + made[column][1:]
         return made
 
-    monkeypatch.setattr(ot_extension, "_expand", cheat)
+    monkeypatch.setattr(ot_extension, "_expand_seeds", cheat)
     _, message = request(EXTENSION, seeded(3), OFFERED, bytes(16), bytes(32))
     monkeypatch.undo()
     if unpack(CHOSEN.choices)[column]:

@@ -12,35 +12,39 @@ from mpc.dealing import Dealing
 from mpc.errors import EncodingError, MalformedMessage
 from mpc.pairs import Pair, Pairs, PendingPairs
 from mpc.session import PairSetup
-from tests.mpc.ceremony import Ceremony, complete_for_ecdsa, make_context, reshare
+from tests.mpc.ceremony import Ceremony, make_context, reshare, run_ecdsa_keygen
 
 
 @cache
-def standing() -> Ceremony:
-    return complete_for_ecdsa(2, 3)
+def cached_keygen() -> Ceremony:
+    return run_ecdsa_keygen(2, 3)
 
 
-def running(number: int) -> Ceremony:
+def run_until_round(number: int) -> Ceremony:
     context = make_context(2, 3, curves=("secp256k1",), pair_setup=PairSetup.BASE_OT)
     return Ceremony(context).run_until(number)
 
 
-def fit(sender: Pair, receiver: Pair) -> bool:
+def seeds_match(sender: Pair, receiver: Pair) -> bool:
     """Return whether `receiver` has the seed for each of its choices, as `sender` knows them."""
     both = zip(sender.offered.zeros, sender.offered.ones, strict=True)
     bits = unpack(receiver.chosen.choices).tolist()
     return receiver.chosen.seeds == tuple(pair[bit] for pair, bit in zip(both, bits, strict=True))
 
 
-def all_fit(pairs: dict[int, Pairs]) -> bool:
-    return all(fit(pairs[i].by_index[j], pairs[j].by_index[i]) for i in pairs for j in pairs if i != j)
+def all_seeds_match(pairs: dict[int, Pairs]) -> bool:
+    return all(
+        seeds_match(pairs[i].by_index[j], pairs[j].by_index[i]) for i in pairs for j in pairs if i != j
+    )
 
 
 @pytest.mark.slow
 def test_every_two_holders_have_both_halves_in_each_direction() -> None:
-    assert all_fit(standing().pairs)
-    assert {pairs.certificate_hash for pairs in standing().pairs.values()} == {standing().certificate.hash()}
-    for pairs in standing().pairs.values():
+    assert all_seeds_match(cached_keygen().pairs)
+    assert {pairs.certificate_hash for pairs in cached_keygen().pairs.values()} == {
+        cached_keygen().certificate.hash()
+    }
+    for pairs in cached_keygen().pairs.values():
         assert Pairs.parse(pairs.encode()) == pairs
         with pytest.raises(EncodingError):
             Pairs.parse(pairs.encode()[:-1])
@@ -48,12 +52,12 @@ def test_every_two_holders_have_both_halves_in_each_direction() -> None:
 
 @pytest.mark.slow
 def test_r31_a_reshare_makes_new_ones_for_its_receivers_only() -> None:
-    new = reshare(standing(), 2, (2, 4, 5), (1, 2)).run_until(4)
+    new = reshare(cached_keygen(), 2, (2, 4, 5), (1, 2)).run_until(4)
     assert sorted(new.pairs) == [1, 2, 3]
-    assert all_fit(new.pairs)
+    assert all_seeds_match(new.pairs)
     seeds = {
         seed
-        for pairs in standing().pairs.values()
+        for pairs in cached_keygen().pairs.values()
         for pair in pairs.by_index.values()
         for seed in pair.chosen.seeds
     }
@@ -64,7 +68,7 @@ def test_r31_a_reshare_makes_new_ones_for_its_receivers_only() -> None:
 
 @pytest.mark.slow
 def test_r23_a_step_that_runs_again_gives_the_same_points_and_secrets() -> None:
-    ceremony = running(0)
+    ceremony = run_until_round(0)
     for number in (0, 1):
         state, inbox = ceremony.machines[1].to_bytes(), ceremony.inbox(1, number)
         again = [Dealing.from_bytes(ceremony.context, state, ceremony.signer(1)) for _ in range(2)]
@@ -76,14 +80,14 @@ def test_r23_a_step_that_runs_again_gives_the_same_points_and_secrets() -> None:
 
 
 def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
-    ceremony = running(1)
+    ceremony = run_until_round(1)
     pending = ceremony.machines[1].receive(ceremony.inbox(1, 1)).pairs
     assert pending is not None
     assert repr(pending.seed) not in repr(pending)
     stored = pending.encode()
     for other in (2, 3):
         ceremony.deliver(other, 1)
-    assert all_fit({**ceremony.pairs, 1: PendingPairs.parse(stored).finish()})
+    assert all_seeds_match({**ceremony.pairs, 1: PendingPairs.parse(stored).finish()})
     for spoilt in (stored[:-1], stored + b"\0", b"\2" + stored[1:]):
         with pytest.raises(EncodingError):
             PendingPairs.parse(spoilt)
@@ -91,7 +95,7 @@ def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
 
 @pytest.mark.parametrize(("number", "back"), [(0, POINT_SIZE), (1, POINT_SIZE), (1, OFFER_SIZE)])
 def test_18_r25_nothing_is_prepared_with_a_point_that_could_not_be_finished(number: int, back: int) -> None:
-    ceremony = running(number)
+    ceremony = run_until_round(number)
     body = ceremony.sent[number][2]
     # The last part of a deal is for the last holder.
     at = len(body) - back
@@ -107,7 +111,7 @@ def test_18_r25_nothing_is_prepared_with_a_point_that_could_not_be_finished(numb
 @pytest.mark.parametrize(("number", "size"), [(0, POINT_SIZE), (1, 2 * OFFER_SIZE)])
 def test_18_a_point_off_the_curve_blames_its_sender(number: int, size: int) -> None:
     """Who examines all parts, as the keeper of the mailbox does, finds it as its recipient does."""
-    ceremony = running(number)
+    ceremony = run_until_round(number)
     body = ceremony.sent[number][2]
     ceremony.forge(number, 2, body[:-size] + b"\x05" + body[1 - size :])
     if number == 0:
@@ -120,7 +124,7 @@ def test_18_a_point_off_the_curve_blames_its_sender(number: int, size: int) -> N
 
 @pytest.mark.parametrize("end", [-1, None])
 def test_a_slot_of_another_length_is_malformed(end: int | None) -> None:
-    ceremony = running(1)
+    ceremony = run_until_round(1)
     ceremony.forge(1, 2, (ceremony.sent[1][2] + b"\0" * (end is None))[:end])
     with pytest.raises(MalformedMessage):
         ceremony.deliver(1, 1)

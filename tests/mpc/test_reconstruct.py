@@ -17,7 +17,7 @@ from mpc.errors import FaultyParticipant, InvalidCertificate, InvalidParameters,
 from mpc.reconstruct import reconstruct
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import HARDENED, ExtendedPublicKey
-from tests.mpc.ceremony import Ceremony, complete, reshare
+from tests.mpc.ceremony import Ceremony, reshare, run_keygen
 
 CURVES = pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
 
@@ -26,7 +26,7 @@ def shares_of(ceremony: Ceremony, curve: str, indices: tuple[int, ...]) -> dict[
     return {index: ceremony.shares[index].secret_share(curve) for index in indices}
 
 
-def rebuilt(statement: Statement, curve: str, shares: Mapping[int, bytes]) -> ExtendedPrivateKey:
+def rebuild_private_key(statement: Statement, curve: str, shares: Mapping[int, bytes]) -> ExtendedPrivateKey:
     result = statement.result(curve)
     return ExtendedPrivateKey(
         ExtendedPublicKey(curve, result.root_key, result.chain_code), reconstruct(statement, curve, shares)
@@ -35,7 +35,7 @@ def rebuilt(statement: Statement, curve: str, shares: Mapping[int, bytes]) -> Ex
 
 @CURVES
 def test_every_quorum_gives_the_private_key_of_the_root_key(curve: str) -> None:
-    ceremony = complete(3, 5)
+    ceremony = run_keygen(3, 5)
     secrets = {
         reconstruct(ceremony.statement, curve, shares_of(ceremony, curve, quorum))
         for size in (3, 4, 5)
@@ -47,14 +47,14 @@ def test_every_quorum_gives_the_private_key_of_the_root_key(curve: str) -> None:
 
 @CURVES
 def test_fewer_than_the_threshold_are_refused(curve: str) -> None:
-    ceremony = complete(3, 5)
+    ceremony = run_keygen(3, 5)
     with pytest.raises(InvalidParameters, match="3 are needed, not 2"):
         reconstruct(ceremony.statement, curve, shares_of(ceremony, curve, (1, 4)))
 
 
 @CURVES
 def test_n17_a_share_of_an_earlier_epoch_is_named_and_does_not_help(curve: str) -> None:
-    before = complete(2, 3)
+    before = run_keygen(2, 3)
     after = reshare(before, 2, (1, 2, 3)).run_until(4)
     mixed = {1: before.shares[1].secret_share(curve), 2: after.shares[2].secret_share(curve)}
     with pytest.raises(FaultyParticipant, match="not the certified one") as caught:
@@ -65,7 +65,7 @@ def test_n17_a_share_of_an_earlier_epoch_is_named_and_does_not_help(curve: str) 
 @CURVES
 @pytest.mark.parametrize("share", [b"", bytes(32), b"\xff" * 32, bytes(31) + b"\x07"])
 def test_what_is_no_share_is_blamed_on_its_holder_and_not_quoted(curve: str, share: bytes) -> None:
-    ceremony = complete(2, 3)
+    ceremony = run_keygen(2, 3)
     with pytest.raises(FaultyParticipant) as caught:
         reconstruct(ceremony.statement, curve, {**shares_of(ceremony, curve, (1,)), 3: share})
     assert caught.value.index == 3
@@ -74,7 +74,7 @@ def test_what_is_no_share_is_blamed_on_its_holder_and_not_quoted(curve: str, sha
 
 @pytest.mark.parametrize("index", [0, 4])
 def test_an_index_without_a_holder_is_refused(index: int) -> None:
-    ceremony = complete(2, 3)
+    ceremony = run_keygen(2, 3)
     shares = {1: ceremony.shares[1].secret_share("ed25519"), index: bytes(32)}
     with pytest.raises(InvalidParameters, match="indices are 1 to 3"):
         reconstruct(ceremony.statement, "ed25519", shares)
@@ -82,7 +82,7 @@ def test_an_index_without_a_holder_is_refused(index: int) -> None:
 
 @CURVES
 def test_a_statement_that_names_another_root_key_is_refused(curve: str) -> None:
-    ceremony, other = complete(2, 3), complete(2, 2)
+    ceremony, other = run_keygen(2, 3), run_keygen(2, 2)
     results = tuple(
         replace(each, root_key=other.statement.result(each.curve).root_key)
         for each in ceremony.statement.curves
@@ -92,8 +92,8 @@ def test_a_statement_that_names_another_root_key_is_refused(curve: str) -> None:
 
 
 def test_wallets_read_the_key_and_derive_the_same_children() -> None:
-    ceremony = complete(2, 3)
-    root = rebuilt(ceremony.statement, "secp256k1", shares_of(ceremony, "secp256k1", (1, 3)))
+    ceremony = run_keygen(2, 3)
+    root = rebuild_private_key(ceremony.statement, "secp256k1", shares_of(ceremony, "secp256k1", (1, 3)))
     theirs = independent.HDKey.from_string(root.encode())
     assert theirs.to_public().to_string() == ceremony.statement.root_extended_public_keys()["secp256k1"]
     for path in ([0], [0, 7], [44, 2**31 - 1, 0]):
@@ -119,8 +119,8 @@ def test_bip32_private_derivation_vector() -> None:
 
 
 def test_ed25519_children_are_those_of_the_public_side_and_no_wallet_takes_the_text() -> None:
-    ceremony = complete(2, 3)
-    root = rebuilt(ceremony.statement, "ed25519", shares_of(ceremony, "ed25519", (1, 2)))
+    ceremony = run_keygen(2, 3)
+    root = rebuild_private_key(ceremony.statement, "ed25519", shares_of(ceremony, "ed25519", (1, 2)))
     child = root.derive([1, 2**31 - 1])
     assert child.public == root.public.derive([1, 2**31 - 1])
     assert ED25519.base_multiply(child.secret).encoded == child.public.key

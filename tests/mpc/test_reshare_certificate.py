@@ -15,10 +15,10 @@ from mpc.dealing import certificate_of
 from mpc.errors import EncodingError, FaultyParticipant, InvalidCertificate, InvalidParameters
 from mpc.session import Dealer
 from mpc.succession import check_succession, verify_path
-from tests.mpc.ceremony import Ceremony, complete, node_at, reshare, roster_of, signing_key
-from tests.mpc.resharing import BOTH, MAIN, PURE, RECEIVER, mixed
+from tests.mpc.ceremony import Ceremony, node_at, reshare, roster_of, run_keygen, signing_key
+from tests.mpc.resharing import BOTH, MAIN, PURE, RECEIVER, mixed_reshare
 
-CHILD = mixed().run_until(4)
+CHILD = mixed_reshare().run_until(4)
 CERTIFICATE, STATEMENT = CHILD.certificate, CHILD.statement
 
 
@@ -66,7 +66,7 @@ def test_31_39_the_signatures_of_dealers_and_receivers_are_all_needed(kind: str,
 @pytest.mark.parametrize("silent", [BOTH, RECEIVER, PURE])
 def test_39_40_without_one_participants_last_words_nobody_has_a_certificate(number: int, silent: int) -> None:
     # So nobody may erase an old share, and the source set signs on (R26).
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     del ceremony.sent[number][silent]
     assert ceremony.sent[number], "the others have spoken"
     assert certificate_of(ceremony.context, ceremony.sent, ceremony.source) is None
@@ -79,7 +79,7 @@ def test_39_40_without_one_participants_last_words_nobody_has_a_certificate(numb
 
 def test_39_who_acknowledges_to_some_only_still_gives_all_or_none_the_certificate() -> None:
     # BOTH and PURE see everything and finish; the withheld body completes the others whenever it comes.
-    ceremony = mixed().run_until(3)
+    ceremony = mixed_reshare().run_until(3)
     ceremony.deliver(BOTH, 3)
     ceremony.deliver(PURE, 3)
     shown = certificate_of(ceremony.context, ceremony.sent, ceremony.source)
@@ -92,7 +92,7 @@ def test_39_who_acknowledges_to_some_only_still_gives_all_or_none_the_certificat
 @pytest.mark.parametrize("number", [2, 3])
 @pytest.mark.parametrize("signer", [BOTH, RECEIVER, PURE])
 def test_31_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, signer: int) -> None:
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     body = ceremony.sent[number][signer]
     ceremony.sent[number][signer] = body[:-64] + bytes(64)
     expected = (signer, "prepared_signature" if number == 2 else "activated_signature")
@@ -127,7 +127,7 @@ def test_31_signatures_cover_where_the_set_came_from(field: str) -> None:
 def test_a_reshared_set_succeeds_the_one_that_dealt_it_and_no_other() -> None:
     check_succession(CERTIFICATE, MAIN.certificate)
     for other in (
-        complete(2, 3).certificate,
+        run_keygen(2, 3).certificate,
         CERTIFICATE,
         reshare(MAIN, 2, (1, 2, 3)).run_until(4).certificate,
     ):
@@ -140,7 +140,7 @@ def test_a_reshared_set_succeeds_the_one_that_dealt_it_and_no_other() -> None:
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 def test_35_n11_a_successor_has_the_same_root_key_and_chain_code(position: int) -> None:
     # Signed by everybody, dealers included, and wrong all the same.
-    stranger = complete(2, 3).statement.curves[position]
+    stranger = run_keygen(2, 3).statement.curves[position]
     other_key = with_result(position, root_key=stranger.root_key, public_shares=stranger.public_shares)
     for statement, field in (
         (with_result(position, chain_code=bytes(32)), "chain_code"),
@@ -183,17 +183,17 @@ def chain(length: int) -> list[Certificate]:
 CHAIN = chain(4)
 
 
-def offered(certificates: Sequence[Certificate]) -> dict[bytes, Certificate]:
+def index_by_hash(certificates: Sequence[Certificate]) -> dict[bytes, Certificate]:
     return {certificate.hash(): certificate for certificate in certificates}
 
 
 def test_r6_a_path_leads_from_the_tip_to_what_the_caller_trusts() -> None:
     first, second, third, tip = CHAIN
-    everything = offered(CHAIN)
+    everything = index_by_hash(CHAIN)
     assert verify_path(everything, tip.hash(), {first.hash()}) == (tip, third, second, first)
     assert verify_path(everything, tip.hash(), {first.hash(), third.hash()}) == (tip, third)
     assert verify_path(everything, first.hash(), {first.hash()}) == (first,)
-    with_others = everything | offered([CERTIFICATE, complete(2, 2).certificate])
+    with_others = everything | index_by_hash([CERTIFICATE, run_keygen(2, 2).certificate])
     assert verify_path(with_others, tip.hash(), {first.hash()}) == (tip, third, second, first)
 
 
@@ -202,14 +202,14 @@ def test_r6_a_path_with_a_gap_or_without_a_trusted_end_is_refused() -> None:
     trusted = {CHAIN[0].hash()}
     for certificates, wanted, trust in (
         (CHAIN, tip, set[bytes]()),
-        (CHAIN, tip, {complete(2, 3).certificate.hash()}),
+        (CHAIN, tip, {run_keygen(2, 3).certificate.hash()}),
         (CHAIN, bytes(32), trusted),
         (CHAIN[:2] + CHAIN[3:], tip, trusted),
         (CHAIN[1:], tip, trusted),
         ([], tip, trusted),
     ):
         with pytest.raises(InvalidCertificate, match="path"):
-            verify_path(offered(certificates), wanted, trust)
+            verify_path(index_by_hash(certificates), wanted, trust)
 
 
 def test_r6_a_certificate_under_another_ones_hash_is_refused_and_no_circle_is_walked() -> None:
@@ -219,7 +219,7 @@ def test_r6_a_certificate_under_another_ones_hash_is_refused_and_no_circle_is_wa
         verify_path(around, tip.hash(), trusted)
     for trust in trusted:
         with pytest.raises(InvalidCertificate, match="path"):
-            verify_path({trust: complete(2, 3).certificate}, trust, trusted)
+            verify_path({trust: run_keygen(2, 3).certificate}, trust, trusted)
 
 
 def test_r6_every_certificate_of_the_path_is_verified() -> None:
@@ -230,7 +230,7 @@ def test_r6_every_certificate_of_the_path_is_verified() -> None:
         assert unsigned.hash() == CHAIN[at].hash()
         path = [*CHAIN[:at], unsigned, *CHAIN[at + 1 :]]
         with pytest.raises(InvalidCertificate, match="activated"):
-            verify_path(offered(path), tip.hash(), {first.hash()})
+            verify_path(index_by_hash(path), tip.hash(), {first.hash()})
 
 
 def test_r6_strangers_who_sign_everything_correctly_lead_nowhere() -> None:
@@ -239,4 +239,6 @@ def test_r6_strangers_who_sign_everything_correctly_lead_nowhere() -> None:
     certificate = resigned(replace(STATEMENT, context=strangers))
     certificate.verify()
     with pytest.raises(InvalidCertificate, match="dealers"):
-        verify_path(offered([MAIN.certificate, certificate]), certificate.hash(), {MAIN.certificate.hash()})
+        verify_path(
+            index_by_hash([MAIN.certificate, certificate]), certificate.hash(), {MAIN.certificate.hash()}
+        )

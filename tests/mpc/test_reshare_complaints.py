@@ -11,7 +11,7 @@ from mpc.errors import DecryptionFailed, FaultyParticipant, InvalidScalar
 from mpc.sealing import public_key
 from tests.mpc.ceremony import Ceremony
 from tests.mpc.cheating import change_deal, dealt_shares, private_session_key, replace_sealed, reseal
-from tests.mpc.resharing import BOTH, MAIN, OTHER, PURE, RECEIVER, RECEIVERS, mixed
+from tests.mpc.resharing import BOTH, MAIN, OTHER, PURE, RECEIVER, RECEIVERS, mixed_reshare
 
 # Every dealer with every other receiver.
 PAIRS = pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def assert_verdict(ceremony: Ceremony, guilty: int, code: str) -> None:
 def test_23_25_42_a_bad_share_blames_its_dealer_by_its_commitment(
     dealer: int, victim: int, position: int, kind: str
 ) -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     shares = list(dealt_shares(ceremony, dealer, victim, private_session_key(ceremony, victim, dealer)))
     curve = curve_named(ceremony.context.curves[position])
     shares[position] = {
@@ -62,7 +62,7 @@ def test_23_25_42_a_bad_share_blames_its_dealer_by_its_commitment(
 
 @PAIRS
 def test_23_a_share_that_does_not_open_blames_its_dealer(dealer: int, victim: int) -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     junk = bytes(112)
     change_deal(ceremony, dealer, lambda deal: replace_sealed(ceremony, deal, dealer, victim, junk))
     ceremony.run_round(1)
@@ -71,7 +71,7 @@ def test_23_a_share_that_does_not_open_blames_its_dealer(dealer: int, victim: in
 
 @PAIRS
 def test_24_a_false_complaint_blames_the_accuser(dealer: int, victim: int) -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     key = private_session_key(ceremony, victim, dealer)
     ceremony.run_round(1)
     echo = parse_prepared(ceremony.context, victim, ceremony.sent[2][victim]).echo
@@ -85,7 +85,7 @@ def test_24_a_false_complaint_blames_the_accuser(dealer: int, victim: int) -> No
     [(PURE, BOTH), (RECEIVER, OTHER), (RECEIVER, RECEIVER), (BOTH, BOTH), (RECEIVER, 0), (RECEIVER, 5)],
 )
 def test_24_only_a_receiver_complains_and_only_about_another_dealer(accuser: int, accused: int) -> None:
-    ceremony = mixed().run_until(2)
+    ceremony = mixed_reshare().run_until(2)
     echo = parse_prepared(ceremony.context, accuser, ceremony.sent[2][accuser]).echo
     ceremony.forge(2, accuser, Complaint(echo, accused, bytes(32)).encode())
     with pytest.raises(FaultyParticipant) as caught:
@@ -96,7 +96,7 @@ def test_24_only_a_receiver_complains_and_only_about_another_dealer(accuser: int
 
 def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
     # In a reshare never more than this pair: the source set stays in use.
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
     ceremony.run_round(1)
     key = complaint_of(ceremony, RECEIVER).revealed_key
@@ -114,7 +114,7 @@ def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
 
 
 def test_the_public_judgement_needs_no_secret_and_no_source() -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
     ceremony.run_round(1)
     revealed = complaint_of(ceremony, RECEIVER).revealed_key
@@ -125,7 +125,7 @@ def test_the_public_judgement_needs_no_secret_and_no_source() -> None:
 
 
 def test_42_a_receiver_keeps_its_shares_secret_when_another_one_complains() -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, BOTH, RECEIVER, bytes(64))
     ceremony.run_round(1)
     revealed = b"".join(ceremony.sent[2].values())

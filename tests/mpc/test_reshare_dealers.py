@@ -13,8 +13,25 @@ from mpc.dealing_messages import Deal, parse_hello
 from mpc.errors import FaultyParticipant, InvalidParameters, UnknownFault
 from mpc.keyshare import KeyShare
 from tests.mpc.ceremony import Ceremony, reshare, reshare_context
-from tests.mpc.cheating import change_deal, coefficients_of, commitments_to, deal_instead, promise, reveal
-from tests.mpc.resharing import BOTH, DEALERS, MAIN, NODES, OTHER, PURE, RECEIVER, assert_blamed, mixed
+from tests.mpc.cheating import (
+    change_deal,
+    coefficients_of,
+    commitments_to,
+    deal_instead,
+    forge_commitment,
+    forge_reveal,
+)
+from tests.mpc.resharing import (
+    BOTH,
+    DEALERS,
+    MAIN,
+    NODES,
+    OTHER,
+    PURE,
+    RECEIVER,
+    assert_blamed,
+    mixed_reshare,
+)
 
 CURVES = pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 CHEATS = pytest.mark.parametrize("cheat", DEALERS, ids=["who receives too", "who only deals"])
@@ -27,7 +44,7 @@ def commitments_of(ceremony: Ceremony, index: int) -> list[list[Point]]:
 @CHEATS
 @CURVES
 def test_33_42_a_constant_that_is_not_the_certified_share(cheat: int, position: int) -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     curve = curve_named(ceremony.context.curves[position])
     commitments = commitments_of(ceremony, cheat)
     certified = commitments[position][0]
@@ -38,7 +55,7 @@ def test_33_42_a_constant_that_is_not_the_certified_share(cheat: int, position: 
 
 @CURVES
 def test_33_the_share_of_another_holder_is_not_its_own(position: int) -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, PURE)
     commitments[position][0] = commitments_of(ceremony, BOTH)[position][0]
     deal_instead(ceremony, PURE, commitments)
@@ -58,19 +75,19 @@ def test_36_a_refresh_moves_no_constant(position: int) -> None:
 @CURVES
 def test_n11_constants_shifted_so_that_the_root_key_stays_are_found_all_the_same(position: int) -> None:
     # The root key would be the old one and the receivers' shares none of it.
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     curve = curve_named(ceremony.context.curves[position])
     forged = {index: commitments_of(ceremony, index) for index in DEALERS}
     # Lagrange's coefficients at 0 are 2 for share 1 and -1 for share 2.
     for index, shift in ((PURE, 1), (BOTH, 2)):
         constants = forged[index][position]
         constants[0] = curve.add(constants[0], curve.base_multiply(curve.encode_int(shift)))
-        promise(ceremony, index, forged[index])
+        forge_commitment(ceremony, index, forged[index])
     total = curve.sum([forged[PURE][position][0]] * 2 + [curve.negate(forged[BOTH][position][0])])
     assert total.encoded == MAIN.statement.curves[position].root_key
     ceremony.run_until(1)
     for index in DEALERS:
-        reveal(ceremony, index, forged[index])
+        forge_reveal(ceremony, index, forged[index])
     for receiver in (RECEIVER, OTHER):
         with pytest.raises(FaultyParticipant) as caught:
             ceremony.deliver(receiver, 1)
@@ -82,7 +99,7 @@ def test_n11_constants_shifted_so_that_the_root_key_stays_are_found_all_the_same
 @CURVES
 @pytest.mark.parametrize("count", [0, 1, 3, 4])
 def test_17_n10_a_commitment_of_another_length(cheat: int, position: int, count: int) -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, cheat)
     forged = [*commitments[position], *commitments[position]][:count]
     promised = [forged or each if at == position else each for at, each in enumerate(commitments)]
@@ -109,7 +126,7 @@ BAD_POINTS = {
 @pytest.mark.parametrize("at", [0, 1])
 @pytest.mark.parametrize(("position", "encoded"), [(at, bad) for (at, _), bad in BAD_POINTS.items()], ids=str)
 def test_18_n10_invalid_points(position: int, encoded: bytes, at: int) -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, PURE)
     commitments[position][at] = Point(encoded)
     deal_instead(ceremony, PURE, commitments)
@@ -120,7 +137,7 @@ def test_18_n10_invalid_points(position: int, encoded: bytes, at: int) -> None:
 @CURVES
 def test_22_r22_another_commitment_than_promised(cheat: int, position: int) -> None:
     # Commit before reveal: no dealer chooses its polynomial after it saw another's.
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     curve = curve_named(ceremony.context.curves[position])
 
     def change(deal: Deal) -> Deal:
@@ -135,14 +152,14 @@ def test_22_r22_another_commitment_than_promised(cheat: int, position: int) -> N
 
 @CHEATS
 def test_22_another_salt_than_promised(cheat: int) -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     change_deal(ceremony, cheat, lambda deal: replace(deal, salt=bytes(32)))
     assert_blamed(ceremony, 1, cheat, "commitment_opening")
 
 
 @pytest.mark.parametrize("key", [bytes(32), b"\x01" + bytes(31)])
 def test_weak_session_keys_are_refused_by_the_dealers(key: bytes) -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     hello = parse_hello(ceremony.context, RECEIVER, ceremony.sent[0][RECEIVER])
     ceremony.forge(0, RECEIVER, replace(hello, session_keys=(key, key)).encode())
     for dealer in DEALERS:
@@ -167,7 +184,7 @@ ROLES: dict[str, tuple[int, int, dict[str, Any]]] = {
 
 @pytest.mark.parametrize(("number", "sender", "changes"), ROLES.values(), ids=ROLES)
 def test_a_body_has_the_form_of_its_senders_role(number: int, sender: int, changes: dict[str, Any]) -> None:
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     if number == 0:
         hello = parse_hello(ceremony.context, sender, ceremony.sent[0][sender])
         ceremony.forge(0, sender, replace(hello, **changes).encode())
@@ -177,13 +194,13 @@ def test_a_body_has_the_form_of_its_senders_role(number: int, sender: int, chang
 
 
 def test_a_deal_of_a_reshare_has_no_entropy() -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     # Read as a salt, the entropy puts the salt where the number of points stands.
     change_deal(ceremony, PURE, lambda deal: replace(deal, entropy=bytes(32), salt=bytes(32)))
     assert_blamed(ceremony, 1, PURE, "commitment_length")
 
 
-def contradicting(position: int) -> Statement:
+def inconsistent_statement(position: int) -> Statement:
     """A source statement whose root key is not what its public shares are shares of."""
     results = list(MAIN.statement.curves)
     curve = curve_named(results[position].curve)
@@ -193,7 +210,7 @@ def contradicting(position: int) -> Statement:
 
 @CURVES
 def test_35_45_n11_a_root_key_that_would_change_ends_the_run(position: int) -> None:
-    source = contradicting(position)
+    source = inconsistent_statement(position)
     context = reshare_context(source, 2, NODES, (1, 2))
     held = {
         dealer.index: KeyShare(dealer.source_index, source, MAIN.shares[dealer.source_index].secret_shares)
@@ -216,6 +233,6 @@ def test_45_chain_codes_are_the_sources(position: int) -> None:
     source = replace(MAIN.statement, curves=tuple(results))
     with pytest.raises(InvalidParameters, match="previous_certificate_hash"):
         # Another chain code is another set: its hash is not the one that the session is bound to.
-        Ceremony(mixed().context, source).start()
-    kept = [result.chain_code for result in mixed().run_until(4).statement.curves]
+        Ceremony(mixed_reshare().context, source).start()
+    kept = [result.chain_code for result in mixed_reshare().run_until(4).statement.curves]
     assert kept == [result.chain_code for result in MAIN.statement.curves]

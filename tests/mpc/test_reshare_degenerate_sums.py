@@ -13,17 +13,17 @@ from mpc.dealing_secrets import Coefficients, draw_coefficients
 from mpc.errors import UnknownFault
 from mpc.polynomial import evaluate, lagrange_coefficient
 from mpc.session import SessionContext
-from tests.mpc.ceremony import Ceremony, complete, reshare
+from tests.mpc.ceremony import Ceremony, reshare, run_keygen
 from tests.mpc.cheating import dealt_shares, private_session_key
 
 CURVES = pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
-BASE = complete(3, 3)
+BASE = run_keygen(3, 3)
 Draw = Callable[[SessionContext, bytes, Sequence[bytes]], Coefficients]
 # Takes what the first dealers drew on one curve and what the last one drew; returns its linear coefficient.
 Choose = Callable[[list[Sequence[bytes]], Sequence[bytes]], bytes]
 
 
-def colluding(position: int, dealers: int, choose: Choose) -> Draw:
+def collude(position: int, dealers: int, choose: Choose) -> Draw:
     """The first `dealers` dealers collude: the last of them chooses its linear coefficient by the others'.
 
     Dealers are told apart by the order in which they start; later calls repeat by seed.
@@ -58,7 +58,7 @@ def test_28_a_leading_coefficient_that_cancels_would_lower_the_threshold(
         weighted = [curve.scalar_multiply(each[1], weight(name, at)) for at, each in enumerate(others, 1)]
         return curve.scalar_multiply(curve.scalar_sum(weighted), curve.encode_int(-1))
 
-    monkeypatch.setattr(dealing, "draw_coefficients", colluding(position, 3, cancel))
+    monkeypatch.setattr(dealing, "draw_coefficients", collude(position, 3, cancel))
     ceremony = reshare(BASE, 2, (1, 2, 3)).run_until(1)
     first, second, third = (
         parse_deal(ceremony.context, index, ceremony.sent[1][index]).curves[position].commitment[1]
@@ -88,7 +88,7 @@ def test_25_two_dealers_whose_shares_for_a_third_party_cancel_do_not_stop_it(
         wanted = curve.scalar_multiply(minus, curve.encode_int(inverse))
         return curve.scalar_add(wanted, curve.scalar_multiply(own[0], curve.encode_int(-1)))
 
-    monkeypatch.setattr(dealing, "draw_coefficients", colluding(position, 2, cancel))
+    monkeypatch.setattr(dealing, "draw_coefficients", collude(position, 2, cancel))
     # Nodes 7, 8, 9 receive, so that the victim adds up what it got from dealers 1, 2, 3 in this order.
     ceremony = reshare(BASE, 2, (7, 8, 9)).start()
     keys = [private_session_key(ceremony, victim, dealer) for dealer in (4, 5)]

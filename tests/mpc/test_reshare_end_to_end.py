@@ -14,8 +14,8 @@ from mpc.dealing import Dealing, certificate_of
 from mpc.errors import InvalidCertificate, InvalidParameters
 from mpc.protocol import Machine
 from mpc.session import Dealer
-from tests.mpc.ceremony import Ceremony, complete, interpolate_secret, make_context, reshare, signer
-from tests.mpc.resharing import BOTH, DEALERS, MAIN, NODES, PURE, RECEIVER, RECEIVERS, mixed
+from tests.mpc.ceremony import Ceremony, interpolate_secret, make_context, reshare, run_keygen, signer
+from tests.mpc.resharing import BOTH, DEALERS, MAIN, NODES, PURE, RECEIVER, RECEIVERS, mixed_reshare
 
 # Job: threshold and node numbers of the new set; source indices of the dealers.
 JOBS = {
@@ -64,7 +64,7 @@ def test_35_any_threshold_of_new_holders_has_the_same_root_keys(
 
 @pytest.mark.slow
 def test_a_larger_source_and_a_chain_of_reshares() -> None:
-    base = complete(3, 5)
+    base = run_keygen(3, 5)
     first = reshare(base, 5, range(4, 13), (1, 3, 5)).run_until(4)
     second = reshare(first, 3, (1, 2, 3, 4, 5), (9, 7, 5, 3, 1)).run_until(4)
     assert root_secrets(second, (1, 3, 5)) == root_secrets(base, (2, 3, 4))
@@ -73,7 +73,7 @@ def test_a_larger_source_and_a_chain_of_reshares() -> None:
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
 def test_a_key_of_one_curve_is_reshared_alone(curve: str) -> None:
-    base = complete(2, 2, curves=(curve,))
+    base = run_keygen(2, 2, curves=(curve,))
     ceremony = reshare(base, 2, (1, 3, 4)).run_until(4)
     assert ceremony.statement.result(curve).root_key == base.statement.result(curve).root_key
 
@@ -86,7 +86,7 @@ def test_each_attempt_deals_new_polynomials() -> None:
 
 
 def test_who_only_deals_checks_and_signs_all_and_holds_nothing() -> None:
-    ceremony = mixed().run_until(4)
+    ceremony = mixed_reshare().run_until(4)
     assert set(ceremony.shares) == set(RECEIVERS)
     assert PURE in ceremony.certificates
     assert len(ceremony.certificate.prepared) == len(ceremony.certificate.activated) == 4
@@ -95,7 +95,7 @@ def test_who_only_deals_checks_and_signs_all_and_holds_nothing() -> None:
 
 
 def test_the_pending_share_comes_with_the_prepared_signature_and_only_there() -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     assert not ceremony.shares
     ceremony.run_round(1)
     pending = dict(ceremony.shares)
@@ -105,7 +105,7 @@ def test_the_pending_share_comes_with_the_prepared_signature_and_only_there() ->
 
 
 def test_notes_of_dealers_and_receivers_reach_everybody_after_round_0() -> None:
-    ceremony = mixed().start().run_round(0)
+    ceremony = mixed_reshare().start().run_round(0)
     expected = {index: f"notes {index}".encode() for index in (1, 2, 3, 4)}
     assert all(machine.notes == expected for machine in ceremony.machines.values())
 
@@ -117,14 +117,14 @@ def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
 
 
 def test_a_reshare_is_a_machine_as_the_runner_knows_it() -> None:
-    ceremony = mixed()
+    ceremony = mixed_reshare()
     machine: Machine
     machine, step = Dealing.start(ceremony.context, RECEIVER, signer(4), source=ceremony.source)
     assert (machine.round, machine.finished, len(step.outgoing)) == (0, False, 1)
 
 
 def start(index: int = BOTH, **changes: Any) -> None:
-    ceremony = mixed()
+    ceremony = mixed_reshare()
     arguments: dict[str, Any] = {
         "context": ceremony.context,
         "source": ceremony.source,
@@ -135,13 +135,13 @@ def start(index: int = BOTH, **changes: Any) -> None:
 
 
 def test_a_dealer_brings_its_own_share_of_the_source_set_and_nobody_else_any() -> None:
-    held = mixed().held
+    held = mixed_reshare().held
     for index in DEALERS:
         with pytest.raises(InvalidParameters, match="share"):
             start(index, share=None)
     with pytest.raises(InvalidParameters, match="share"):
         start(RECEIVER, share=held[BOTH])
-    for wrong in (held[PURE], MAIN.shares[3], complete(2, 3).shares[2]):
+    for wrong in (held[PURE], MAIN.shares[3], run_keygen(2, 3).shares[2]):
         with pytest.raises(InvalidParameters, match="share"):
             start(BOTH, share=wrong)
     with pytest.raises(InvalidCertificate):
@@ -157,7 +157,7 @@ def test_a_share_has_no_place_in_a_key_gen_and_a_reshare_has_a_source() -> None:
         start(source=None, share=None)
 
 
-CONTEXT = mixed().context
+CONTEXT = mixed_reshare().context
 NOT_T_OLD_HOLDERS: dict[str, tuple[str, dict[str, Any]]] = {
     "fewer than t": ("dealers", {"dealers": (Dealer(PURE, 1),)}),
     "more than t": ("dealers", {"dealers": (Dealer(PURE, 1), Dealer(BOTH, 2), Dealer(RECEIVER, 3))}),
@@ -189,7 +189,7 @@ def test_34_a_dealer_is_known_by_the_key_and_id_that_it_was_certified_with(field
 
 
 def test_34_who_only_dealt_a_set_is_none_of_its_holders() -> None:
-    child = mixed().run_until(4)
+    child = mixed_reshare().run_until(4)
     honest = reshare(child, 2, (2, 4, 1), (1, 2)).context
     context = replace(honest, dealers=(Dealer(1, 1), Dealer(3, PURE)), pure_dealers=0)
     with pytest.raises(InvalidParameters, match="source_index"):

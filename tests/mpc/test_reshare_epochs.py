@@ -11,7 +11,7 @@ import pytest
 
 from mpc.curves import curve_named
 from mpc.succession import verify_path
-from tests.mpc.ceremony import Ceremony, complete, interpolate_secret, reshare
+from tests.mpc.ceremony import Ceremony, interpolate_secret, reshare, run_keygen
 from tests.mpc.resharing import MAIN
 
 pytestmark = pytest.mark.slow
@@ -42,7 +42,7 @@ def assert_exactly_t_shares_are_the_key(ceremony: Ceremony) -> None:
             assert not is_root(ceremony, curve, secrets_of(ceremony, quorum, curve))
 
 
-def assert_mixtures_are_nothing(old: Ceremony, new: Ceremony) -> int:
+def assert_mixed_shares_give_no_key(old: Ceremony, new: Ceremony) -> int:
     """Check every mix of the two sets with fewer than t shares of each, and return how many there were."""
     count = 0
     wanted = max(old.context.threshold, new.context.threshold)
@@ -64,7 +64,7 @@ def assert_mixtures_are_nothing(old: Ceremony, new: Ceremony) -> int:
 @pytest.mark.parametrize(("threshold", "size"), [(2, 2), (2, 3), (3, 4), (3, 5)])
 def test_n17_38_an_old_share_completes_no_quorum_of_refreshed_ones(threshold: int, size: int) -> None:
     # The thief has an old backup of one node, and t - 1 shares of the new epoch.
-    old = complete(threshold, size)
+    old = run_keygen(threshold, size)
     new = reshare(old, threshold, range(1, size + 1)).run_until(4)
     assert new.statement.root_extended_public_keys() == old.statement.root_extended_public_keys()
     for curve in CURVES:
@@ -73,19 +73,19 @@ def test_n17_38_an_old_share_completes_no_quorum_of_refreshed_ones(threshold: in
                 stolen = secrets_of(old, (stale,), curve)
                 assert not is_root(new, curve, secrets_of(new, fresh, curve) | stolen)
                 assert is_root(new, curve, secrets_of(new, (*fresh, stale), curve)), "the fresh one does"
-    assert assert_mixtures_are_nothing(old, new)
+    assert assert_mixed_shares_give_no_key(old, new)
 
 
 def test_38_sets_of_two_groups_do_not_mix() -> None:
     signing = reshare(MAIN, 2, (4, 5, 6), (1, 2), role="signing").run_until(4)
     recovery = reshare(MAIN, 2, (4, 5, 6), (1, 2), role="recovery").run_until(4)
     for first, second in combinations((MAIN, signing, recovery), 2):
-        assert assert_mixtures_are_nothing(first, second)
+        assert assert_mixed_shares_give_no_key(first, second)
 
 
 def test_38_two_attempts_of_one_job_do_not_mix() -> None:
     first, second = (reshare(MAIN, 3, (1, 2, 3, 4), attempt=attempt).run_until(4) for attempt in (1, 2))
-    assert assert_mixtures_are_nothing(first, second)
+    assert assert_mixed_shares_give_no_key(first, second)
 
 
 def test_41_a_stale_share_does_not_fit_the_statement_of_the_new_epoch() -> None:
@@ -96,7 +96,7 @@ def test_41_a_stale_share_does_not_fit_the_statement_of_the_new_epoch() -> None:
 
 
 @dataclass
-class Key:
+class KeyHistory:
     """The history of a key: its active sets by group, its superseded sets, and every certificate."""
 
     draw: random.Random
@@ -120,7 +120,7 @@ class Key:
         self.groups[target] = made
 
     def key_gen(self) -> None:
-        self.groups["main"] = complete(*self.threshold_and_size())
+        self.groups["main"] = run_keygen(*self.threshold_and_size())
 
     def key_gen_from_key_group(self) -> None:
         threshold, size = self.threshold_and_size()
@@ -173,7 +173,7 @@ SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.story) for s
 @pytest.mark.many
 @pytest.mark.parametrize("seed", SEEDS)
 def test_after_any_sequence_of_jobs_any_t_shares_of_a_set_in_use_are_the_key(seed: int) -> None:
-    key = Key(random.Random(seed))
+    key = KeyHistory(random.Random(seed))
     key.live()
     everything = [*key.groups.values(), *(old for _, old in key.superseded)]
     roots = {tuple(each.statement.root_extended_public_keys().values()) for each in everything}
@@ -181,15 +181,15 @@ def test_after_any_sequence_of_jobs_any_t_shares_of_a_set_in_use_are_the_key(see
     for ceremony in key.groups.values():
         assert_exactly_t_shares_are_the_key(ceremony)
     for name, old in key.superseded:
-        assert_mixtures_are_nothing(old, key.groups[name])
+        assert_mixed_shares_give_no_key(old, key.groups[name])
     for first, second in combinations(key.groups.values(), 2):
-        assert_mixtures_are_nothing(first, second)
+        assert_mixed_shares_give_no_key(first, second)
 
 
 @pytest.mark.many
 @pytest.mark.parametrize("seed", SEEDS[:6])
 def test_after_any_sequence_of_jobs_every_set_has_a_path_to_the_key_gen(seed: int) -> None:
-    key = Key(random.Random(seed))
+    key = KeyHistory(random.Random(seed))
     key.live()
     certificates = [each.certificate for each in (*key.groups.values(), *(old for _, old in key.superseded))]
     (anchor,) = [each for each in certificates if not each.statement.context.dealers]

@@ -6,9 +6,9 @@ import pytest
 
 from mpc.dealing import Dealing
 from mpc.errors import EncodingError, FaultyParticipant, InvalidParameters, WrongState
-from tests.mpc.ceremony import complete, reshare
+from tests.mpc.ceremony import reshare, run_keygen
 from tests.mpc.cheating import reseal
-from tests.mpc.resharing import BOTH, DEALERS, MAIN, PURE, RECEIVER, mixed
+from tests.mpc.resharing import BOTH, DEALERS, MAIN, PURE, RECEIVER, mixed_reshare
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
 KINDS = pytest.mark.parametrize("index", [BOTH, RECEIVER, PURE])
@@ -17,7 +17,7 @@ KINDS = pytest.mark.parametrize("index", [BOTH, RECEIVER, PURE])
 @ROUNDS
 @KINDS
 def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int, index: int) -> None:
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     before = ceremony.machines[index]
     ceremony.restart(index)
     after = ceremony.machines[index]
@@ -29,7 +29,7 @@ def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int, index: int)
 
 
 def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
-    ceremony = reshare(complete(3, 5), 2, (4, 6, 7), (2, 4, 5)).start()
+    ceremony = reshare(run_keygen(3, 5), 2, (4, 6, 7), (2, 4, 5)).start()
     for number in range(4):
         for index in ceremony.context.indices:
             ceremony.restart(index)
@@ -38,7 +38,7 @@ def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
 
 
 def test_32_a_complaint_survives_a_restart() -> None:
-    ceremony = mixed().run_until(1)
+    ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
     ceremony.run_round(1)
     ceremony.restart(RECEIVER)
@@ -49,7 +49,7 @@ def test_32_a_complaint_survives_a_restart() -> None:
 
 @ROUNDS
 def test_a_state_goes_on_only_with_its_own_session_and_source(number: int) -> None:
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     data, sign = ceremony.machines[BOTH].to_bytes(), ceremony.signer(BOTH)
     other = reshare(MAIN, 2, (2, 4, 5), (1, 2), attempt=2).context
     with pytest.raises(WrongState):
@@ -57,13 +57,13 @@ def test_a_state_goes_on_only_with_its_own_session_and_source(number: int) -> No
     with pytest.raises(InvalidParameters, match="source"):
         Dealing.from_bytes(ceremony.context, data, sign)
     with pytest.raises(InvalidParameters, match="previous_certificate_hash"):
-        Dealing.from_bytes(ceremony.context, data, sign, source=complete(2, 3).statement)
+        Dealing.from_bytes(ceremony.context, data, sign, source=run_keygen(2, 3).statement)
 
 
 @ROUNDS
 @KINDS
 def test_damaged_states_are_refused(number: int, index: int) -> None:
-    ceremony = mixed().run_until(number)
+    ceremony = mixed_reshare().run_until(number)
     data, sign = ceremony.machines[index].to_bytes(), ceremony.signer(index)
     damaged = [data[:size] for size in range(0, len(data), max(1, len(data) // 40))]
     for wrong in (*damaged, data + b"\x00", b"\x02" + data[1:]):
@@ -72,7 +72,7 @@ def test_damaged_states_are_refused(number: int, index: int) -> None:
 
 
 def test_the_state_forgets_secrets_as_soon_as_it_can() -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     seeds = {index: machine._secrets for index, machine in ceremony.machines.items()}
     for index in ceremony.context.indices:
         assert bool(seeds[index].dealing_seed) == (index in DEALERS), "only a dealer keeps one"

@@ -4,11 +4,11 @@ from mpc.curves import curve_named
 from mpc.dealing_secrets import session_key
 from mpc.polynomial import evaluate
 from tests.mpc.cheating import coefficients_of
-from tests.mpc.resharing import BOTH, DEALERS, MAIN, RECEIVERS, mixed
+from tests.mpc.resharing import BOTH, DEALERS, MAIN, RECEIVERS, mixed_reshare
 
 
 def test_16_nothing_that_is_sent_holds_a_secret() -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     context = ceremony.context
     secrets: set[bytes] = set()
     for index, machine in ceremony.machines.items():
@@ -34,7 +34,7 @@ def test_16_nothing_that_is_sent_holds_a_secret() -> None:
 
 
 def test_representations_hide_secrets() -> None:
-    ceremony = mixed().start()
+    ceremony = mixed_reshare().start()
     machine = ceremony.machines[BOTH]
     kept = machine._secrets
     for secret in (kept.dealing_seed, kept.receiving_seed, *kept.constants):

@@ -30,7 +30,7 @@ def test_published_run(vector: dict[str, Any]) -> None:
     nonces: dict[int, bytearray] = {}
     commitments: dict[int, Commitment] = {}
     for output in vector["round_one_outputs"]["outputs"]:
-        identifier, known = output["identifier"], Output(output)
+        identifier, known = output["identifier"], SignerVector(output)
         nonces[identifier], commitments[identifier] = commit(
             shares[identifier], known["hiding_nonce_randomness"], known["binding_nonce_randomness"]
         )
@@ -42,7 +42,7 @@ def test_published_run(vector: dict[str, Any]) -> None:
     package = SigningPackage(group_public_key, message, commitments)
     prefix = binding_factor_prefix(group_public_key, commitments, message)
     for output in vector["round_one_outputs"]["outputs"]:
-        identifier, known = output["identifier"], Output(output)
+        identifier, known = output["identifier"], SignerVector(output)
         assert prefix + ED25519.encode_int(identifier) == known["binding_factor_input"]
         assert package.binding_factors[identifier] == ED25519.decode_int(known["binding_factor"])
 
@@ -50,7 +50,7 @@ def test_published_run(vector: dict[str, Any]) -> None:
     for output in vector["round_two_outputs"]["outputs"]:
         identifier = output["identifier"]
         sig_share = sign(identifier, shares[identifier], nonces[identifier], package)
-        assert sig_share == Output(output)["sig_share"]
+        assert sig_share == SignerVector(output)["sig_share"]
         public_share = ED25519.base_multiply(shares[identifier])
         assert verify_signature_share(identifier, public_share, sig_share, package)
         sig_shares[identifier] = sig_share
@@ -59,7 +59,7 @@ def test_published_run(vector: dict[str, Any]) -> None:
         aggregate(package, dict(list(sig_shares.items())[1:]))
 
 
-class Output(dict[str, Any]):
+class SignerVector(dict[str, Any]):
     """One signer's published values, as bytes."""
 
     def __getitem__(self, name: str) -> bytes:

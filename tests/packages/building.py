@@ -22,7 +22,7 @@ def build(package, target, folder):
     return made
 
 
-def requirement(package, source, folder):
+def pip_requirement(package, source, folder):
     """Return the argument that a user gives to pip to install the package from this kind of source."""
     if source == "path":
         return FOLDERS[package]
@@ -40,16 +40,16 @@ def check_names(packages, before, own):
     assert {path.name for path in ROOT.iterdir() if path.name != "__pycache__"} & names <= {own}
 
 
-def environment(folder, *options):
+def create_venv(folder, *options):
     """Create a virtual environment, and return its bin folder and its site-packages folder."""
     run(sys.executable, "-m", "venv", *options, folder)
     (packages,) = folder.glob("lib/python*/site-packages")
     return folder / "bin", packages
 
 
-def installed(package, wheel, folder):
+def install_with_locked_dependencies(package, wheel, folder):
     """Install the wheel with only its locked dependencies, which are linked from the tests' environment."""
-    programs, packages = environment(folder, "--without-pip")
+    programs, packages = create_venv(folder, "--without-pip")
     for line in re.findall(r"^\w.*==.*", (ROOT / "requirements" / LOCKS[package]).read_text(), re.MULTILINE):
         try:
             files = distribution(line.partition("==")[0]).files

@@ -15,44 +15,44 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def venv(tmp_path, monkeypatch):
-    """As `_make` leaves it, but for the packages."""
+    """As `_make_environment` leaves it, but for the packages."""
     monkeypatch.setattr(_bootstrap, "ROOT", tmp_path)
     venv = tmp_path / _bootstrap.ENVIRONMENTS["run"]
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(venv)], check=True)
     (site_packages,) = venv.glob("lib/python*/site-packages")
     (site_packages / "quorate.pth").write_text(f"{tmp_path}\n")
     (venv / "quorate.json").write_text(json.dumps(_bootstrap._stamp("run", venv)))
-    assert _bootstrap._ready("run")
+    assert _bootstrap._is_ready("run")
     return venv
 
 
 def test_one_that_holds_more_than_its_lock(venv):
     """So was .venv once: the tests' packages hid what users lacked."""
     stamp = venv / "quorate.json"
-    stamp.write_text(json.dumps(json.loads(stamp.read_text()) | {"dev": _bootstrap._digest("dev")}))
-    assert not _bootstrap._ready("run")
+    stamp.write_text(json.dumps(json.loads(stamp.read_text()) | {"dev": _bootstrap._lock_digest("dev")}))
+    assert not _bootstrap._is_ready("run")
 
 
 def test_one_that_came_with_a_copied_checkout(venv):
     """It would run the code of the first one."""
     (link,) = venv.glob("lib/python*/site-packages/quorate.pth")
     link.write_text(f"{_bootstrap.REQUIREMENTS}\n")
-    assert not _bootstrap._ready("run")
+    assert not _bootstrap._is_ready("run")
 
 
 def test_one_whose_python_is_gone(venv):
     python = venv / "bin" / "python"
     python.unlink()
     python.symlink_to(venv / "nowhere")
-    assert not _bootstrap._ready("run")
+    assert not _bootstrap._is_ready("run")
 
 
 @pytest.mark.parametrize("stamp", ["", "{", "[]"])
 def test_one_that_was_never_finished(venv, stamp):
     (venv / "quorate.json").write_text(stamp)
-    assert not _bootstrap._ready("run")
+    assert not _bootstrap._is_ready("run")
 
 
 def test_every_environment_is_made_in_some_row():
-    made = [name for row in _bootstrap._ROWS for name in row]
+    made = [name for row in _bootstrap._INSTALL_GROUPS for name in row]
     assert sorted(made) == sorted(_bootstrap.ENVIRONMENTS)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.packages.building import SOURCES, check_names, environment, requirement, run
+from tests.packages.building import SOURCES, check_names, create_venv, pip_requirement, run
 
 PROGRAM = """
 from quorate_client import Quorate, Unreachable
@@ -17,9 +17,15 @@ except Unreachable as error:
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
 def test_pip_installs_it_and_it_calls(tmp_path, source):
-    programs, packages = environment(tmp_path / "environment")
+    programs, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
-    run(programs / "pip", "install", "--quiet", requirement("quorate-client", source, tmp_path), cwd=tmp_path)
+    run(
+        programs / "pip",
+        "install",
+        "--quiet",
+        pip_requirement("quorate-client", source, tmp_path),
+        cwd=tmp_path,
+    )
     check_names(packages, before, "quorate_client")
     assert not {"django", "coincurve"} & {path.name for path in packages.iterdir()}
     assert "cannot be reached" in run(programs / "python", "-c", PROGRAM, cwd=tmp_path)

@@ -13,7 +13,7 @@ from product import ROOT
 from tests.config.test_production_settings import GOOD
 from tests.packages.building import plain_environment, run
 from tests.services import provide_redis
-from tests.services.databases import own_database
+from tests.services.databases import temporary_database
 from tests.services.server import free_port
 
 QUORATE = ROOT / "bin" / "quorate"
@@ -25,7 +25,7 @@ SHOW = (
 )
 
 
-def site_file(path, **changes):
+def write_settings_file(path, **changes):
     values = GOOD | changes
     path.write_text("".join(f"{name}='{value}'\n" for name, value in values.items()))
     return path
@@ -34,8 +34,8 @@ def site_file(path, **changes):
 @pytest.mark.story
 @pytest.mark.slow
 def test_the_nearest_settings_count(tmp_path):
-    named = site_file(tmp_path / "named.env", SECRET_KEY="named" * 10)
-    other = site_file(tmp_path / "other.env", SECRET_KEY="other" * 10)
+    named = write_settings_file(tmp_path / "named.env", SECRET_KEY="named" * 10)
+    other = write_settings_file(tmp_path / "other.env", SECRET_KEY="other" * 10)
     known = {"QUORATE_ENV_FILE": str(other)}
     assert run(QUORATE, "manage", *SHOW, **known) == "other\n"
     assert run(QUORATE, "manage", "--env", named, *SHOW, **known) == "named\n"
@@ -69,9 +69,9 @@ def test_a_site_runs_from_any_folder(tmp_path):
     (tmp_path / "config.py").write_text("raise SystemExit('this is not the site')")
     port = free_port()
     with ExitStack() as stack:
-        file = site_file(
+        file = write_settings_file(
             tmp_path / "site.env",
-            DATABASE_URL=stack.enter_context(own_database()),
+            DATABASE_URL=stack.enter_context(temporary_database()),
             REDIS_URL=stack.enter_context(provide_redis()).url,
             ALLOWED_HOSTS="localhost",
         )
@@ -83,7 +83,7 @@ def test_a_site_runs_from_any_folder(tmp_path):
             stack.callback(child.wait)
             stack.callback(child.terminate)
         deadline = time.monotonic() + 90
-        while not ready(port):
+        while not is_ready(port):
             logs = "\n".join(path.read_text() for path in tmp_path.glob("*.log"))
             assert time.monotonic() < deadline, logs
             time.sleep(0.2)
@@ -92,7 +92,7 @@ def test_a_site_runs_from_any_folder(tmp_path):
     assert names == {"config.py", "site.env", "web.log", "worker.log", "beat.log"}
 
 
-def ready(port):
+def is_ready(port):
     """Return whether the coordinator responds and its worker and beat are alive."""
     url = f"http://127.0.0.1:{port}/readyz?jobs=1"
     try:

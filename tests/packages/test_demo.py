@@ -2,16 +2,16 @@
 
 import pytest
 
-from tests.packages.building import SOURCES, check_names, environment, requirement, run
+from tests.packages.building import SOURCES, check_names, create_venv, pip_requirement, run
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
 def test_pip_installs_it_and_the_demo_succeeds(tmp_path, source):
-    programs, packages = environment(tmp_path / "environment")
+    programs, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
-    run(programs / "pip", "install", "--quiet", requirement("quorate", source, tmp_path), cwd=tmp_path)
+    run(programs / "pip", "install", "--quiet", pip_requirement("quorate", source, tmp_path), cwd=tmp_path)
     check_names(packages, before, "quorate")
     (tmp_path / "empty").mkdir()
     state = {"XDG_STATE_HOME": str(tmp_path / "state")}

@@ -8,16 +8,16 @@ import subprocess
 import pytest
 
 import product
-from tests.live.setup.documented_commands import numbered
+from tests.live.setup.documented_commands import numbered_commands
 from tests.packages.building import ROOT, plain_environment, run
 from tests.services import programs
 
 pytestmark = [pytest.mark.campaign, pytest.mark.timeout(1200)]
 
 
-def installed(program, folder):
+def install_as_documented(program, folder):
     """Run the documented installation line, and return the command that it installs."""
-    lines = [line for line in numbered() if "pipx install" in line]
+    lines = [line for line in numbered_commands() if "pipx install" in line]
     (line,) = [each for each in lines if ("signers" in each) == (program == "quorate-signer")]
     programs.pipx()
     run("git", "clone", "--quiet", ROOT, folder / "clone")
@@ -30,11 +30,11 @@ def installed(program, folder):
 
 
 def test_a_site_has_its_command(tmp_path):
-    assert product.VERSION in run(installed("quorate", tmp_path), "--version")
+    assert product.VERSION in run(install_as_documented("quorate", tmp_path), "--version")
 
 
 def test_a_holder_has_the_command_and_can_add_the_nodes_api(tmp_path):
-    signer = installed("quorate-signer", tmp_path)
+    signer = install_as_documented("quorate-signer", tmp_path)
     assert product.VERSION in run(signer, "--version")
     told = subprocess.run(
         [signer, "api"], env=plain_environment(), capture_output=True, text=True, check=False

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from quickstart.processes import ROOT, python
+from quickstart.processes import ROOT, python_command
 from tests.config.test_production_settings import GOOD
 
 NOT_THE_PRODUCT = {"bin", "tests", "benchmarks"}
@@ -48,7 +48,7 @@ def test_every_module_finds_what_it_imports(tmp_path):
         "SERVICE_SIGNER_KEY_FILE": str(tmp_path / "signer.key"),
     }
     done = subprocess.run(
-        python("-c", PROGRAM, *names),
+        python_command("-c", PROGRAM, *names),
         cwd=ROOT,
         env=os.environ | environment,
         capture_output=True,

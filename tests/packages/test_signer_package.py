@@ -17,10 +17,10 @@ from tests.packages.building import (
     SOURCES,
     build,
     check_names,
-    environment,
-    installed,
+    create_venv,
+    install_with_locked_dependencies,
+    pip_requirement,
     plain_environment,
-    requirement,
     run,
 )
 
@@ -56,7 +56,9 @@ class Demo:
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory):
     folder = tmp_path_factory.mktemp("demo")
-    programs, _ = installed("quorate", build("quorate", "wheel", folder / "dist"), folder / "site")
+    programs, _ = install_with_locked_dependencies(
+        "quorate", build("quorate", "wheel", folder / "dist"), folder / "site"
+    )
     (folder / "empty").mkdir()
     log = folder / "log"
     with log.open("w") as output:
@@ -81,7 +83,7 @@ def demo(tmp_path_factory):
     assert list((folder / "empty").iterdir()) == []
 
 
-def take_part(demo, name, node, folder):
+def join_key_generation(demo, name, node, folder):
     """Generate a key between the demo's alice and a holder who has only the signer package."""
     zoe = (node / "quorate-signer", "--state", folder / "zoe")
     organisation = json.loads((demo.state / "setup.json").read_text())["organisation_id"]
@@ -120,18 +122,18 @@ def eventually(attempt):
 
 def test_a_node_without_the_site_takes_part_in_a_key(demo, tmp_path):
     wheel = build("quorate-signer", "wheel", tmp_path / "dist")
-    node, packages = installed("quorate-signer", wheel, tmp_path / "node")
+    node, packages = install_with_locked_dependencies("quorate-signer", wheel, tmp_path / "node")
     assert not (packages / "django").exists()
-    take_part(demo, "zoe", node, tmp_path)
+    join_key_generation(demo, "zoe", node, tmp_path)
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
 def test_pip_installs_a_node_that_takes_part_in_a_key(demo, tmp_path, source):
-    node, packages = environment(tmp_path / "environment")
+    node, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
-    run(node / "pip", "install", "--quiet", requirement("quorate-signer", source, tmp_path), cwd=tmp_path)
+    run(node / "pip", "install", "--quiet", pip_requirement("quorate-signer", source, tmp_path), cwd=tmp_path)
     check_names(packages, before, "quorate_signer")
     assert not (packages / "django").exists()
-    take_part(demo, f"zoe-{source}", node, tmp_path)
+    join_key_generation(demo, f"zoe-{source}", node, tmp_path)

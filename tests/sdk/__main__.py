@@ -1,9 +1,9 @@
 """Scenarios that drive a live coordinator with Cobo's SDK.
 
 Run `python -m tests.sdk create` (or `introduce`, `new_vault`, `share`, `webhooks`) in an SDK's virtual
-environment, with JSON parameters on standard input; `Client` and its subclasses list them. The output is one
-JSON object: {"version", "results": {step: response}, "types": {step: type}, "errors": {step: exception}}.
-Only the host and the response key differ from Cobo's documentation.
+environment, with JSON parameters on standard input; `WebhookClient` and its subclasses list them. The output
+is one JSON object: {"version", "results": {step: response}, "types": {step: type}, "errors": {step:
+exception}}. Only the host and the response key differ from Cobo's documentation.
 """
 
 import json

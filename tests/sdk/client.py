@@ -22,7 +22,7 @@ from cobo_waas2 import (
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 
 
-class Client:
+class SdkScenario:
     """A scenario that records results, types and errors by step. Only the SDK's host and response key are
     changed.
 

@@ -12,13 +12,13 @@ from cobo_waas2 import (
     UpdateMpcVaultByIdRequest,
 )
 
-from tests.sdk.client import Client
+from tests.sdk.client import SdkScenario
 
 UNKNOWN = "00000000-0000-4000-8000-000000000000"
 MEMBERS = ["alice", "bob", "carol"]
 
 
-class Create(Client):
+class Create(SdkScenario):
     """The steps up to a key. `offline` names an unresponsive node, so that its request can be cancelled."""
 
     def __init__(self, parameters: dict[str, Any]) -> None:

@@ -1,9 +1,9 @@
 """SDK scenario: from KeyGen to Recovery with nodes that join along the way, using only Cobo's API."""
 
-from tests.sdk.client import Client
+from tests.sdk.client import SdkScenario
 
 
-class Introduce(Client):
+class Introduce(SdkScenario):
     """alice, bob and carol make the key; frank and gina join it."""
 
     def run(self) -> None:

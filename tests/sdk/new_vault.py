@@ -1,9 +1,9 @@
 """SDK scenario: a new vault from KeyGen to Recovery, with no step outside the SDK."""
 
-from tests.sdk.client import Client
+from tests.sdk.client import SdkScenario
 
 
-class NewVault(Client):
+class NewVault(SdkScenario):
     """Every group after the first has a node that holds no share of the key yet. bob is not needed."""
 
     def run(self) -> None:

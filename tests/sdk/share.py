@@ -10,10 +10,10 @@ from cobo_waas2 import (
     UpdateKeyShareHolderGroupByIdRequest,
 )
 
-from tests.sdk.client import Client
+from tests.sdk.client import SdkScenario
 
 
-class Share(Client):
+class Share(SdkScenario):
     """Begins with the key of `vault_id`, whose MainGroup `main_id` is alice, bob and carol, 2 of 3.
 
     Every node has pinned the vault's anchor.

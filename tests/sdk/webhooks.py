@@ -12,14 +12,14 @@ from cobo_waas2 import (
     WebhookEventType,
 )
 
-from tests.sdk.client import Client
+from tests.sdk.client import SdkScenario
 from tests.sdk.create import UNKNOWN
 
 VAULT = WebhookEventType("mpc_vaults.created")
 REQUEST = WebhookEventType("wallets.mpc.tss_request.created")
 
 
-class Webhooks(Client):
+class Webhooks(SdkScenario):
     """The webhook steps. `receiver` is a URL that responds, and `nobody` a URL where nothing listens."""
 
     def __init__(self, parameters: dict[str, Any]) -> None:

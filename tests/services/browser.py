@@ -33,7 +33,7 @@ SCREENSHOTS = ROOT / "var" / "screenshots"
 # Rules of axe-core that depend on width and colours.
 _BY_LOOKS = ("color-contrast", "scrollable-region-focusable", "target-size")
 # Matches Python values and template syntax that leaked into a page.
-NO_WORDS = re.compile(
+LEAKED_REPR = re.compile(
     r".{0,40}(?:\bobject at 0x|<[A-Z]\w+: |\bNone\b(?! [a-z])|\{\{|\{%|\bUUID\(|\bdatetime\.).{0,40}"
 )
 # Reports CSP violations to the test, for every document that the page loads.
@@ -77,7 +77,7 @@ class Tab:
         self.page.screenshot(
             path=SCREENSHOTS / f"{name}.png", full_page=True, mask=hidden, animations="disabled"
         )
-        wrong = accessibility.faults(self.page) + NO_WORDS.findall(self.page.locator("body").inner_text())
+        wrong = accessibility.faults(self.page) + LEAKED_REPR.findall(self.page.locator("body").inner_text())
         assert wrong == [], (name, wrong)
 
     def keep_all(self, name: str) -> None:
@@ -126,26 +126,26 @@ def tab(browser: Browser, origin: str, *, viewport: ViewportSize = DESKTOP, **op
         made = Tab(context, page, origin)
         page.expose_function("reportViolation", lambda words: made.faults.append(f"CSP: {words}"))
         page.add_init_script(_WATCH)
-        page.on("console", lambda message: _console(made, message.type, message.text))
+        page.on("console", lambda message: _on_console(made, message.type, message.text))
         page.on("pageerror", lambda error: made.faults.append(f"script: {error}"))
-        page.on("response", lambda response: _answer(made, response.url, response.status))
-        page.on("request", lambda request: _asked(made, request.url))
+        page.on("response", lambda response: _on_response(made, response.url, response.status))
+        page.on("request", lambda request: _on_request(made, request.url))
         yield made
     finally:
         context.close()
 
 
-def _console(made: Tab, kind: str, text: str) -> None:
+def _on_console(made: Tab, kind: str, text: str) -> None:
     if kind in ("error", "warning"):
         made.faults.append(f"console: {text}")
 
 
-def _answer(made: Tab, url: str, status: int) -> None:
+def _on_response(made: Tab, url: str, status: int) -> None:
     if status >= 500:
         made.faults.append(f"{status}: {url}")
 
 
-def _asked(made: Tab, url: str) -> None:
+def _on_request(made: Tab, url: str) -> None:
     parts = urlsplit(url)
     if parts.scheme not in ("data", "blob", "about") and f"{parts.scheme}://{parts.netloc}" != made.origin:
         made.faults.append(f"asked elsewhere: {url}")

@@ -11,7 +11,7 @@ from psycopg import sql
 
 
 @contextmanager
-def own_database() -> Iterator[str]:
+def temporary_database() -> Iterator[str]:
     """Create a database, yield its URL, and drop it afterwards."""
     admin, name = os.environ["DATABASE_URL"], f"own_{token_hex(8)}"
     with psycopg.connect(admin, autocommit=True) as connection:

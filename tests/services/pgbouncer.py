@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import psycopg
 
 from tests.services import programs
-from tests.services.postgres import unprivileged
+from tests.services.postgres import unprivileged_user
 from tests.services.server import Server, free_port, private_folder, running
 
 
@@ -67,6 +67,6 @@ class PgBouncer(Server):
 @contextlib.contextmanager
 def provide_pgbouncer(url: str) -> Iterator[PgBouncer]:
     """Yield a pooler for the Postgres at `url`. Raise ServiceError if it cannot start."""
-    user = unprivileged()
+    user = unprivileged_user()
     with running(lambda: PgBouncer(url, user=user)) as server:
         yield server

@@ -108,7 +108,7 @@ def provide_postgres(
     *, durable: bool = False, port: int = 0, clock: Clock | None = None
 ) -> Iterator[Postgres]:
     """Yield a fresh Postgres, or raise ServiceError. `durable` leaves fsync on, as in production."""
-    user = unprivileged()
+    user = unprivileged_user()
 
     def make() -> Postgres:
         where = port or free_port(), private_folder(user)
@@ -118,7 +118,7 @@ def provide_postgres(
         yield server
 
 
-def unprivileged() -> str | None:
+def unprivileged_user() -> str | None:
     """Return a user to run as, or None if the caller is not root. Postgres and PgBouncer refuse root."""
     if os.geteuid() != 0:
         return None

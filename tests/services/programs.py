@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import Path
 
 from bin import _debian
-from bin._bootstrap import CACHE, exclusive
+from bin._bootstrap import CACHE, file_lock
 from tests.services.server import ServiceError
 
 UNPACKED = CACHE / "debian"
@@ -110,18 +110,18 @@ def faketime() -> Path:
 def _provide(program: str, package: str, variable: str) -> Programs:
     if found := _find(program, Path("/")):
         return found
-    if not _debian.available():
+    if not _debian.is_available():
         raise ServiceError(f"no {program} on this machine: install it, or set {variable}")
-    with exclusive("services.lock"):
+    with file_lock("services.lock"):
         unpacked = UNPACKED / package
         if found := _find(program, Path("/")) or _find(program, unpacked):
             return found
         try:
             if os.geteuid() == 0:
-                _debian.say(f"Installing the Debian package {package} ...")
+                _debian.print_progress(f"Installing the Debian package {package} ...")
                 _debian.install([package])
             else:
-                _debian.say(f"Downloading the Debian package {package} into {unpacked} ...")
+                _debian.print_progress(f"Downloading the Debian package {package} into {unpacked} ...")
                 shutil.rmtree(unpacked, ignore_errors=True)
                 _debian.unpack([package], unpacked)
         except _debian.DebianError as error:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from tests.signers.fake_coordinator import Group, Request
-from wire.ceremony_context import protocols_of
+from wire.ceremony_context import allowed_protocols
 from wire.holder_card import HolderCard
 from wire.intent import (
     CURVES,
@@ -16,19 +16,19 @@ from wire.intent import (
     POLICY_CHANGE,
     RECOVERY,
     REFRESH,
+    REQUEST_TYPES,
     RESHARE,
     ROLE_CHANGE,
     SIGN,
-    TYPES,
     ExpectedKey,
     GroupReference,
     Intent,
-    Replacement,
-    Requester,
+    IntentRequester,
+    NodeReplacement,
     RetiredSets,
 )
 from wire.manifest import Manifest
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 from wire.vault_policy import VaultPolicy
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def vault_policy(vault_id: str = VAULT, **changes: Any) -> VaultPolicy:
     """Return a policy under which anybody may request anything and retired shares are erased at once."""
     policy = VaultPolicy(
         vault_id=vault_id,
-        creators=dict.fromkeys(TYPES, ("admin", "robot")),
+        creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")),
         request_lifetime=DAY,
         required_approvals=2,
         erase_grace=0,
@@ -62,7 +62,7 @@ def key_gen(manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Request:
     return Request(intent, manifest, policy)
 
 
-class Builders:
+class RequestBuilder:
     """A builder of requests for the groups of one `World`."""
 
     def __init__(self, world: "World") -> None:
@@ -105,7 +105,8 @@ class Builders:
         holders = tuple(new.get(card.node_id, card) for card in group.manifest.holders)
         manifest = replace(group.manifest, epoch=group.manifest.epoch + 1, holders=holders)
         replaces = tuple(
-            Replacement(self._world.node_id(old), self._world.node_id(new)) for old, new in replaced.items()
+            NodeReplacement(self._world.node_id(old), self._world.node_id(new))
+            for old, new in replaced.items()
         )
         return self._from(
             RECOVERY, source, manifest, **{**self._in_place(group), "replaces": replaces, **changes}
@@ -130,8 +131,8 @@ class Builders:
         )
         return replace(request, new_policy=new)
 
-    def sign(self, batch: Batch, group_id: str = GROUP, **changes: Any) -> Request:
-        fields = {"sign": batch, "protocol": protocols_of(SIGN, batch)[0], **changes}
+    def sign(self, batch: SignBatch, group_id: str = GROUP, **changes: Any) -> Request:
+        fields = {"sign": batch, "protocol": allowed_protocols(SIGN, batch)[0], **changes}
         return self._from(SIGN, group_id, self._group(group_id).manifest, **fields)
 
     # parts
@@ -186,10 +187,10 @@ def _intent(type: str, manifest: Manifest, policy: VaultPolicy, **changes: Any) 
         type=type,
         target=_reference(manifest),
         curves=CURVES,
-        protocol=protocols_of(type)[0],
+        protocol=allowed_protocols(type)[0],
         min_software="0.1.0",
         policy_hash=policy.hash(),
-        requester=Requester("robot", "robot-1", "ab" * 32),
+        requester=IntentRequester("robot", "robot-1", "ab" * 32),
         not_before=not_before,
         expires=not_before + DAY,
         nonce=secrets.token_bytes(32),

@@ -8,17 +8,17 @@ from typing import Any, TypeVar
 import pytest
 
 from tests import fixture_cache
-from tests.services.databases import own_database
-from tests.signers.vault_history import Lineage, standing_vault
+from tests.services.databases import temporary_database
+from tests.signers.vault_history import VaultHistory, build_three_group_vault
 from tests.signers.world import World
 
-T = TypeVar("T", World, Lineage)
+T = TypeVar("T", World, VaultHistory)
 
 
 @pytest.fixture
 def database_url() -> Iterator[str]:
     """Yield the URL of an empty Postgres database."""
-    with own_database() as url:
+    with temporary_database() as url:
         yield url
 
 
@@ -42,27 +42,29 @@ def _copy(original: T, folder: Path) -> Iterator[T]:
 
 
 @pytest.fixture(scope="session")
-def _standing_world(tmp_path_factory: pytest.TempPathFactory) -> World:
+def _world_template(tmp_path_factory: pytest.TempPathFactory) -> World:
     made = World(tmp_path_factory.mktemp("standing") / "world", ("a", "b", "c"))
     made.close()
     return made
 
 
 @pytest.fixture
-def world(_standing_world: World, tmp_path: Path) -> Iterator[World]:
+def world(_world_template: World, tmp_path: Path) -> Iterator[World]:
     """Yield three nodes that have pinned each other and ask their operators about every request."""
-    yield from _copy(_standing_world, tmp_path / "world")
+    yield from _copy(_world_template, tmp_path / "world")
 
 
 @pytest.fixture(scope="session")
-def _keyed(_standing_world: World, tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], World]:
+def _keyed_world_template(
+    _world_template: World, tmp_path_factory: pytest.TempPathFactory
+) -> Callable[[bool], World]:
     """Return a cached factory for the template of `keyed`. Its argument says whether the key can sign
     ECDSA.
     """
 
     @cache
     def make(paired: bool) -> World:
-        made = _standing_world.copied(tmp_path_factory.mktemp("standing") / "keyed")
+        made = _world_template.copied(tmp_path_factory.mktemp("standing") / "keyed")
         made.keygen()
         made.close()
         return made
@@ -71,20 +73,20 @@ def _keyed(_standing_world: World, tmp_path_factory: pytest.TempPathFactory) -> 
 
 
 @pytest.fixture
-def keyed(_keyed: Callable[[bool], World], tmp_path: Path) -> Iterator[World]:
+def keyed(_keyed_world_template: Callable[[bool], World], tmp_path: Path) -> Iterator[World]:
     """Yield three nodes that hold a 2-of-3 key."""
-    yield from _copy(_keyed(fixture_cache.PAIRED), tmp_path / "keyed")
+    yield from _copy(_keyed_world_template(fixture_cache.PAIRED), tmp_path / "keyed")
 
 
 @pytest.fixture(scope="session")
-def _vault(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], Lineage]:
+def _vault_template(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], VaultHistory]:
     """Return a cached factory for the template of `vault`, whose three ceremonies take far longer than a
     copy.
     """
 
     @cache
-    def make(paired: bool) -> Lineage:
-        made = standing_vault(tmp_path_factory.mktemp("standing") / "vault")
+    def make(paired: bool) -> VaultHistory:
+        made = build_three_group_vault(tmp_path_factory.mktemp("standing") / "vault")
         made.close()
         return made
 
@@ -92,6 +94,9 @@ def _vault(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], Lineage
 
 
 @pytest.fixture
-def vault(_vault: Callable[[bool], Lineage], tmp_path: Path) -> Iterator[Lineage]:
-    """Yield a vault with three groups and two more nodes that have its anchor. See `standing_vault`."""
-    yield from _copy(_vault(fixture_cache.PAIRED), tmp_path / "vault")
+def vault(_vault_template: Callable[[bool], VaultHistory], tmp_path: Path) -> Iterator[VaultHistory]:
+    """Yield a vault with three groups and two more nodes that have its anchor.
+
+    See `build_three_group_vault`.
+    """
+    yield from _copy(_vault_template(fixture_cache.PAIRED), tmp_path / "vault")

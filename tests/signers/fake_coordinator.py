@@ -16,21 +16,21 @@ from mpc.dealing import certificate_of
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED, Prepared, parse_prepared
 from mpc.session import SessionContext
 from mpc.signing import SCHEMES, Signature, SigningContext
-from signers.coordinator.responses import Answer, Documents, PolicyNews
+from signers.coordinator.responses import NodeSyncResponse, PolicySyncResponse, RequestDocuments
 from wire.abort import Abort
-from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
+from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.ceremony_context import choose_dealers, dealing_source, session_context, signing_context
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.intent import POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
 from wire.passkey_approval import PasskeyApproval
-from wire.policy_statement import PolicyStatement
-from wire.required_approvals import voters, votes
-from wire.share_set_statement import SetStatement
+from wire.policy_statement import SignedPolicyStatement
+from wire.required_approvals import all_voters, required_votes
+from wire.share_set_statement import SignedSetStatement
 from wire.vault_policy import VaultPolicy
-from wire.vote_checks import complete, holder_cards
+from wire.vote_checks import complete_voters, holder_cards
 
 ROUNDS = 4
 OPEN, SUCCEEDED, FAILED = "open", "succeeded", "failed"
@@ -122,7 +122,7 @@ class Request:
     policy: VaultPolicy
     source_manifest: Manifest | None = None
     new_policy: VaultPolicy | None = None
-    decisions: dict[str, Approval] = field(default_factory=dict)
+    decisions: dict[str, NodeApproval] = field(default_factory=dict)
     passkeys: dict[str, PasskeyApproval] = field(default_factory=dict)
     refusals: dict[str, tuple[str, str]] = field(default_factory=dict)
     state: str = OPEN
@@ -139,7 +139,7 @@ class Request:
 
     @property
     def voters(self) -> tuple[str, ...]:
-        return voters(votes(self.intent, self.manifest, self.policy))
+        return all_voters(required_votes(self.intent, self.manifest, self.policy))
 
     @property
     def approved(self) -> list[str]:
@@ -147,11 +147,13 @@ class Request:
             {each.node_id for each in kind.values() if each.decision == APPROVE}
             for kind in (self.decisions, self.passkeys)
         )
-        return sorted(complete(holder_cards(self.manifest, self.source_manifest), by_node, by_passkey))
+        return sorted(complete_voters(holder_cards(self.manifest, self.source_manifest), by_node, by_passkey))
 
     @property
     def won(self) -> bool:
-        return all(vote.won(self.approved) for vote in votes(self.intent, self.manifest, self.policy))
+        return all(
+            vote.is_won(self.approved) for vote in required_votes(self.intent, self.manifest, self.policy)
+        )
 
     def signing_key(self, node_id: str) -> bytes:
         rosters = (self.manifest, self.source_manifest or self.manifest)
@@ -195,10 +197,10 @@ class Mailbox:
         # All final certificates, oldest first, and the governance changes that later documents contain.
         self.certificates: list[bytes] = []
         self.decrees: list[dict[str, Any]] = []
-        self.statements: list[SetStatement] = []
+        self.statements: list[SignedSetStatement] = []
         self.evidence: list[dict[str, str]] = []
-        self.introductions: list[Introduction] = []
-        self.policy_statements: dict[str, PolicyStatement] = {}
+        self.introductions: list[SignedIntroduction] = []
+        self.policy_statements: dict[str, SignedPolicyStatement] = {}
         self.epochs: dict[str, dict[str, int]] = {}
         self.tamper: Tamper | None = None
         self.tamper_policies: Tamper | None = None
@@ -229,9 +231,11 @@ class Mailbox:
         request.ceremonies.append(Ceremony(context, dealers))
         return request.ceremony
 
-    def sync(self, node_id: str, body: dict[str, Any]) -> Answer:
+    def sync(self, node_id: str, body: dict[str, Any]) -> NodeSyncResponse:
         """Handle one sync request, and return the response as a node parses it."""
-        return Answer.from_json(parse_json(canonical_bytes(self.raw(node_id, body)), max_bytes=16 << 20))
+        return NodeSyncResponse.from_json(
+            parse_json(canonical_bytes(self.raw(node_id, body)), max_bytes=16 << 20)
+        )
 
     def raw(self, node_id: str, body: dict[str, Any]) -> dict[str, Any]:
         """Handle one sync request, and return the response as JSON. The request is serialized and parsed
@@ -250,7 +254,7 @@ class Mailbox:
     def _store(self, node_id: str, body: dict[str, Any]) -> list[dict[str, str]]:
         errors: list[dict[str, str]] = []
         for item in body["decisions"]:
-            self._decide(Approval.from_json(item))
+            self._decide(NodeApproval.from_json(item))
         for item in body["refusals"]:
             self._refuse(node_id, item)
         for position, item in enumerate(body["messages"]):
@@ -258,12 +262,12 @@ class Mailbox:
             if fault:
                 errors.append({"item": f"messages[{position}]", "code": fault, "message": ""})
         for item in body["statements"]:
-            self._state(SetStatement.from_json(item))
+            self._state(SignedSetStatement.from_json(item))
         self.evidence += body["evidence"]
         self.epochs[node_id] = body["epochs"]
         return errors
 
-    def _decide(self, decision: Approval) -> None:
+    def _decide(self, decision: NodeApproval) -> None:
         request = next(each for each in self.requests if each.digest == decision.digest.hex())
         assert decision.verify(request.signing_key(decision.node_id))
         if request.decisions.setdefault(decision.node_id, decision).decision == APPROVE:
@@ -354,7 +358,7 @@ class Mailbox:
             decree["certificate"] = b64encode(certificate.encode()).decode() if certificate else ""
             self.decrees.append(decree)
 
-    def _state(self, statement: SetStatement) -> None:
+    def _state(self, statement: SignedSetStatement) -> None:
         ceremony = self._ceremony(statement.session_id.hex())
         key = next(
             each.verify_key for each in ceremony.context.participants if each.node_id == statement.node_id
@@ -381,16 +385,18 @@ class Mailbox:
             **({"signed_request": request.signed_request} if request.signed_request else {}),
         }
 
-    def shown(self, request: Request) -> Documents:
+    def shown(self, request: Request) -> RequestDocuments:
         """Return the request's documents as a node parses them."""
-        return Documents.from_json(self.documents(request), "documents")
+        return RequestDocuments.from_json(self.documents(request), "documents")
 
-    def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
+    def introduce(
+        self, words: Sequence[SignedIntroduction], digests: Sequence[str]
+    ) -> tuple[SignedIntroduction, ...]:
         """Store a node's introductions, and return all introductions for these requests."""
         self.introductions += [each for each in words if each not in self.introductions]
         return tuple(each for each in self.introductions if each.digest.hex() in digests)
 
-    def policies(self, statement: PolicyStatement) -> PolicyNews:
+    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         """Store a node's policy statement and return the policy update. `World.announce` triggers this
         request.
         """
@@ -410,7 +416,7 @@ class Mailbox:
         }
         if self.tamper_policies is not None:
             self.tamper_policies(statement.node_id, news)
-        return PolicyNews.from_json(news)
+        return PolicySyncResponse.from_json(news)
 
     def _answer(self, node_id: str, body: dict[str, Any], errors: list[dict[str, str]]) -> dict[str, Any]:
         answer: dict[str, Any] = {
@@ -506,15 +512,17 @@ class MailboxTransport:
         self._mailbox = mailbox
         self._node_id = node_id
 
-    def sync(self, body: dict[str, Any], wait_ms: int) -> Answer:
+    def sync(self, body: dict[str, Any], wait_ms: int) -> NodeSyncResponse:
         assert 0 <= wait_ms <= 25_000
         return self._mailbox.sync(self._node_id, body)
 
     def raw(self, body: dict[str, Any]) -> dict[str, Any]:
         return self._mailbox.raw(self._node_id, body)
 
-    def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
+    def introduce(
+        self, words: Sequence[SignedIntroduction], digests: Sequence[str]
+    ) -> tuple[SignedIntroduction, ...]:
         return self._mailbox.introduce(words, digests)
 
-    def policies(self, statement: PolicyStatement) -> PolicyNews:
+    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         return self._mailbox.policies(statement)

@@ -17,7 +17,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from signers.store import share_set_rules
-from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldSet, Roster
+from signers.store.share_set_rules import (
+    ABANDONED,
+    ACTIVATED,
+    ERASED,
+    FINAL,
+    PREPARED,
+    CeremonyRoster,
+    HeldShareSet,
+)
 from wire.intent import RetiredSets
 
 GROUP, OLD = "group", "old"
@@ -26,7 +34,7 @@ SILENT, HELLO, DEALT, SIGNED_PREPARED, SIGNED_ACTIVATED = range(5)
 
 
 @dataclass(frozen=True)
-class Part:
+class AttemptState:
     """A node's state in one attempt. `held` is the state of the new set or "", and `number` orders the node's
     sets.
     """
@@ -42,13 +50,13 @@ class NodeState:
     """The state of an honest node. `old` is the state of its share of the old set, or "" if it has none."""
 
     old: str
-    parts: tuple[Part, ...]
+    parts: tuple[AttemptState, ...]
 
-    def sets(self) -> list[HeldSet]:
-        sets = [HeldSet(GROUP, 1, "", 1, OLD, b"", self.old, 0)] if self.old else []
+    def sets(self) -> list[HeldShareSet]:
+        sets = [HeldShareSet(GROUP, 1, "", 1, OLD, b"", self.old, 0)] if self.old else []
         for at, part in enumerate(self.parts):
             if part.held:
-                sets.append(HeldSet(GROUP, 2, "", at + 1, str(at), b"old", part.held, part.number))
+                sets.append(HeldShareSet(GROUP, 2, "", at + 1, str(at), b"old", part.held, part.number))
         return sets
 
     def with_part(self, at: int, **changes: object) -> "NodeState":
@@ -56,7 +64,7 @@ class NodeState:
         parts[at] = replace(parts[at], **changes)  # type: ignore[arg-type]
         return replace(self, parts=tuple(parts))
 
-    def marked(self, sets: tuple[HeldSet, ...], state: str) -> "NodeState":
+    def marked(self, sets: tuple[HeldShareSet, ...], state: str) -> "NodeState":
         node = self
         for each in sets:
             if each.session_id == OLD:
@@ -85,7 +93,7 @@ class Model:
     seen: dict[World, World | None] = field(default_factory=dict)
 
     def start(self) -> World:
-        empty = tuple(Part() for _ in self.rosters)
+        empty = tuple(AttemptState() for _ in self.rosters)
         return tuple(NodeState(FINAL if name in self.holders else "", empty) for name in self.honest)
 
     def search(self) -> list[World] | None:
@@ -162,7 +170,7 @@ class Model:
                 for name, other in zip(self.honest, world, strict=True)
                 if name in roster and other.parts[attempt].held == ABANDONED
             }
-            if share_set_rules.is_void(Roster(roster, roster), self.rosters[joining], abandoned):
+            if share_set_rules.is_void(CeremonyRoster(roster, roster), self.rosters[joining], abandoned):
                 void.add(each.session_id)
         return void
 

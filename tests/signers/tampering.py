@@ -18,14 +18,14 @@ BOUND = ROUND_PREPARED
 LAST = ROUNDS - 1
 
 
-def running(world: World) -> Request:
+def approved_keygen(world: World) -> Request:
     """Return a KeyGen request that everybody has approved, with its ceremony waiting in the mailbox."""
     request = world.open_request()
     world.approve(request)
     return request
 
 
-def run_out(world: World, request: Request, limit: int = 12) -> None:
+def sync_until_ceremony_ends(world: World, request: Request, limit: int = 12) -> None:
     """Sync all nodes until the mailbox has ended the ceremony."""
     for _ in range(limit):
         world.sync()
@@ -34,7 +34,9 @@ def run_out(world: World, request: Request, limit: int = 12) -> None:
     raise AssertionError("the ceremony neither ended nor failed")
 
 
-def on_round(world: World, name: str, round: int, change: Callable[[list[str]], list[str]]) -> list[int]:
+def tamper_with_round(
+    world: World, name: str, round: int, change: Callable[[list[str]], list[str]]
+) -> list[int]:
     """Change one round's envelopes on their way to one node. The returned list gets an entry for each
     change.
     """
@@ -52,16 +54,16 @@ def on_round(world: World, name: str, round: int, change: Callable[[list[str]], 
     return happened
 
 
-def until_round(world: World, name: str, round: int) -> None:
+def sync_until_round(world: World, name: str, round: int) -> None:
     """Sync all nodes until node `name` waits for the messages of `round`."""
     for _ in range(12):
-        if [record.round for record in world.store(name).sessions.listed()] == [round]:
+        if [record.round for record in world.store(name).sessions.not_closed()] == [round]:
             return
         world.sync()
     raise AssertionError(f"{name} never waited for round {round}")
 
 
-def aborted(world: World, name: str = "a") -> str:
+def abort_code(world: World, name: str = "a") -> str:
     """Return the code with which node `name` ended its only session, and assert that no secret is left."""
     rows = world.store(name).database.rows("SELECT code, sealed FROM sessions")
     assert len(rows) == 1
@@ -70,15 +72,15 @@ def aborted(world: World, name: str = "a") -> str:
     return str(rows[0][0])
 
 
-def ends_with(world: World, request: Request, round: int, code: str) -> None:
+def assert_fault_handled(world: World, request: Request, round: int, code: str) -> None:
     """Assert that an early fault aborts the session, and that a late fault is logged and the key is still
     made.
     """
     if round < BOUND:
-        run_out(world, request)
+        sync_until_ceremony_ends(world, request)
         assert request.ceremony.reason == code
         assert request.ceremony.said().blamed == 0
-        assert aborted(world) == code
+        assert abort_code(world) == code
     else:
         world.finish(request)
         assert request.state == SUCCEEDED
@@ -86,12 +88,12 @@ def ends_with(world: World, request: Request, round: int, code: str) -> None:
         assert len(world.nodes["a"].keys()) == 1
 
 
-def changed(envelope: str, **fields: Any) -> str:
+def altered_envelope(envelope: str, **fields: Any) -> str:
     """Return the envelope with changed fields and its old signature."""
     return b64encode(replace(Envelope.parse(b64decode(envelope)), **fields).encode()).decode()
 
 
-def resigned(world: World, name: str, envelope: str, **fields: Any) -> str:
+def resigned_envelope(world: World, name: str, envelope: str, **fields: Any) -> str:
     """Return the envelope with changed fields and a new signature by node `name`."""
     old = Envelope.parse(b64decode(envelope))
     values = {

@@ -12,8 +12,8 @@ from mpc.certificate import Certificate
 from signers.store.sessions import FINISHED, WAITING
 from signers.store.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
-from tests.signers.tampering import Answers, until_round
-from tests.signers.test_share_sets import refreshing, session_states, states, withhold
+from tests.signers.tampering import Answers, sync_until_round
+from tests.signers.test_share_sets import approved_refresh, session_states, states, withhold
 from tests.signers.world import GROUP, World
 
 pytestmark = pytest.mark.slow
@@ -25,11 +25,11 @@ def world(keyed: World) -> World:
     return keyed
 
 
-def missed_the_end(world: World, round: int) -> Any:
+def run_with_missed_ending(world: World, round: int) -> Any:
     """Node a sees nothing from `round` on; b and c finish if they can."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, round, "a")
-    until_round(world, "a", round)
+    sync_until_round(world, "a", round)
     for _ in range(3):
         world.sync()
     assert request.state == SUCCEEDED
@@ -37,7 +37,7 @@ def missed_the_end(world: World, round: int) -> Any:
 
 
 def test_the_messages_of_the_last_round_come_late(world: World) -> None:
-    missed_the_end(world, 3)
+    run_with_missed_ending(world, 3)
     assert states(world, "a") == [ACTIVATED]
     # Nothing is retired before the certificate is here.
     assert states(world, "a", epoch=1) == [FINAL]
@@ -47,7 +47,7 @@ def test_the_messages_of_the_last_round_come_late(world: World) -> None:
 
 
 def test_the_certificate_comes_instead_of_the_messages(world: World) -> None:
-    request = missed_the_end(world, 3)
+    request = run_with_missed_ending(world, 3)
     request.ceremony.slots.clear()
     world.mailbox.tamper = None
     world.sync("a")
@@ -59,7 +59,7 @@ def test_the_certificate_comes_instead_of_the_messages(world: World) -> None:
 
 def test_the_certificate_comes_unasked(world: World) -> None:
     """The coordinator has forgotten the ceremony, and shows the newest set of the group (R30)."""
-    request = missed_the_end(world, 3)
+    request = run_with_missed_ending(world, 3)
 
     def only_certificates(node_id: str, answer: Answers) -> None:
         answer["messages"], answer["ended"] = [], []
@@ -76,7 +76,7 @@ def test_the_certificate_comes_unasked(world: World) -> None:
 def test_r26_a_late_certificate_ends_what_it_makes_impossible_and_nothing_else(world: World) -> None:
     """Node a is in another attempt for the same set, in one for a later set, and in one for another group."""
     known = world.mailbox.groups[GROUP].certificate.encode()
-    request = missed_the_end(world, 3)
+    request = run_with_missed_ending(world, 3)
     shown, store = [known, request.ceremony.certificate], world.store("a")
     held = store.shares.of_session(request.ceremony.session_id)
     first = store.sessions.get(request.ceremony.session_id)
@@ -91,23 +91,23 @@ def test_r26_a_late_certificate_ends_what_it_makes_impossible_and_nothing_else(w
         )
     store.shares.add(replace(held, session_id=again, attempt=2))
     # It went on to the other attempt and activated that: the first one must not become final too.
-    assert not world.nodes["a"].runner.known_certificates(shown)
+    assert not world.nodes["a"].runner.handle_certificates(shown)
     assert states(world, "a") == [ACTIVATED, ACTIVATED]
     # As a backup has them that is older than its signatures.
     store.database.execute("UPDATE share_sets SET state = ? WHERE state = ?", (PREPARED, ACTIVATED))
-    assert world.nodes["a"].runner.known_certificates(shown)
+    assert world.nodes["a"].runner.handle_certificates(shown)
     assert states(world, "a") == [FINAL, ABANDONED]
     assert [each.session_id.hex() for each in store.statements.abandoned_in(GROUP)] == [again]
-    now = {each.session_id: each.state for each in store.sessions.listed()}
+    now = {each.session_id: each.state for each in store.sessions.not_closed()}
     assert (again in now, now[later], now[elsewhere]) == (False, WAITING, WAITING)
 
 
 def test_a_failed_ceremony_goes_on_when_its_last_messages_come(world: World) -> None:
     """Nobody's activated was delivered in time; the coordinator gave up, and hears them later."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, 2, *world.names)
     for name in world.names:
-        until_round(world, name, 2)
+        sync_until_round(world, name, 2)
     world.sync()
     request.ceremony.state = FAILED
     assert request.ceremony.adoptable
@@ -121,7 +121,7 @@ def test_a_failed_ceremony_goes_on_when_its_last_messages_come(world: World) -> 
 @pytest.mark.many
 @pytest.mark.parametrize("change", ["epoch", "attempt", "manifest_hash"])
 def test_a_certificate_of_another_set_is_not_adopted(world: World, change: str) -> None:
-    request = missed_the_end(world, 3)
+    request = run_with_missed_ending(world, 3)
     certificate = Certificate.parse(request.ceremony.certificate)
     context = certificate.statement.context
     value: Any = bytes(32) if change == "manifest_hash" else getattr(context, change) + 1
@@ -155,7 +155,7 @@ def test_a_pure_dealer_learns_how_it_ended(make_world: Any) -> None:
     request = world.ask.share_to("signing-1", ["x", "y"])
     world.approve(request)
     withhold(world, 3, "a")
-    until_round(world, "a", 3)
+    sync_until_round(world, "a", 3)
     for _ in range(4):
         world.sync()
     assert request.state == SUCCEEDED
@@ -176,7 +176,7 @@ def test_a_pure_dealer_learns_how_it_ended(make_world: Any) -> None:
 
 def test_r25_a_certificate_that_one_member_has_not_signed_is_not_adopted(world: World) -> None:
     """Whoever has all `prepared` signatures could write the rest, and have the old shares erased."""
-    request = missed_the_end(world, 3)
+    request = run_with_missed_ending(world, 3)
     certificate = Certificate.parse(request.ceremony.certificate)
     activated = (*certificate.activated[:2], certificate.activated[1])
     forged = replace(certificate, activated=activated).encode()
@@ -195,7 +195,7 @@ def test_a_pure_dealer_believes_no_certificate_of_another_ceremony(make_world: A
     keygen = world.keygen("ab").ceremony.certificate
     request = world.ask.share_to("signing-1", ["x", "y"])
     world.approve(request)
-    until_round(world, "a", 1)
+    sync_until_round(world, "a", 1)
     request.ceremony.slots.clear()
     request.ceremony.state, request.ceremony.certificate = SUCCEEDED, keygen
     world.sync("a")
@@ -209,7 +209,7 @@ def test_a_pure_dealer_is_bound_by_its_signatures(make_world: Any) -> None:
     request = world.ask.share_to("signing-1", ["x", "y"])
     world.approve(request)
     withhold(world, 2, "a")
-    until_round(world, "a", 2)
+    sync_until_round(world, "a", 2)
     for _ in range(3):
         world.sync()
     assert [each.state for each in world.store("x").shares.of_group("signing-1")] == [ACTIVATED]
@@ -226,7 +226,7 @@ def test_a_pure_dealer_abandons_before_another_attempt(make_world: Any) -> None:
     request = world.ask.share_to("signing-1", ["x", "y"])
     world.approve(request)
     withhold(world, 2, "a")
-    until_round(world, "a", 2)
+    sync_until_round(world, "a", 2)
     for _ in range(3):
         world.sync()
     assert [each.state for each in world.store("y").shares.of_group("signing-1")] == [ACTIVATED]
@@ -242,7 +242,7 @@ def test_a_pure_dealer_abandons_before_another_attempt(make_world: Any) -> None:
 
 
 def test_the_node_says_which_sets_it_holds(world: World) -> None:
-    missed_the_end(world, 3)
+    run_with_missed_ending(world, 3)
     assert world.mailbox.epochs == {
         world.node_id("a"): {GROUP: 1},
         world.node_id("b"): {GROUP: 2},

@@ -9,24 +9,24 @@ from typing import Any
 
 import pytest
 
-from signers.checks.certificate_chain import Proofs, check_newest, check_source
+from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError
 from signers.store.held_keys import expected_keys
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.intent import ExpectedKey
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 pytestmark = pytest.mark.slow
 
 
-def forget(vault: Lineage, name: str, *tables: str) -> None:
+def clear_tables(vault: VaultHistory, name: str, *tables: str) -> None:
     for table in tables:
         vault.members[name].store.database.execute(f"DELETE FROM {table}")  # noqa: S608
 
 
-def test_r6_whoever_made_the_key_has_its_anchor(vault: Lineage) -> None:
+def test_r6_whoever_made_the_key_has_its_anchor(vault: VaultHistory) -> None:
     anchor = vault.anchor("a")
     statement = vault.sets[MAIN].certificate.statement
     assert anchor == vault.anchor("b") == vault.anchor("c")
@@ -39,12 +39,12 @@ def test_r6_whoever_made_the_key_has_its_anchor(vault: Lineage) -> None:
 @pytest.mark.parametrize(
     "type", ["share_to", "refresh", "recover", "reshare", "change_role", "change_policy"]
 )
-def test_r6_a_node_that_does_not_know_the_key_does_not_join_it(vault: Lineage, type: str) -> None:
-    forget(vault, "a", "anchors", "certificates")
+def test_r6_a_node_that_does_not_know_the_key_does_not_join_it(vault: VaultHistory, type: str) -> None:
+    clear_tables(vault, "a", "anchors", "certificates")
     assert refusal(lambda: vault.judge("a", proposals(vault)[type])) == "no_anchor"
 
 
-def proposals(vault: Lineage) -> dict[str, Proposal]:
+def proposals(vault: VaultHistory) -> dict[str, Proposal]:
     return {
         "share_to": vault.share_to("signing-2", "ax", 2),
         "refresh": vault.refresh(),
@@ -55,19 +55,19 @@ def proposals(vault: Lineage) -> dict[str, Proposal]:
     }
 
 
-def test_r6_the_refusal_tells_what_to_do(vault: Lineage) -> None:
-    forget(vault, "x", "anchors")
+def test_r6_the_refusal_tells_what_to_do(vault: VaultHistory) -> None:
+    clear_tables(vault, "x", "anchors")
     with pytest.raises(NodeError, match=r"anchor join vault-1.*twelve words"):
         vault.judge("x", vault.recover({"c": "x"}))
 
 
-def test_r6_a_pinned_anchor_lets_a_node_join(vault: Lineage) -> None:
+def test_r6_a_pinned_anchor_lets_a_node_join(vault: VaultHistory) -> None:
     checked = vault.judge("x", vault.recover({"c": "x"}))
     assert checked.source is not None
     assert checked.source.hash() == vault.sets[SPARE].certificate.hash()
 
 
-def test_r6_an_anchor_is_never_pinned_over_another(vault: Lineage) -> None:
+def test_r6_an_anchor_is_never_pinned_over_another(vault: VaultHistory) -> None:
     with pytest.raises(NodeError) as caught:
         vault.give_anchor("a", "x")
     assert caught.value.code == "anchor_known"
@@ -78,17 +78,17 @@ def test_r6_an_anchor_is_never_pinned_over_another(vault: Lineage) -> None:
 @pytest.mark.parametrize(
     "column", ["anchor = REPLACE(anchor, 'main-1', 'main-2')", "pinned_by = 'me'", "checked_how = 'x'"]
 )
-def test_r6_an_anchor_written_by_somebody_else_is_no_anchor(vault: Lineage, column: str) -> None:
+def test_r6_an_anchor_written_by_somebody_else_is_no_anchor(vault: VaultHistory, column: str) -> None:
     vault.members["x"].store.database.execute(f"UPDATE anchors SET {column}")  # noqa: S608
     assert refusal(lambda: vault.judge("x", vault.recover({"c": "x"}))) == "anchor_tampered"
 
 
-def test_r6_a_certificate_written_by_somebody_else_is_not_trusted(vault: Lineage) -> None:
+def test_r6_a_certificate_written_by_somebody_else_is_not_trusted(vault: VaultHistory) -> None:
     vault.members["a"].store.database.execute("UPDATE certificates SET group_id = 'main-2'")
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "anchor_tampered"
 
 
-def test_r6_the_words_follow_every_field(vault: Lineage) -> None:
+def test_r6_the_words_follow_every_field(vault: VaultHistory) -> None:
     anchor = vault.anchor("a")
     others = [
         replace(anchor, organisation_id="org-2"),
@@ -98,22 +98,22 @@ def test_r6_the_words_follow_every_field(vault: Lineage) -> None:
         replace(anchor, policy_hash=bytes(32)),
         replace(anchor, main_group_id="main-2"),
     ]
-    assert len({each.words() for each in (anchor, *others)}) == 7
-    assert Anchor.parse(anchor.encode()) == anchor
-    assert len(anchor.words().split()) == 12
+    assert len({each.fingerprint() for each in (anchor, *others)}) == 7
+    assert TrustAnchor.parse(anchor.encode()) == anchor
+    assert len(anchor.fingerprint().split()) == 12
 
 
 @pytest.mark.parametrize("change", [lambda text: text + b" ", lambda text: text.replace(b'"v":1', b'"v":2')])
-def test_r8_an_anchor_has_one_text(vault: Lineage, change: Callable[[bytes], bytes]) -> None:
+def test_r8_an_anchor_has_one_text(vault: VaultHistory, change: Callable[[bytes], bytes]) -> None:
     with pytest.raises((CanonicalError, WireError)):
-        Anchor.parse(change(vault.anchor("a").encode()))
+        TrustAnchor.parse(change(vault.anchor("a").encode()))
 
 
 # keys
 
 
 @pytest.mark.parametrize("field", ["root_key", "chain_code"])
-def test_r3_a_request_for_other_keys_than_the_anchors(vault: Lineage, field: str) -> None:
+def test_r3_a_request_for_other_keys_than_the_anchors(vault: VaultHistory, field: str) -> None:
     proposal = vault.refresh()
     first = proposal.intent.expected[0]
     zeros: dict[str, Any] = {field: bytes(len(getattr(first, field)))}
@@ -122,7 +122,7 @@ def test_r3_a_request_for_other_keys_than_the_anchors(vault: Lineage, field: str
     assert refusal(lambda: vault.judge("a", foreign)) == "key_mismatch"
 
 
-def test_r6_an_anchor_of_another_organisation(vault: Lineage) -> None:
+def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     manifest = replace(proposal.manifest, organisation_id="org-2")
     source = replace(vault.sets[MAIN].manifest, organisation_id="org-2")
@@ -136,7 +136,7 @@ def test_r6_an_anchor_of_another_organisation(vault: Lineage) -> None:
 # chain
 
 
-def test_r6_without_the_certificates_nothing_is_proved(vault: Lineage) -> None:
+def test_r6_without_the_certificates_nothing_is_proved(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     assert refusal(lambda: vault.judge("x", recovery, certificates=())) == "source_not_certified"
     keygen = vault.certificates[0].encode()
@@ -145,7 +145,7 @@ def test_r6_without_the_certificates_nothing_is_proved(vault: Lineage) -> None:
     assert refusal(lambda: vault.judge("x", recovery, certificates=(source,))) == "source_not_certified"
 
 
-def test_r6_what_was_proved_once_need_not_be_shown_again(vault: Lineage) -> None:
+def test_r6_what_was_proved_once_need_not_be_shown_again(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     vault.judge("x", recovery)
     assert vault.judge("x", recovery, certificates=()).voter
@@ -156,7 +156,7 @@ def test_r6_what_was_proved_once_need_not_be_shown_again(vault: Lineage) -> None
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=(later.encode(),)).voter
 
 
-def test_r6_the_set_that_the_target_holds_is_proved_too(vault: Lineage) -> None:
+def test_r6_the_set_that_the_target_holds_is_proved_too(vault: VaultHistory) -> None:
     vault.run(vault.refresh(), "ab", unseen="b")
     recovery = vault.recover({"c": "x"})
     without = tuple(each.encode() for each in vault.certificates[:-1])
@@ -166,12 +166,12 @@ def test_r6_the_set_that_the_target_holds_is_proved_too(vault: Lineage) -> None:
 
 
 @pytest.mark.parametrize("garbage", [b"", b"\x01", bytes(100)])
-def test_r6_certificates_that_do_not_parse_are_passed_over(vault: Lineage, garbage: bytes) -> None:
+def test_r6_certificates_that_do_not_parse_are_passed_over(vault: VaultHistory, garbage: bytes) -> None:
     shown = (garbage, *(each.encode() for each in vault.certificates))
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=shown).voter
 
 
-def test_r6_a_forged_certificate_proves_nothing(vault: Lineage) -> None:
+def test_r6_a_forged_certificate_proves_nothing(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     source = vault.sets[SPARE].certificate
     for forged in (
@@ -184,8 +184,8 @@ def test_r6_a_forged_certificate_proves_nothing(vault: Lineage) -> None:
         assert refusal(judge) == "source_not_certified"
 
 
-def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: Lineage, tmp_path: Any) -> None:
-    other = Lineage(tmp_path / "other", "abcfgh")
+def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: VaultHistory, tmp_path: Any) -> None:
+    other = VaultHistory(tmp_path / "other", "abcfgh")
     try:
         other.run(other.key_gen("abc"))
         other.give_anchor("a", *"fgh")
@@ -203,14 +203,14 @@ def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: Lineage, tmp_
         assert refusal(lambda: vault.judge("x", mixed, certificates=shown)) == "source_not_certified"
         # An anchor whose keys are not its certificate's leads nowhere.
         lie = replace(anchor, root_keys=expected_keys(foreign.certificate.statement))
-        proofs = Proofs(x.store.anchors, x.data_key, lie, vault.certificates)
-        assert refusal(lambda: proofs.certified(anchor.certificate_hash, "no_proof")) == "no_proof"
+        proofs = CertificateVerifier(x.store.anchors, x.data_key, lie, vault.certificates)
+        assert refusal(lambda: proofs.verify(anchor.certificate_hash, "no_proof")) == "no_proof"
     finally:
         other.close()
 
 
 @pytest.mark.parametrize("field", ["role", "threshold", "epoch"])
-def test_the_source_is_what_its_certificate_says(vault: Lineage, field: str) -> None:
+def test_the_source_is_what_its_certificate_says(vault: VaultHistory, field: str) -> None:
     values: dict[str, Any] = {"role": "recovery", "threshold": 3, "epoch": 2}
     proposal = vault.refresh()
     source = replace(vault.sets[MAIN].manifest, **{field: values[field]})
@@ -220,7 +220,7 @@ def test_the_source_is_what_its_certificate_says(vault: Lineage, field: str) -> 
     assert refusal(lambda: vault.judge("a", lie)) == "source_mismatch"
 
 
-def test_the_source_roster_is_the_certified_one(vault: Lineage) -> None:
+def test_the_source_roster_is_the_certified_one(vault: VaultHistory) -> None:
     """A coordinator that shows its own node as a source holder could vote and deal for it."""
     proposal = vault.share_to("signing-2", "xy", 2)
     holders = (*vault.sets[MAIN].manifest.holders[:2], vault.members["d"].card)
@@ -231,7 +231,7 @@ def test_the_source_roster_is_the_certified_one(vault: Lineage) -> None:
     assert refusal(lambda: vault.judge("x", lie)) == "source_mismatch"
 
 
-def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: Lineage) -> None:
+def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: VaultHistory) -> None:
     """Holders who lie together can certify a roster that names others."""
     held = vault.sets[SIGNING]
     others = replace(held.manifest, holders=(held.manifest.holders[0], vault.members["x"].card))
@@ -239,9 +239,9 @@ def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: Linea
     assert refusal(lambda: check_source(held.reference(), others, held.certificate)) == "source_mismatch"
 
 
-def test_r5_who_gets_no_share_needs_no_pin(vault: Lineage) -> None:
+def test_r5_who_gets_no_share_needs_no_pin(vault: VaultHistory) -> None:
     """The certified set fixes who signs and decides."""
-    forget(vault, "a", "pins")
+    clear_tables(vault, "a", "pins")
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "unpinned_node"
     assert vault.judge("a", vault.sign()).voter
 
@@ -249,7 +249,7 @@ def test_r5_who_gets_no_share_needs_no_pin(vault: Lineage) -> None:
 # superseded sets
 
 
-def test_47_a_source_that_a_later_set_took_the_place_of(vault: Lineage) -> None:
+def test_47_a_source_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
     old = vault.share_to("signing-2", "xy", 2)
     vault.run(vault.refresh(), "ab")
     assert refusal(lambda: vault.judge("a", old)) == "source_superseded"
@@ -260,13 +260,13 @@ def test_47_a_source_that_a_later_set_took_the_place_of(vault: Lineage) -> None:
     assert refusal(lambda: vault.judge("x", old)) == "source_superseded"
 
 
-def test_47_a_target_that_a_later_set_took_the_place_of(vault: Lineage) -> None:
+def test_47_a_target_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
     old = vault.recover({"c": "x"})
     vault.run(vault.refresh(), "ab")
     assert refusal(lambda: vault.judge("a", old)) == "target_superseded"
 
 
-def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: Lineage) -> None:
+def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: VaultHistory) -> None:
     """Whoever certified the other one has lied; this node keeps to the set that it knows."""
     named, anchors = vault.sets[MAIN].reference(), vault.members["a"].store.anchors
     check_newest(anchors, "vault-1", named, 1, "source")
@@ -274,19 +274,19 @@ def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: Lineage) -> None:
     assert refusal(lambda: check_newest(anchors, "vault-1", other, 1, "source")) == "source_superseded"
 
 
-def test_47_a_group_that_holds_shares_is_not_made_again(vault: Lineage) -> None:
+def test_47_a_group_that_holds_shares_is_not_made_again(vault: VaultHistory) -> None:
     again = vault.share_to(SIGNING, "de", 2).intent
     proposal = vault.share_to(SIGNING, "de", 2).but(target=replace(again.target, certificate_hash=b""))
     assert refusal(lambda: vault.judge("d", proposal)) == "target_superseded"
 
 
-def test_the_target_set_is_the_target_groups(vault: Lineage) -> None:
+def test_the_target_set_is_the_target_groups(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     other = replace(proposal.intent.target, certificate_hash=vault.sets[SIGNING].certificate.hash())
     assert refusal(lambda: vault.judge("a", proposal.but(target=other))) == "target_mismatch"
 
 
-def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: Lineage) -> None:
+def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) -> None:
     """Node c was away while the members changed and shares were refreshed."""
     vault.run(vault.reshare("abx", 2), "ab", unseen="c")
     vault.run(vault.refresh(), "ab")
@@ -299,7 +299,7 @@ def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: Lineage) -> 
     assert vault.judge("c", vault.reshare("abc", 2)).voter
 
 
-def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: Lineage) -> None:
+def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     told = vault.judge("c", recovery)
     assert not told.voter
@@ -312,6 +312,6 @@ def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: Lineage) -> None:
     assert refusal(lambda: vault.judge("c", shares)) == "not_a_member"
 
 
-def test_r17_a_holder_is_told_of_a_change_of_members_that_leaves_it_out(vault: Lineage) -> None:
+def test_r17_a_holder_is_told_of_a_change_of_members_that_leaves_it_out(vault: VaultHistory) -> None:
     assert not vault.judge("c", vault.reshare("abx", 2).but(eligible=vault.ids("ab"))).voter
     assert vault.judge("c", vault.reshare("abx", 2)).voter

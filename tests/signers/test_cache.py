@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from signers.store.cache import Kept
-from signers.store.database import Database, PerThread, open_database
+from signers.store.cache import RevisionCache
+from signers.store.database import NodeDatabase, PerThreadDatabase, open_database
 
 
 @pytest.fixture
-def database(tmp_path: Path) -> Iterator[Database]:
+def database(tmp_path: Path) -> Iterator[NodeDatabase]:
     opened = open_database(tmp_path / "node")
     opened.execute("CREATE TABLE words (word TEXT)")
     yield opened
@@ -18,18 +18,18 @@ def database(tmp_path: Path) -> Iterator[Database]:
 
 
 @pytest.fixture
-def other(database: Database) -> Iterator[Database]:
+def other_connection(database: NodeDatabase) -> Iterator[NodeDatabase]:
     """Yield a second connection to the database, as another process would have."""
     opened = open_database(database.folder)
     yield opened
     opened.close()
 
 
-def words(database: Database) -> int:
+def count_rows(database: NodeDatabase) -> int:
     return len(database.rows("SELECT word FROM words"))
 
 
-def write(database: Database) -> None:
+def insert_row(database: NodeDatabase) -> None:
     database.execute("INSERT INTO words VALUES ('news')")
 
 
@@ -37,37 +37,37 @@ def fail() -> int:
     raise AssertionError("this was concluded before")
 
 
-def test_a_conclusion_holds_until_something_is_written(database: Database) -> None:
-    kept = Kept[int](database)
-    assert kept.get("words", lambda: words(database)) == 0
+def test_a_conclusion_holds_until_something_is_written(database: NodeDatabase) -> None:
+    kept = RevisionCache[int](database)
+    assert kept.get("words", lambda: count_rows(database)) == 0
     assert kept.get("words", fail) == 0
-    write(database)
-    assert kept.get("words", lambda: words(database)) == 1
+    insert_row(database)
+    assert kept.get("words", lambda: count_rows(database)) == 1
 
 
-def test_nothing_is_kept_where_no_connection_sees_what_others_write(database: Database) -> None:
-    several = PerThread(lambda: database)
-    kept = Kept[int](several)
-    assert kept.get("words", lambda: words(several)) == 0
-    write(database)
-    assert kept.get("words", lambda: words(several)) == 1
+def test_nothing_is_kept_where_no_connection_sees_what_others_write(database: NodeDatabase) -> None:
+    several = PerThreadDatabase(lambda: database)
+    kept = RevisionCache[int](several)
+    assert kept.get("words", lambda: count_rows(several)) == 0
+    insert_row(database)
+    assert kept.get("words", lambda: count_rows(several)) == 1
 
 
-def test_what_was_read_before_a_write_is_not_kept_after_it(database: Database) -> None:
-    kept = Kept[int](database)
+def test_what_was_read_before_a_write_is_not_kept_after_it(database: NodeDatabase) -> None:
+    kept = RevisionCache[int](database)
 
     def reads_then_writes() -> int:
-        found = words(database)
-        write(database)
-        assert kept.get("others", lambda: words(database)) == 1
+        found = count_rows(database)
+        insert_row(database)
+        assert kept.get("others", lambda: count_rows(database)) == 1
         return found
 
     assert kept.get("words", reads_then_writes) == 0
-    assert kept.get("words", lambda: words(database)) == 1
+    assert kept.get("words", lambda: count_rows(database)) == 1
 
 
-def test_no_more_is_kept_than_the_limit(database: Database) -> None:
-    kept = Kept[int](database, limit=2)
+def test_no_more_is_kept_than_the_limit(database: NodeDatabase) -> None:
+    kept = RevisionCache[int](database, limit=2)
     for each in ("first", "second"):
         kept.get(each, lambda: 0)
     assert kept.get("first", fail) == kept.get("second", fail) == 0
@@ -76,63 +76,67 @@ def test_no_more_is_kept_than_the_limit(database: Database) -> None:
     assert kept.get("first", lambda: 1) == 1
 
 
-def test_a_write_that_changes_no_row_ends_no_conclusion(database: Database) -> None:
-    kept = Kept[int](database)
-    assert kept.get("words", lambda: words(database)) == 0
+def test_a_write_that_changes_no_row_ends_no_conclusion(database: NodeDatabase) -> None:
+    kept = RevisionCache[int](database)
+    assert kept.get("words", lambda: count_rows(database)) == 0
     database.execute("DELETE FROM words")
     assert kept.get("words", fail) == 0
 
 
-def test_what_is_read_in_a_steady_while_follows_every_write_of_its_own(database: Database) -> None:
+def test_what_is_read_in_a_steady_while_follows_every_write_of_its_own(database: NodeDatabase) -> None:
     database.execute("CREATE TABLE others (word TEXT)")
-    with database.steady():
-        assert words(database) == words(database) == 0
-        write(database)
-        assert words(database) == 1
+    with database.cached_reads():
+        assert count_rows(database) == count_rows(database) == 0
+        insert_row(database)
+        assert count_rows(database) == 1
         database.execute("INSERT INTO others SELECT word FROM words")
-        assert words(database) == len(database.rows("SELECT o.word FROM words JOIN others o")) == 1
+        assert count_rows(database) == len(database.rows("SELECT o.word FROM words JOIN others o")) == 1
         database.execute("DELETE FROM others")
         assert database.rows("SELECT o.word FROM words JOIN others o") == []
         database.rows("SELECT word FROM words").clear()
-        assert words(database) == 1
+        assert count_rows(database) == 1
 
 
-def test_what_others_write_is_seen_after_a_steady_while(database: Database, other: Database) -> None:
-    with database.steady():
-        assert words(database) == 0
-        write(other)
-        assert words(database) == 0
-    assert words(database) == 1
-    with database.steady():
-        assert words(database) == 1
+def test_what_others_write_is_seen_after_a_steady_while(
+    database: NodeDatabase, other_connection: NodeDatabase
+) -> None:
+    with database.cached_reads():
+        assert count_rows(database) == 0
+        insert_row(other_connection)
+        assert count_rows(database) == 0
+    assert count_rows(database) == 1
+    with database.cached_reads():
+        assert count_rows(database) == 1
 
 
-def test_what_others_write_is_seen_in_the_next_transaction(database: Database, other: Database) -> None:
-    kept = Kept[int](database)
-    with database.steady():
-        assert kept.get("words", lambda: words(database)) == 0
-        write(other)
+def test_what_others_write_is_seen_in_the_next_transaction(
+    database: NodeDatabase, other_connection: NodeDatabase
+) -> None:
+    kept = RevisionCache[int](database)
+    with database.cached_reads():
+        assert kept.get("words", lambda: count_rows(database)) == 0
+        insert_row(other_connection)
         with database.transaction():
-            assert words(database) == 1
-            assert kept.get("words", lambda: words(database)) == 1
-        assert words(database) == 1
+            assert count_rows(database) == 1
+            assert kept.get("words", lambda: count_rows(database)) == 1
+        assert count_rows(database) == 1
 
 
-def test_what_was_read_of_writes_that_are_taken_back_is_forgotten(database: Database) -> None:
+def test_what_was_read_of_writes_that_are_taken_back_is_forgotten(database: NodeDatabase) -> None:
 
     def write_in_vain() -> None:
         with database.transaction():
-            write(database)
-            assert words(database) in (1, 2)
+            insert_row(database)
+            assert count_rows(database) in (1, 2)
             raise ZeroDivisionError
 
-    with database.steady():
+    with database.cached_reads():
         with pytest.raises(ZeroDivisionError):
             write_in_vain()
-        assert words(database) == 0
+        assert count_rows(database) == 0
         with database.transaction():
-            write(database)
+            insert_row(database)
             with pytest.raises(ZeroDivisionError):
                 write_in_vain()
-            assert words(database) == 1
-    assert words(database) == 1
+            assert count_rows(database) == 1
+    assert count_rows(database) == 1

@@ -15,17 +15,17 @@ from click.testing import CliRunner, Result
 
 from mpc.base58 import b58encode
 from mpc.xpub import COBO, ExtendedPublicKey
-from quickstart.processes import python
+from quickstart.processes import python_command
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store.encryption import KdfCost, Keyring, Secret
+from signers.store.encryption import KdfCost, Keyring, UnlockSecret
 from signers.workflow.node import open_store
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import MailboxTransport
 from tests.signers.test_transport import EMPTY, reply, server
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World
 from verifier.quorate_verify import verify
-from wire.address_list import Wanted, address_list
+from wire.address_list import AddressQuery, list_addresses
 from wire.holder_card import HolderCard
 
 pytestmark = pytest.mark.slow
@@ -38,7 +38,7 @@ def run(folder: Path, *arguments: str, input: str | bytes | None = None) -> Resu
     return CliRunner().invoke(main, ["--state", str(folder), *key, *arguments], input=input)
 
 
-def ok(folder: Path, *arguments: str, input: str | None = None) -> str:
+def run_ok(folder: Path, *arguments: str, input: str | None = None) -> str:
     result = run(folder, *arguments, input=input)
     assert result.exit_code == 0, result.output
     return result.output
@@ -46,7 +46,7 @@ def ok(folder: Path, *arguments: str, input: str | None = None) -> str:
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    ok(tmp_path / "n1", "init")
+    run_ok(tmp_path / "n1", "init")
     return tmp_path / "n1"
 
 
@@ -59,11 +59,11 @@ def test_init_makes_private_files(folder: Path) -> None:
 
 
 def test_init_twice_keeps_the_first(folder: Path) -> None:
-    before = ok(folder, "info")
+    before = run_ok(folder, "info")
     result = run(folder, "init")
     assert result.exit_code == 1
     assert "already_initialised" in result.output
-    assert ok(folder, "info") == before
+    assert run_ok(folder, "info") == before
 
 
 @pytest.mark.parametrize("mode", [0o755, 0o710, 0o707])
@@ -81,7 +81,7 @@ def test_a_database_that_others_can_read_is_refused(folder: Path) -> None:
 def test_info_shows_id_fingerprint_words_and_qr_without_a_password(folder: Path) -> None:
     result = CliRunner().invoke(main, ["--state", str(folder), "info", "--qr"])
     assert result.exit_code == 0
-    card = HolderCard.from_json(json.loads(ok(folder, "info", "--json")))
+    card = HolderCard.from_json(json.loads(run_ok(folder, "info", "--json")))
     assert card.node_id in result.output
     words = result.output.split("words        ")[1].splitlines()[0].split()
     assert len(words) == 12
@@ -89,24 +89,24 @@ def test_info_shows_id_fingerprint_words_and_qr_without_a_password(folder: Path)
 
 
 def test_a_card_given_to_another_node_becomes_a_pin(folder: Path, tmp_path: Path) -> None:
-    ok(tmp_path / "n2", "init")
+    run_ok(tmp_path / "n2", "init")
     card = tmp_path / "n2.card.json"
-    card.write_text(ok(tmp_path / "n2", "info", "--json"))
-    output = ok(folder, "pin", str(card), "--checked-how", "telephone, 12 words")
+    card.write_text(run_ok(tmp_path / "n2", "info", "--json"))
+    output = run_ok(folder, "pin", str(card), "--checked-how", "telephone, 12 words")
     node_id = HolderCard.from_json(json.loads(card.read_text())).node_id
     assert node_id in output
-    listed = ok(folder, "pins")
+    listed = run_ok(folder, "pins")
     assert node_id in listed
     assert "telephone, 12 words" in listed
     assert "n2" in listed
 
 
 def test_a_bare_id_becomes_a_pin_and_a_cut_one_does_not(folder: Path, tmp_path: Path) -> None:
-    ok(tmp_path / "n2", "init")
-    node_id = HolderCard.from_json(json.loads(ok(tmp_path / "n2", "info", "--json"))).node_id
-    pinned = ok(folder, "pin", node_id, "--label", "n2", "--checked-how", "qr", "--kind", "service")
+    run_ok(tmp_path / "n2", "init")
+    node_id = HolderCard.from_json(json.loads(run_ok(tmp_path / "n2", "info", "--json"))).node_id
+    pinned = run_ok(folder, "pin", node_id, "--label", "n2", "--checked-how", "qr", "--kind", "service")
     assert node_id in pinned
-    assert "run by the service" in ok(folder, "pins")
+    assert "run by the service" in run_ok(folder, "pins")
     result = run(folder, "pin", node_id, "--label", "n2", "--checked-how", "qr")
     assert "kind_needed" in result.output  # R1: an id says nothing about who runs the node
     for bad in (node_id[:-5], "quo", "hello", "quo0OIl"):
@@ -115,44 +115,44 @@ def test_a_bare_id_becomes_a_pin_and_a_cut_one_does_not(folder: Path, tmp_path: 
 
 
 def test_a_pin_can_be_taken_back(folder: Path, tmp_path: Path) -> None:
-    ok(tmp_path / "n2", "init")
+    run_ok(tmp_path / "n2", "init")
     card = tmp_path / "n2.card"
-    card.write_text(ok(tmp_path / "n2", "info", "--json"))
-    ok(folder, "pin", str(card), "--checked-how", "in person")
+    card.write_text(run_ok(tmp_path / "n2", "info", "--json"))
+    run_ok(folder, "pin", str(card), "--checked-how", "in person")
     peer = HolderCard.from_json(json.loads(card.read_text())).node_id
-    assert peer in ok(folder, "pins")
-    ok(folder, "unpin", peer)
-    assert peer not in ok(folder, "pins")
+    assert peer in run_ok(folder, "pins")
+    run_ok(folder, "unpin", peer)
+    assert peer not in run_ok(folder, "pins")
     assert "not_pinned" in run(folder, "unpin", peer).output
 
 
 @pytest.mark.parametrize("field", ["node_id", "signing_key", "encryption_key", "version"])
 def test_r4_a_card_whose_keys_do_not_give_the_id_is_refused(folder: Path, tmp_path: Path, field: str) -> None:
-    ok(tmp_path / "n2", "init")
-    ok(tmp_path / "n3", "init")
-    card = json.loads(ok(tmp_path / "n2", "info", "--json"))
-    other = json.loads(ok(tmp_path / "n3", "info", "--json"))
+    run_ok(tmp_path / "n2", "init")
+    run_ok(tmp_path / "n3", "init")
+    card = json.loads(run_ok(tmp_path / "n2", "info", "--json"))
+    other = json.loads(run_ok(tmp_path / "n3", "info", "--json"))
     card["card"][field] = 2 if field == "version" else other["card"][field]
     path = tmp_path / "card.json"
     path.write_text(json.dumps(card))
     result = run(folder, "pin", str(path), "--checked-how", "not at all")
     assert result.exit_code == 1
     assert "bad_card" in result.output
-    assert ok(folder, "pins") == ""
+    assert run_ok(folder, "pins") == ""
 
 
 def test_pinning_needs_the_operators_secret(folder: Path, tmp_path: Path) -> None:
-    ok(tmp_path / "n2", "init")
+    run_ok(tmp_path / "n2", "init")
     card = tmp_path / "card.json"
-    card.write_text(ok(tmp_path / "n2", "info", "--json"))
+    card.write_text(run_ok(tmp_path / "n2", "info", "--json"))
     wrong = ["--state", str(folder), "--key-file", str(tmp_path / "n2.key")]
     result = CliRunner().invoke(main, [*wrong, "pin", str(card), "--checked-how", "x"])
     assert "wrong_key_file" in result.output
-    assert ok(folder, "pins") == ""
+    assert run_ok(folder, "pins") == ""
 
 
 def test_a_node_does_not_pin_itself(folder: Path) -> None:
-    node_id = HolderCard.from_json(json.loads(ok(folder, "info", "--json"))).node_id
+    node_id = HolderCard.from_json(json.loads(run_ok(folder, "info", "--json"))).node_id
     assert (
         "own_node"
         in run(folder, "pin", node_id, "--label", "me", "--checked-how", "x", "--kind", "api").output
@@ -185,7 +185,7 @@ def test_change_password(folder: Path, tmp_path: Path) -> None:
     new = tmp_path / "password"
     new.write_text("correct horse battery\n")
     new.chmod(0o600)
-    assert "changed" in ok(folder, "change-password", "--new-password-file", str(new))
+    assert "changed" in run_ok(folder, "change-password", "--new-password-file", str(new))
     assert "wrong_secret_kind" in run(folder, "keys").output
     by_password = ["--state", str(folder), "--password-file", str(new)]
     assert CliRunner().invoke(main, [*by_password, "keys"]).exit_code == 0
@@ -206,28 +206,28 @@ def test_r15_node_whose_clock_was_a_year_ahead_goes_on_once_its_operator_says_so
     password.write_text("a password for backups")
     password.chmod(0o600)
     kept.mkdir()
-    backups = [ok(folder, "backup", "keep", str(kept), "--backup-password-file", str(password))]
+    backups = [run_ok(folder, "backup", "keep", str(kept), "--backup-password-file", str(password))]
     [made] = kept.iterdir()
-    backups += [ok(folder, "backup", "drill", str(made), "--backup-password-file", str(password))]
+    backups += [run_ok(folder, "backup", "drill", str(made), "--backup-password-file", str(password))]
     assert all(f"{time.gmtime().tm_year}" in said for said in backups)
 
     assert run(folder, "clock", "reset", input="n\n").exit_code == 1
     with pytest.raises(NodeError, match="the clock says"):
         store.now()
-    ok(folder, "clock", "reset", input="y\n")
+    run_ok(folder, "clock", "reset", input="y\n")
     assert real <= store.now() < real + year / 2
     assert store.log_entries()[-1].code == "clock_reset"
     store.close()
 
 
 def test_policy_shows_and_checks_the_file(folder: Path) -> None:
-    assert ok(folder, "policy") == "Everything else is refused (default deny).\n"
+    assert run_ok(folder, "policy") == "Everything else is refused (default deny).\n"
     (folder / "policy.toml").write_text(ASK_POLICY)
-    assert "rule 0: ask for KeyGen" in ok(folder, "policy")
+    assert "rule 0: ask for KeyGen" in run_ok(folder, "policy")
     vault = "7d235d04-8439-4abc-a3d6-8eb749685d72"
     late = ASK_POLICY.split("1\n", 1)[1].replace('["*"]', f'["{vault}"]')
     (folder / "policy.toml").write_text(ASK_POLICY + late)
-    shown = ok(folder, "policy")
+    shown = run_ok(folder, "policy")
     assert "WARNING: it never fits: all that it fits is decided by rules before it" in shown
     assert f"no key of vault {vault}" in shown
     assert "WARNING: in a file with version = 1" in shown
@@ -235,7 +235,7 @@ def test_policy_shows_and_checks_the_file(folder: Path) -> None:
         late.partition("types = ")[2].partition("\n")[0], '["Sign"]'
     )
     (folder / "policy.toml").write_text(f'version = 2\n{paying}to = ["*"]\nhours = "08:00-18:00"\n')
-    assert "  to anybody; 08:00-18:00 UTC\n" in (shown := ok(folder, "policy"))
+    assert "  to anybody; 08:00-18:00 UTC\n" in (shown := run_ok(folder, "policy"))
     assert "version" not in shown
     (folder / "policy.toml").write_text(DEMO_POLICY)
     assert "demo_needs_loopback" in run(folder, "policy").output
@@ -243,13 +243,13 @@ def test_policy_shows_and_checks_the_file(folder: Path) -> None:
 
 def test_enrol_sends_the_card_and_remembers_the_coordinator(folder: Path) -> None:
     with server(reply({"organisation_id": "org-1", "name": "n1"})) as (url, seen):
-        assert f"enrolled at {url} as n1" in ok(folder, "enrol", url, "one-time-code")
+        assert f"enrolled at {url} as n1" in run_ok(folder, "enrol", url, "one-time-code")
     path, _, body = seen[0]
     assert path == "/node/v1/enrol"
     sent = json.loads(body)
     assert sent["code"] == "one-time-code"
     assert HolderCard.from_json(sent["holder_card"]).kind == "api"
-    assert url in ok(folder, "info")
+    assert url in run_ok(folder, "info")
 
 
 def test_enrol_refused_is_an_error_of_its_own_status(folder: Path) -> None:
@@ -268,17 +268,17 @@ def test_enrol_refused_is_an_error_of_its_own_status(folder: Path) -> None:
 def as_key_file(world: Any, name: str) -> Path:
     """Let the command line unlock node `name` with a key file."""
     folder = world.state(name)
-    secret = Secret("key-file", bytes(range(32)))
+    secret = UnlockSecret("key-file", bytes(range(32)))
     key = folder.with_suffix(".key")
     key.write_text(secret.value.hex())
     key.chmod(0o600)
     store = world.store(name)
-    old = Secret("password", b"correct horse battery")
+    old = UnlockSecret("password", b"correct horse battery")
     store.save_keyring(store.keyring().reseal(old, secret, KdfCost(1, 8192)))
     return folder
 
 
-def over_http(world: World, name: str) -> Any:
+def serve_mailbox(world: World, name: str) -> Any:
     """Run an HTTP server that serves node `name` from the world's mailbox."""
     transport = MailboxTransport(world.mailbox, world.node_id(name))
 
@@ -294,10 +294,10 @@ def test_show_and_approve_print_the_intent_in_words(world: World) -> None:
     request = world.open_request(description="For the \x1b[31mtreasury")
     world.sync("a")
     folder = as_key_file(world, "a")
-    listed = ok(folder, "requests")
+    listed = run_ok(folder, "requests")
     assert request.intent.request_id in listed
     assert "waits for you" in listed
-    shown = ok(folder, "show", request.digest[:10])
+    shown = run_ok(folder, "show", request.digest[:10])
     for text in (
         "any 2 of its 3 holders",
         "Holders needed beside the service: 2",
@@ -311,24 +311,24 @@ def test_show_and_approve_print_the_intent_in_words(world: World) -> None:
     for name in ("b", "c"):
         assert world.node_id(name) in shown
 
-    with over_http(world, "a") as (url, _):
+    with serve_mailbox(world, "a") as (url, _):
         world.store("a").set_setting("coordinator", url)
         refused = run(folder, "approve", request.intent.request_id, input="n\n")
         assert refused.exit_code == 1
         assert not request.decisions
         assert "Approve this?" in refused.output
-        assert "approved" in ok(folder, "approve", request.intent.request_id, "--yes")
+        assert "approved" in run_ok(folder, "approve", request.intent.request_id, "--yes")
     assert request.decisions[world.node_id("a")].decision == "approve"
-    assert "you said approve" in ok(folder, "requests")
+    assert "you said approve" in run_ok(folder, "requests")
 
 
 def test_a_request_that_the_running_node_has_not_heard_of_is_asked_for(world: World) -> None:
     """Whoever copies the id from a page may be faster than the node."""
     request = world.open_request()
     folder = as_key_file(world, "a")
-    with over_http(world, "a") as (url, _):
+    with serve_mailbox(world, "a") as (url, _):
         world.store("a").set_setting("coordinator", url)
-        assert "approved" in ok(folder, "approve", request.intent.request_id, "--yes")
+        assert "approved" in run_ok(folder, "approve", request.intent.request_id, "--yes")
         assert "unknown_request" in run(folder, "reject", "ffffffffff", "--reason", "mistyped").output
     assert request.decisions[world.node_id("a")].decision == "approve"
 
@@ -337,9 +337,9 @@ def test_reject_is_delivered_at_once_and_ends_the_request(world: World) -> None:
     request = world.open_request()
     world.sync("a")
     folder = as_key_file(world, "a")
-    with over_http(world, "a") as (url, _):
+    with serve_mailbox(world, "a") as (url, _):
         world.store("a").set_setting("coordinator", url)
-        assert "rejected" in ok(folder, "reject", request.digest, "--reason", "not agreed")
+        assert "rejected" in run_ok(folder, "reject", request.digest, "--reason", "not agreed")
     assert request.state == "Rejected"
     assert request.decisions[world.node_id("a")].reason == "not agreed"
     assert "rejected" in run(folder, "approve", request.digest, "--yes").output
@@ -349,9 +349,9 @@ def test_a_decision_is_kept_when_the_coordinator_is_away(world: World) -> None:
     request = world.open_request()
     world.sync("a")
     folder = as_key_file(world, "a")
-    with over_http(world, "a") as (url, _):
+    with serve_mailbox(world, "a") as (url, _):
         world.store("a").set_setting("coordinator", url)
-    output = ok(folder, "approve", request.digest, "--yes")
+    output = run_ok(folder, "approve", request.digest, "--yes")
     assert "not delivered yet" in output
     assert not request.decisions
     world.sync("a")
@@ -363,13 +363,13 @@ def test_a_refused_request_cannot_be_approved(world: World) -> None:
     request = world.open_request()
     world.sync("a")
     folder = as_key_file(world, "a")
-    assert "refused: no_rule" in ok(folder, "requests")
+    assert "refused: no_rule" in run_ok(folder, "requests")
     result = run(folder, "approve", request.digest, "--yes")
     assert result.exit_code == 1
     assert "no_rule" in result.output
     assert "unknown_request" in run(folder, "show", "ffffffffff").output
     # The node remembers what it refused, and says so to its operator.
-    line = next(line for line in ok(folder, "log").splitlines() if "no_rule" in line)
+    line = next(line for line in run_ok(folder, "log").splitlines() if "no_rule" in line)
     assert request.digest in line
     assert line.startswith("20")
 
@@ -378,16 +378,16 @@ def test_keys_come_from_the_nodes_own_store(world: World) -> None:
     world.keygen()
     held = world.nodes["a"].keys()[0]
     folder = as_key_file(world, "a")
-    output = ok(folder, "keys")
+    output = run_ok(folder, "keys")
     for root in held.root_keys:
         assert root.xpub in output
     assert "any 2 of 3" in output
-    below = ok(folder, "keys", "--path", "m/44/501")
+    below = run_ok(folder, "keys", "--path", "m/44/501")
     root = ExtendedPublicKey.parse(held.root_keys[1].xpub, "ed25519")
     for rule in ("", COBO):
         assert f"Solana {b58encode(replace(root, rule=rule).derive((44, 501)).key)}" in below
     assert replace(root, rule=COBO).encode() in below
-    listed = json.loads(ok(folder, "keys", "--json", "--path", "m/44/501"))
+    listed = json.loads(run_ok(folder, "keys", "--json", "--path", "m/44/501"))
     assert {each["xpub"] for each in listed[0]["keys_at"]} >= {
         replace(root, rule=rule).derive((44, 501)).encode() for rule in ("", COBO)
     }
@@ -398,16 +398,16 @@ def test_addresses_come_from_the_nodes_own_store(world: World) -> None:
     world.keygen()
     roots = [ExtendedPublicKey.parse(root.xpub, root.curve) for root in world.nodes["a"].keys()[0].root_keys]
     vault, folder = world.nodes["a"].keys()[0].vault_id, as_key_file(world, "a")
-    expected = address_list(roots, Wanted(chain="btc", type="p2tr", first=7, count=1))
+    expected = list_addresses(roots, AddressQuery(chain="btc", type="p2tr", first=7, count=1))
     options = ("addresses", vault, "--chain", "btc", "--type", "p2tr", "--from", "7", "--count", "1")
-    assert json.loads(ok(folder, *options, "--json")) == expected
+    assert json.loads(run_ok(folder, *options, "--json")) == expected
     row = expected["addresses"][0]
-    assert ok(folder, *options).split() == [row["path"], row["address"], *expected["descriptors"]]
+    assert run_ok(folder, *options).split() == [row["path"], row["address"], *expected["descriptors"]]
     assert "--type" in run(folder, "addresses", vault, "--chain", "sol", "--type", "p2tr").output
     other = run(folder, "addresses", vault[::-1], "--chain", "sol")
     assert "no_anchor" in other.output
     # For payers who know one holder, without any site.
-    _, fault = verify(ok(folder, *options, "--attest"), None, node_id=world.node_id("b"))
+    _, fault = verify(run_ok(folder, *options, "--attest"), None, node_id=world.node_id("b"))
     assert fault is None, fault
     world.store("a").anchors.mark_exported(vault, 1)
     warned = run(folder, *options, "--json")
@@ -420,7 +420,7 @@ def test_addresses_come_from_the_nodes_own_store(world: World) -> None:
 
 def command(folder: Path, *arguments: str) -> tuple[str, ...]:
     key = str(folder.with_suffix(".key"))
-    return python("-m", "signers", "--state", str(folder), "--key-file", key, *arguments)
+    return python_command("-m", "signers", "--state", str(folder), "--key-file", key, *arguments)
 
 
 def wait_for(condition: Any, seconds: float = 20) -> None:
@@ -433,7 +433,7 @@ def wait_for(condition: Any, seconds: float = 20) -> None:
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_run_serves_until_stopped_and_only_once_per_folder(folder: Path, number: signal.Signals) -> None:
     with server(reply({"organisation_id": None, "name": "n1"})) as (url, _):
-        ok(folder, "enrol", url, "code")
+        run_ok(folder, "enrol", url, "code")
 
     def long_poll(request: Any, body: bytes) -> None:
         time.sleep(json.loads(body)["wait_ms"] / 1000)
@@ -489,17 +489,17 @@ def test_r7_a_passkey_goes_onto_the_card_and_off_again(folder: Path, tmp_path: P
     file = tmp_path / "passkey.json"
     file.write_text(json.dumps(credential.to_json()))
     assert run(folder, "card", "add-passkey", str(file), input="n\n").exit_code == 1
-    assert "version 1, votes by node" in ok(folder, "card", "show")
-    shown = ok(folder, "card", "add-passkey", str(file), input="y\n")
-    assert credential.words() in shown
+    assert "version 1, votes by node" in run_ok(folder, "card", "show")
+    shown = run_ok(folder, "card", "add-passkey", str(file), input="y\n")
+    assert credential.fingerprint_words() in shown
     assert "not_enrolled" not in shown
-    ok(folder, "card", "method", "both")
-    assert "version 3, votes by both" in ok(folder, "card", "show")
+    run_ok(folder, "card", "method", "both")
+    assert "version 3, votes by both" in run_ok(folder, "card", "show")
     assert run(folder, "card", "remove-passkey", "0000").exit_code == 1
-    ok(folder, "card", "method", "node")
+    run_ok(folder, "card", "method", "node")
     grouped = " ".join(credential.fingerprint().hex()[at : at + 4] for at in range(0, 16, 4))
-    ok(folder, "card", "remove-passkey", grouped)
-    assert ok(folder, "card", "show") == "version 5, votes by node\n"
+    run_ok(folder, "card", "remove-passkey", grouped)
+    assert run_ok(folder, "card", "show") == "version 5, votes by node\n"
     file.write_text(json.dumps({**credential.to_json(), "origins": ["http://evil.example"]}))
     bad = run(folder, "card", "add-passkey", str(file), "--yes")
     assert (bad.exit_code, "bad_passkey: passkey.json: credential.origins[0]" in bad.output) == (1, True)

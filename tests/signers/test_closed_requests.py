@@ -8,16 +8,16 @@ from dataclasses import replace
 import pytest
 
 from signers.store.database import open_database
-from signers.store.request_ids import RequestIds
-from signers.store.schema import STEPS, bring_forward
+from signers.store.request_ids import RequestIdBindings
+from signers.store.schema import STEPS, migrate
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Request
 from tests.signers.test_notifier import text_to_sign
-from tests.signers.test_passkeys import kept, own
-from tests.signers.test_signing import settle
+from tests.signers.test_passkeys import stored_decision, stored_record
+from tests.signers.test_signing import sync_until_ended
 from tests.signers.world import DEMO_POLICY, World
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
-OTHER = Batch("ed25519", "none", (BatchItem(b"Something else"),))
+OTHER = SignBatch("ed25519", "none", (BatchItem(b"Something else"),))
 
 
 def approved_then_closed(world: World, *states: str) -> Request:
@@ -44,7 +44,7 @@ def test_r13_a_closed_request_never_starts(keyed: World, states: tuple[str, ...]
     # A refusal reopens the node's record, which must not help the second attempt.
     for _ in range(2):
         keyed.mailbox.attempt(request)
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
         assert request.ceremony.reason == "already_ended"
     assert request.state == OPEN
 
@@ -52,7 +52,7 @@ def test_r13_a_closed_request_never_starts(keyed: World, states: tuple[str, ...]
 def test_a_failed_request_is_retried(keyed: World) -> None:
     request = approved_then_closed(keyed, "Failed")
     keyed.mailbox.attempt(request)
-    settle(keyed, request)
+    sync_until_ended(keyed, request)
     assert request.state == SUCCEEDED
 
 
@@ -65,7 +65,7 @@ def test_r13_a_rule_does_not_approve_a_cancelled_request_that_the_node_has_forgo
     (keyed.state("a") / "policy.toml").write_text(DEMO_POLICY)
     request.state = OPEN
     keyed.sync("a")
-    assert (kept(keyed, request).code, own(keyed, request)) == ("already_ended", None)
+    assert (stored_record(keyed, request).code, stored_decision(keyed, request)) == ("already_ended", None)
 
 
 def test_r13_a_cancellation_ends_a_running_signature(keyed: World) -> None:
@@ -75,7 +75,7 @@ def test_r13_a_cancellation_ends_a_running_signature(keyed: World) -> None:
     keyed.mailbox.tamper = lambda _, answer: answer["closed"].append(
         {"digest": request.digest, "state": "Cancelled"}
     )
-    settle(keyed, request)
+    sync_until_ended(keyed, request)
     assert request.ceremony.reason == "already_ended"
 
 
@@ -87,10 +87,10 @@ def test_r10_approve_by_id_is_for_the_request_that_was_shown(keyed: World) -> No
     shown.state = "Cancelled"
     other = keyed.ask.sign(OTHER, request_id=request_id)
     keyed.sync("a")
-    assert kept(keyed, other).code == "request_id_reused"
+    assert stored_record(keyed, other).code == "request_id_reused"
     assert "unknown_request" in keyed.command("a", "approve", request_id, "--yes").output
     assert "request_id_reused" in keyed.command("a", "approve", other.digest, "--yes").output
-    assert own(keyed, other) is None
+    assert stored_decision(keyed, other) is None
 
 
 def test_r10_a_digest_prefix_does_not_become_the_id_of_another_request(keyed: World) -> None:
@@ -102,7 +102,7 @@ def test_r10_a_digest_prefix_does_not_become_the_id_of_another_request(keyed: Wo
     other = keyed.ask.sign(OTHER, request_id=prefix)
     keyed.sync("a")
     assert "ambiguous_request" in keyed.command("a", "approve", prefix, "--yes").output
-    assert own(keyed, other) is None
+    assert stored_decision(keyed, other) is None
 
 
 def test_r10_documents_that_the_intent_does_not_name_are_not_shown(keyed: World) -> None:
@@ -115,12 +115,12 @@ def test_r10_documents_that_the_intent_does_not_name_are_not_shown(keyed: World)
 
 def test_a_store_of_an_older_release_keeps_its_ids_and_ends(tmp_path) -> None:
     with closing(open_database(tmp_path)) as database:
-        bring_forward(database, STEPS[:10])
+        migrate(database, STEPS[:10])
         rows = [("d1", "1", "", "Cancelled"), ("d2", "2", "", "Failed"), ("d3", "3", "already_ended", "open")]
         for time, (digest, request_id, code, state) in enumerate([*rows, ("d4", "2", "", "open")]):
             values = (digest, request_id, *[""] * 9, code, "", 0, state, 0, "", time)
             database.execute(f"INSERT INTO requests VALUES ({', '.join('?' * 18)})", values)  # noqa: S608
-        bring_forward(database)
-        ids = RequestIds(database)
+        migrate(database)
+        ids = RequestIdBindings(database)
         assert [ids.final_state(each) for each in ("d1", "d2", "d3")] == ["Cancelled", "", "ended"]
         assert (ids.bind("2", "d2"), ids.bind("2", "d4")) == (True, False)

@@ -14,13 +14,13 @@ from urllib.parse import urlencode
 
 import pytest
 
-from quickstart.processes import python
+from quickstart.processes import python_command
 from signers.web.app import PageApp
 from signers.web.server import PageServer
 from signers.web.sessions import BrowserSession
 from signers.workflow import request_status
 from tests.signers.fake_coordinator import Request
-from tests.signers.test_cli import ROOT, ok
+from tests.signers.test_cli import ROOT, run_ok
 from tests.signers.world import World
 
 HOSTILE = "<script>alert(1)</script>\u202e\u202dlive evil p\u0430yment"
@@ -96,7 +96,7 @@ def request_(world: World) -> Request:
     return request
 
 
-def decided(world: World, request: Request) -> str:
+def own_decision(world: World, request: Request) -> str:
     own = world.store("a").requests.own_decision(request.digest, world.node_id("a"))
     return own.decision if own else ""
 
@@ -110,7 +110,7 @@ def test_a_request_is_shown_and_approved(world: World, browser: Browser, request
     assert "KeyGen: Make a new root key" in shown
     response, _ = browser.post(f"/request/{request_.digest}/approve", **hidden_fields(shown, "approve"))
     assert response.status == 303
-    assert decided(world, request_) == "approve"
+    assert own_decision(world, request_) == "approve"
     assert [each.node_id for each in request_.decisions.values()] == [world.node_id("a")]
     _, after = browser.get(f"/request/{request_.digest}")
     assert "<form" not in after
@@ -122,14 +122,14 @@ def test_a_request_is_shown_and_approved(world: World, browser: Browser, request
 def test_a_request_is_rejected_with_a_reason(world: World, browser: Browser, request_: Request) -> None:
     token = browser.open()
     browser.post(f"/request/{request_.digest}/reject", token=token, reason="not mine")
-    assert decided(world, request_) == "reject"
+    assert own_decision(world, request_) == "reject"
     assert request_.decisions[world.node_id("a")].reason == "not mine"
 
 
 def test_a13_what_the_requester_says_is_only_text(world: World, browser: Browser, request_: Request) -> None:
     record = world.store("a").requests.get(request_.digest)
     assert record is not None
-    printed = request_status.in_words(world.store("a"), record)
+    printed = request_status.full_description(world.store("a"), record)
     assert "\u202e" not in printed
     assert "LOOK-ALIKE LETTERS" in printed
     browser.open()
@@ -148,7 +148,7 @@ def test_a_refused_request_says_why_and_cannot_be_approved(
     (world.state("a") / "policy.toml").write_text("version = 1\n")
     response, text = browser.post(f"/request/{request_.digest}/approve", **form)
     assert (response.status, "no_rule" in text) == (409, True)
-    assert decided(world, request_) == ""
+    assert own_decision(world, request_) == ""
 
 
 def test_the_code_opens_it_once(browser: Browser) -> None:
@@ -165,7 +165,7 @@ def test_p16_a_get_changes_nothing(world: World, browser: Browser, request_: Req
     browser.open()
     for act in ("approve", "reject"):
         assert browser.get(f"/request/{request_.digest}/{act}")[0].status == 405
-    assert decided(world, request_) == ""
+    assert own_decision(world, request_) == ""
 
 
 @pytest.mark.parametrize(
@@ -188,14 +188,14 @@ def test_p17_other_sites_reach_nothing(
     form = browser.hidden(f"/request/{request_.digest}", "approve")
     response, _ = browser.post(f"/request/{request_.digest}/approve", headers, **form)
     assert response.status == status
-    assert decided(world, request_) == ""
+    assert own_decision(world, request_) == ""
 
 
 def test_p17_a_form_needs_its_token(world: World, browser: Browser, request_: Request) -> None:
     browser.open()
     for token in ("", "guess"):
         assert browser.post(f"/request/{request_.digest}/approve", token=token)[0].status == 403
-    assert decided(world, request_) == ""
+    assert own_decision(world, request_) == ""
 
 
 def test_p17_no_foreign_script_runs_and_no_frame_holds_it(browser: Browser) -> None:
@@ -209,9 +209,9 @@ def test_p17_no_foreign_script_runs_and_no_frame_holds_it(browser: Browser) -> N
 @pytest.mark.slow
 def test_the_command_prints_address_and_code(tmp_path: Path) -> None:
     folder = tmp_path / "n1"
-    ok(folder, "init")
+    run_ok(folder, "init")
     key = str(folder.with_suffix(".key"))
-    command = python("-m", "signers", "--state", str(folder), "--key-file", key, "confirm-page")
+    command = python_command("-m", "signers", "--state", str(folder), "--key-file", key, "confirm-page")
     with subprocess.Popen(
         command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as run:

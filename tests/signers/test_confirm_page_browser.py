@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from quickstart.processes import ROOT, python
+from quickstart.processes import ROOT, python_command
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
 from tests.signers.world import SECRET, World
 
@@ -27,7 +27,9 @@ def command_of(folder: Path) -> tuple[str, ...]:
     password = folder.with_suffix(".password")
     password.write_bytes(SECRET.value)
     password.chmod(0o600)
-    return python("-m", "signers", "--state", str(folder), "--password-file", str(password), "confirm-page")
+    return python_command(
+        "-m", "signers", "--state", str(folder), "--password-file", str(password), "confirm-page"
+    )
 
 
 @contextmanager

@@ -6,27 +6,27 @@ from signers.workflow import double_payments, request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import SUCCEEDED, Request
-from tests.signers.notifications import Phone
-from tests.signers.test_notifier import give
-from tests.signers.test_passkeys import kept, own, vote
+from tests.signers.notifications import NotificationInbox
+from tests.signers.test_notifier import submit_code
+from tests.signers.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.test_signing import sign
 from tests.signers.world import DAY, World, now_ms
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 WARNING = "POSSIBLE DOUBLE PAYMENT"
 
 
 def pay(world: World, nonce: int, value: int = 10**18, data: bytes = b"") -> Request:
     message = transaction(PAYEE, data, value=value, nonce=nonce)
-    return world.ask.sign(Batch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
+    return world.ask.sign(SignBatch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
 
 
 def renderings(world: World, request: Request) -> list[str]:
     world.sync("a")
-    store, record = world.store("a"), kept(world, request)
+    store, record = world.store("a"), stored_record(world, request)
     return [
         " ".join(render(store, record).split())
-        for render in (request_status.in_words, request_status.in_short)
+        for render in (request_status.full_description, request_status.short_description)
     ]
 
 
@@ -46,7 +46,7 @@ def test_an_equal_payment_that_is_still_approved(keyed: World) -> None:
     assert not is_warned(keyed, pay(keyed, 2, value=2 * 10**18))
     # A chain executes only one transaction with a nonce.
     assert not is_warned(keyed, pay(keyed, 1, data=b"\x00"))
-    keyed.nodes["a"].withdraw(kept(keyed, first), "cancelled")
+    keyed.nodes["a"].withdraw(stored_record(keyed, first), "cancelled")
     assert not is_warned(keyed, pay(keyed, 3))
 
 
@@ -66,7 +66,7 @@ def test_an_equal_payment_whose_signature_the_coordinator_may_have_kept(keyed: W
 def test_a_batch_does_not_pass_a_second_payment_off_as_a_fee_bump(keyed: World) -> None:
     def batch(*payments: tuple[int, int], data: bytes = b"") -> Request:
         items = (BatchItem(transaction(PAYEE, data, value, nonce=nonce), (0, 1)) for nonce, value in payments)
-        return keyed.ask.sign(Batch("ecdsa", "keccak256", tuple(items)))
+        return keyed.ask.sign(SignBatch("ecdsa", "keccak256", tuple(items)))
 
     keyed.approve(batch((1, 10**18), (2, 1), (3, 1)), "a")
     assert is_warned(keyed, pay(keyed, 2))
@@ -79,7 +79,7 @@ def write_rule(world: World, action: str) -> None:
 
 
 def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> None:
-    node, device, phone = keyed.nodes["a"], Authenticator(), Phone(keyed, monkeypatch)
+    node, device, phone = keyed.nodes["a"], Authenticator(), NotificationInbox(keyed, monkeypatch)
     node.add_passkey(device.credential("blue key"))
     first, second = pay(keyed, 1), pay(keyed, 2)
     # Both codes arrive before either request is approved, so neither notification has a warning.
@@ -87,15 +87,15 @@ def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> 
     for request in (first, second):
         keyed.mailbox.vote(request, vote(keyed, request, device))
         keyed.sync("a")
-        give(keyed, request, node.telling.code(request.intent.digest()))
+        submit_code(keyed, request, node.notifier.confirmation_code(request.intent.digest()))
     keyed.sync("a")
-    assert (own(keyed, first) is None, own(keyed, second) is None) == (False, True)
+    assert (stored_decision(keyed, first) is None, stored_decision(keyed, second) is None) == (False, True)
     assert "it may be a double payment" in second.refusals[keyed.node_id("a")][1]
 
 
 @pytest.mark.parametrize("action", ["auto", "passkey"])
 def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World, monkeypatch, action) -> None:
-    device, phone = Authenticator(), Phone(keyed, monkeypatch)
+    device, phone = Authenticator(), NotificationInbox(keyed, monkeypatch)
     keyed.nodes["a"].add_passkey(device.credential("blue key"))
     write_rule(keyed, action)
     first, second = pay(keyed, 1), pay(keyed, 2)

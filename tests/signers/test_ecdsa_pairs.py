@@ -12,16 +12,16 @@ import pytest
 
 from mpc.errors import ProtocolAbort
 from mpc.pairs import Pairs
-from mpc.signing import SIGN_ECDSA, SIGN_ED25519, Item
+from mpc.signing import SIGN_ECDSA, SIGN_ED25519, SigningItem
 from signers.errors import NodeError
 from signers.store.ban_file import BanFile
 from signers.store.bans import Bans
 from signers.store.database import open_database
-from signers.store.schema import bring_forward
-from signers.store.shares import share_place
-from signers.workflow.ecdsa_setup import Pairing
-from signers.workflow.node import Node, open_store
-from tests.mpc.ceremony import Ceremony, complete_for_ecdsa
+from signers.store.schema import migrate
+from signers.store.shares import share_associated_data
+from signers.workflow.ecdsa_setup import PairwiseSetup
+from signers.workflow.node import SignerNode, open_store
+from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen
 from tests.mpc.signing import SigningSession, signing_context
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.test_signing import ECDSA, sign
@@ -31,13 +31,13 @@ pytestmark = pytest.mark.paired
 
 
 @cache
-def standing() -> Ceremony:
-    return complete_for_ecdsa(2, 2)
+def cached_keygen() -> Ceremony:
+    return run_ecdsa_keygen(2, 2)
 
 
-def _lost_bet(base: Any, attempt: int = 1) -> tuple[SigningSession, bytes]:
+def _failed_consistency_check(base: Any, attempt: int = 1) -> tuple[SigningSession, bytes]:
     """A session of signer 1, and a request of signer 2 that fails the check."""
-    context = signing_context(base, SIGN_ECDSA, (1, 2), [Item(bytes(31) + b"\x01")], attempt=attempt)
+    context = signing_context(base, SIGN_ECDSA, (1, 2), [SigningItem(bytes(31) + b"\x01")], attempt=attempt)
     session = SigningSession(context, base.shares, pairs=base.pairs).start()
     body = session.sent[0][2][1]
     return session, body[:-1] + bytes([body[-1] ^ 1])
@@ -54,19 +54,19 @@ def test_r30_pairs_are_sealed_for_their_set_and_gone_with_its_share(world: World
     store, node = world.store("a"), world.nodes["a"]
     (record,) = store.shares.of_group(GROUP)
     sealed, data_key = store.shares.pairs(record.session_id), node.data_key
-    pairs = Pairs.parse(data_key.open(share_place(record, world.node_id("a"), "pairs"), sealed))
+    pairs = Pairs.parse(data_key.open(share_associated_data(record, world.node_id("a"), "pairs"), sealed))
     assert (pairs.index, sorted(pairs.by_index)) == (1, [2, 3])
     with pytest.raises(NodeError):
-        data_key.open(share_place(record, world.node_id("a")), sealed)
+        data_key.open(share_associated_data(record, world.node_id("a")), sealed)
     store.shares.erase(record.session_id)
     assert store.shares.pairs(record.session_id) == b""
 
 
 @pytest.fixture
-def unfinished(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
+def world_with_pending_setup(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
     """Nodes that have made a key, and have not been idle since."""
     with monkeypatch.context() as patch:
-        patch.setattr(Pairing, "finish_one", lambda _: False)
+        patch.setattr(PairwiseSetup, "finish_one", lambda _: False)
         world.keygen()
     assert all(is_pending(world, name) for name in world.names)
     return world
@@ -82,56 +82,60 @@ def is_pending(world: World, name: str) -> bool:
 
 @pytest.mark.slow
 def test_r25_pairs_are_finished_once_after_a_restart_and_when_nothing_else_goes_on(
-    unfinished: World, monkeypatch: pytest.MonkeyPatch
+    world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    node = unfinished.restart("a")
+    node = world_with_pending_setup.restart("a")
     with monkeypatch.context() as patch:
-        patch.setattr(Node, "_in_ceremony", True)
-        unfinished.sync("a")
+        patch.setattr(SignerNode, "_in_ceremony", True)
+        world_with_pending_setup.sync("a")
         assert not node.sync_once(0)
-    assert is_pending(unfinished, "a")
+    assert is_pending(world_with_pending_setup, "a")
     assert node.sync_once(0)
-    assert not is_pending(unfinished, "a")
+    assert not is_pending(world_with_pending_setup, "a")
     assert not node.sync_once(0)
 
 
 @pytest.mark.slow
 def test_a_refused_request_that_stays_open_keeps_no_pairs_unfinished(
-    unfinished: World, monkeypatch: pytest.MonkeyPatch
+    world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    node = unfinished.nodes["a"]
+    node = world_with_pending_setup.nodes["a"]
     monkeypatch.setattr(node.store.requests, "any_refused", lambda *_: True)
     assert node.busy
     while node.sync_once(0):
         pass
-    assert not is_pending(unfinished, "a")
+    assert not is_pending(world_with_pending_setup, "a")
 
 
 @pytest.mark.slow
 def test_a_signature_does_not_wait_until_its_signers_are_idle(
-    unfinished: World, monkeypatch: pytest.MonkeyPatch
+    world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Pairing, "finish_one", lambda _: False)
-    request = unfinished.ask.sign(ECDSA)
-    sign(unfinished, request, "a", "c")
+    monkeypatch.setattr(PairwiseSetup, "finish_one", lambda _: False)
+    request = world_with_pending_setup.ask.sign(ECDSA)
+    sign(world_with_pending_setup, request, "a", "c")
     assert request.state == SUCCEEDED
-    assert [name for name in unfinished.names if is_pending(unfinished, name)] == ["b"]
+    assert [
+        name for name in world_with_pending_setup.names if is_pending(world_with_pending_setup, name)
+    ] == ["b"]
 
 
 @pytest.mark.slow
 def test_pairs_that_do_not_open_keep_no_node_from_its_work(
-    unfinished: World, caplog: pytest.LogCaptureFixture
+    world_with_pending_setup: World, caplog: pytest.LogCaptureFixture
 ) -> None:
-    unfinished.store("a").database.execute("UPDATE share_pairs SET pending = ?", (bytes(100),))
+    world_with_pending_setup.store("a").database.execute("UPDATE share_pairs SET pending = ?", (bytes(100),))
     for _ in range(3):
-        unfinished.sync("a")
-    assert not unfinished.nodes["a"].sync_once(0)
+        world_with_pending_setup.sync("a")
+    assert not world_with_pending_setup.nodes["a"].sync_once(0)
     assert caplog.text.count("event=not_paired") == 1
 
 
 @pytest.mark.slow
-def test_r26_unfinished_pairs_are_gone_with_the_share_and_do_not_come_back(unfinished: World) -> None:
-    shares = unfinished.store("a").shares
+def test_r26_unfinished_pairs_are_gone_with_the_share_and_do_not_come_back(
+    world_with_pending_setup: World,
+) -> None:
+    shares = world_with_pending_setup.store("a").shares
     (record,) = shares.with_pending_pairs()
     shares.erase(record.session_id)
     assert shares.pending_pairs(record.session_id) == b""
@@ -147,17 +151,17 @@ def test_77_r31_a_ban_is_about_one_set_and_survives_a_restart(world: World) -> N
     bans.add(first, 3, "gamma_check")
     world.restart("a")
     bans = world.store("a").bans
-    assert bans.of(first) == {2, 3}
-    assert bans.of(second) == set()
+    assert bans.banned_indices(first) == {2, 3}
+    assert bans.banned_indices(second) == set()
 
 
 @pytest.mark.slow
 def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
     """And after a restart, and for the other processes of this node."""
     database, bans = world.store("a").database, world.store("a").bans
-    session, body = _lost_bet(complete_for_ecdsa(2, 2))
+    session, body = _failed_consistency_check(run_ecdsa_keygen(2, 2))
     bans.receive(session.context, session.machines[1], {2: session.sent[0][2][1]})  # takes the room
-    session, body = _lost_bet(standing())
+    session, body = _failed_consistency_check(cached_keygen())
     (pages,) = database.rows("PRAGMA page_count")[0]
     database.rows(f"PRAGMA max_page_count = {pages}")
     with contextlib.suppress(NodeError):
@@ -167,8 +171,8 @@ def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
         bans.receive(session.context, session.machines[1], {2: body})
     assert not database.rows("SELECT * FROM bans WHERE peer = 2"), "the table took nothing"
     again = open_store(world.state("a")).bans
-    assert again.of(session.context.certificate_hash) == {2}
-    assert again.of(b"\xff" * 32) == set()
+    assert again.banned_indices(session.context.certificate_hash) == {2}
+    assert again.banned_indices(b"\xff" * 32) == set()
     with pytest.raises(ProtocolAbort, match="banned_peer"):
         again.check(session.context)
 
@@ -176,7 +180,7 @@ def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
 def test_r31_no_check_is_made_where_nobody_could_be_banned(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    session, body = _lost_bet(standing())
+    session, body = _failed_consistency_check(cached_keygen())
     monkeypatch.setattr(os, "pwrite", _no_space)
     with pytest.raises(NodeError, match="No space left"):
         world.store("a").bans.receive(session.context, session.machines[1], {2: body})
@@ -188,11 +192,11 @@ def test_r31_nobody_is_told_of_a_lost_bet_whose_ban_is_written_nowhere(
 ) -> None:
     """An abort would tell the cheat how it went, and the next session would take the next bet."""
     database, bans = world.store("a").database, world.store("a").bans
-    session, body = _lost_bet(complete_for_ecdsa(2, 2))
+    session, body = _failed_consistency_check(run_ecdsa_keygen(2, 2))
     bans.receive(session.context, session.machines[1], {2: session.sent[0][2][1]})  # takes the room
     database.execute("CREATE TRIGGER fails BEFORE INSERT ON bans BEGIN INSERT INTO nowhere VALUES (1); END")
     monkeypatch.setattr(os, "pwrite", _no_space)
-    session, body = _lost_bet(standing())
+    session, body = _failed_consistency_check(cached_keygen())
     with pytest.raises(NodeError, match="nowhere"):
         bans.receive(session.context, session.machines[1], {2: body})
 
@@ -206,9 +210,9 @@ def test_r31_processes_of_one_node_lose_one_bet_together(
     together."""
     url = database_url if kind == "postgres" else ""
     database = open_database(tmp_path / "node", url)
-    bring_forward(database)
+    migrate(database)
     database.close()
-    sessions = [_lost_bet(standing(), attempt=attempt) for attempt in range(1, 7)]
+    sessions = [_failed_consistency_check(cached_keygen(), attempt=attempt) for attempt in range(1, 7)]
     context = multiprocessing.get_context("fork")
     barrier, codes = context.Barrier(len(sessions)), context.SimpleQueue()
 
@@ -230,8 +234,8 @@ def test_r31_processes_of_one_node_lose_one_bet_together(
 
 def test_r31_sessions_that_run_side_by_side_lose_one_bet_together(world: World) -> None:
     """Else a cheat could ask as many sessions at once for bits of a secret that they all use."""
-    base = complete_for_ecdsa(2, 2)
-    items = [Item(bytes(31) + b"\x01")]
+    base = run_ecdsa_keygen(2, 2)
+    items = [SigningItem(bytes(31) + b"\x01")]
     contexts = [signing_context(base, SIGN_ECDSA, (1, 2), items, attempt=attempt) for attempt in (1, 2)]
     sessions = [SigningSession(context, base.shares, pairs=base.pairs) for context in contexts]
     bans, codes = world.store("a").bans, []
@@ -249,4 +253,4 @@ def test_r31_sessions_that_run_side_by_side_lose_one_bet_together(world: World) 
     # The database has the ban, so the file has its room again.
     assert not BanFile(world.state("a")).all()
     # Without common secrets there is nothing to lose.
-    bans.check(signing_context(base, SIGN_ED25519, (1, 2), [Item(b"pay 1")]))
+    bans.check(signing_context(base, SIGN_ED25519, (1, 2), [SigningItem(b"pay 1")]))

@@ -11,12 +11,12 @@ from nacl.pwhash import argon2id
 
 from signers.errors import NodeError
 from signers.store import encryption
-from signers.store.encryption import DataKey, KdfCost, Keyring, Place, Secret
-from signers.store.identity import Identity
-from signers.store.shares import share_place
+from signers.store.encryption import AssociatedData, DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.identity import NodeIdentity
+from signers.store.shares import share_associated_data
 from tests.signers.world import CHEAP, SECRET, World
 
-PLACE = Place("share", "node-1", "vault", "vault-1", "group-1", 1, "session-1")
+PLACE = AssociatedData("share", "node-1", "vault", "vault-1", "group-1", 1, "session-1")
 
 
 @pytest.fixture
@@ -80,13 +80,13 @@ def test_n15_truncated_and_extended_records_are_malformed(data_key: DataKey) -> 
 
 def test_n15_the_wrong_password_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
-    assert code_of(keyring.unlock, Secret("password", b"another password")) == "wrong_password"
-    assert code_of(keyring.unlock, Secret("key-file", b"k" * 32)) == "wrong_secret_kind"
+    assert code_of(keyring.unlock, UnlockSecret("password", b"another password")) == "wrong_password"
+    assert code_of(keyring.unlock, UnlockSecret("key-file", b"k" * 32)) == "wrong_secret_kind"
 
 
 def test_n15_the_wrong_key_file_has_a_code_of_its_own() -> None:
-    keyring = Keyring.create(Secret("key-file", b"a" * 32))
-    assert code_of(keyring.unlock, Secret("key-file", b"b" * 32)) == "wrong_key_file"
+    keyring = Keyring.create(UnlockSecret("key-file", b"a" * 32))
+    assert code_of(keyring.unlock, UnlockSecret("key-file", b"b" * 32)) == "wrong_key_file"
 
 
 def test_n15_a_damaged_keyring_is_not_called_a_wrong_password() -> None:
@@ -101,8 +101,8 @@ def test_the_default_cost_is_argon2id_moderate_and_is_stored() -> None:
 
 
 def test_a_short_password_is_refused() -> None:
-    assert code_of(encryption.password, "eleven char") == "password_too_short"
-    assert encryption.password("twelve chars").kind == "password"
+    assert code_of(encryption.parse_password, "eleven char") == "password_too_short"
+    assert encryption.parse_password("twelve chars").kind == "password"
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o660, 0o777])
@@ -130,17 +130,17 @@ def test_an_existing_key_file_is_never_overwritten(tmp_path: Path) -> None:
 
 def test_changing_the_password_keeps_everything(world: World) -> None:
     store = world.store("a")
-    new = Secret("key-file", b"n" * 32)
+    new = UnlockSecret("key-file", b"n" * 32)
     store.save_keyring(store.keyring().reseal(SECRET, new))
     assert code_of(store.keyring().unlock, SECRET) == "wrong_secret_kind"
-    identity = Identity.open(store.keyring().unlock(new), *store.sealed_identity())
+    identity = NodeIdentity.open(store.keyring().unlock(new), *store.sealed_identity())
     assert identity.node_id == world.node_id("a")
 
 
 def test_secrets_are_not_in_repr(data_key: DataKey) -> None:
     assert "horse" not in repr(SECRET)
     assert repr(data_key) == "DataKey(...)"
-    identity = Identity.generate()
+    identity = NodeIdentity.generate()
     assert repr(identity) == f"Identity({identity.node_id})"
 
 
@@ -167,10 +167,10 @@ def test_n15_a_share_copied_to_another_node_does_not_open(world: World) -> None:
     thief = world.nodes["a"]
     # Node a does not have b's data key; even with it, the place would be another.
     assert (
-        code_of(thief.data_key.open, share_place(stolen, world.node_id("b")), stolen.sealed)
+        code_of(thief.data_key.open, share_associated_data(stolen, world.node_id("b")), stolen.sealed)
         == "sealed_corrupt"
     )
-    own_place = share_place(stolen, thief.identity.node_id)
+    own_place = share_associated_data(stolen, thief.identity.node_id)
     code = code_of(world.nodes["b"].data_key.open, own_place, stolen.sealed)
     assert code == "sealed_for_another_node_id"
 

@@ -44,7 +44,7 @@ def test_r16_the_coordinator_cannot_hide_that_the_last_recovery_group_goes(vault
         assert refusal(partial(vault.judge, "a", erase)) == "bad_remaining_recovery"
     first = vault.erase(SPARE).but(remaining_recovery=other)
     node = vault.node("a")
-    node.decisions.consider(vault.documents(first), RULES)
+    node.decisions.handle_presented(vault.documents(first), RULES)
     node.decisions.approve(node.store.requests.get(first.intent.digest().hex()), RULES)
     second = vault.erase("recovery-2").but(remaining_recovery=own)
     assert refusal(lambda: vault.judge("a", second)) == "bad_remaining_recovery"

@@ -11,24 +11,24 @@ import pytest
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
-from signers.private_key_formats import PrivateKey
+from signers.private_key_formats import ParsedPrivateKey
 from signers.store.held_keys import open_share
 from signers.store.share_set_rules import ERASED, FINAL
-from signers.store.shares import Shares
+from signers.store.shares import ShareStore
 from signers.store.undelivered import STATEMENT
 from signers.store.waiting_keys import import_name
 from signers.workflow import key_import_export
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
-from tests.signers.tampering import Answers, until_round
+from tests.signers.tampering import Answers, sync_until_round
 from tests.signers.test_resume import Killed
 from tests.signers.test_share_sets import all_activated, old_set_is_whole, states
 from tests.signers.world import GROUP, VAULT, World
-from wire.ceremony_context import protocols_of, session_context
+from wire.ceremony_context import allowed_protocols, session_context
 from wire.intent import IMPORT, RetiredSets
 from wire.key_import_export import Importer
 from wire.share_set_statement import ERASED as SAID_ERASED
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.slow
 
@@ -78,7 +78,7 @@ def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_
     elsewhere.keygen()
     foreign = elsewhere.run(elsewhere.ask.refresh()).ceremony.certificate
     world.keygen()
-    assert not world.nodes["a"].runner.known_certificates([foreign])
+    assert not world.nodes["a"].runner.handle_certificates([foreign])
     world.sync()
     assert states(world, "a", epoch=1) == [FINAL]
 
@@ -131,12 +131,12 @@ def test_r26_what_a_nodes_own_checks_refused_erases_nothing(make_world: Any) -> 
     # The Main holders know its text and refuse it; x and y run patched nodes that do not.
     store = world.store("a")
     for name in "abc":
-        world.nodes[name].decisions.consider(world.mailbox.shown(request), world.nodes[name].policy())
+        world.nodes[name].decisions.handle_presented(world.mailbox.shown(request), world.nodes[name].policy())
     record = store.requests.get(request.digest)
     assert record is not None
     assert record.code == "bad_retires"
     certificate = run_without_checks(world, request)
-    assert not world.nodes["a"].runner.known_certificates([certificate.encode()])
+    assert not world.nodes["a"].runner.handle_certificates([certificate.encode()])
     world.sync("a")
     assert store.anchors.certificate(certificate.hash(), world.nodes["a"].data_key) is not None
     assert states(world, "a", epoch=1) == [FINAL]
@@ -154,7 +154,7 @@ def test_r26_the_digest_of_an_accepted_request_erases_nothing_in_another_groups_
     assert [each.group_id for each in accepted.intent.retires] == [GROUP]
     own = world.ask.refresh("signing-1")
     certificate = run_without_checks(world, own, digest=accepted.intent.digest())
-    assert not world.nodes["a"].runner.known_certificates([certificate.encode()])
+    assert not world.nodes["a"].runner.handle_certificates([certificate.encode()])
     world.sync("a")
     assert world.store("a").anchors.certificate(certificate.hash(), world.nodes["a"].data_key) is not None
     assert states(world, "a", epoch=1) == [FINAL]
@@ -230,7 +230,7 @@ def test_r28_a_crash_while_erasing_loses_neither_share_nor_statement(keyed: Worl
     assert killer.happened
     keyed.restart("a")
     assert states(keyed, "a", epoch=1) == [FINAL]
-    assert keyed.store("a").unsent.of(STATEMENT) == []
+    assert keyed.store("a").unsent.of_kind(STATEMENT) == []
     keyed.finish(request)
     keyed.sync()
     assert states(keyed, "a", epoch=1) == [ERASED]
@@ -259,20 +259,20 @@ def test_r28_a_statement_that_did_not_arrive_is_sent_again(keyed: World) -> None
     assert keyed.mailbox.statements == []
 
 
-def on_disk(world: World, name: str) -> bytes:
+def bytes_on_disk(world: World, name: str) -> bytes:
     return b"".join(path.read_bytes() for path in world.state(name).iterdir() if path.is_file())
 
 
 def test_r26_an_erased_share_is_nowhere_in_the_nodes_files(keyed: World) -> None:
     (record,) = keyed.store("a").shares.active()
     secrets = record.sealed, keyed.store("a").shares.pairs(record.session_id)
-    stored = on_disk(keyed, "a")
+    stored = bytes_on_disk(keyed, "a")
     assert all(sealed[at : at + 32] in stored for sealed in secrets for at in (256, 512))
     keyed.run(keyed.ask.refresh())
     keyed.sync()
     assert states(keyed, "a", epoch=1) == [ERASED]
     # No part of the ciphertext is left either; before it are ids, which other rows have too.
-    files = on_disk(keyed, "a")
+    files = bytes_on_disk(keyed, "a")
     for sealed in secrets:
         assert [at for at in range(256, len(sealed) - 32, 16) if sealed[at : at + 32] in files] == []
 
@@ -284,7 +284,7 @@ def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> Non
     world.ask.policy = policy
     world.run(world.open_request(policy=policy))
     (record,) = world.store("a").shares.of_group(GROUP)
-    request = world.ask.sign(Batch("ecdsa", "sha256", (BatchItem(b"pay 1"),)))
+    request = world.ask.sign(SignBatch("ecdsa", "sha256", (BatchItem(b"pay 1"),)))
     world.approve(request, "a", "b")
     while request.state != SUCCEEDED:
         world.sync()
@@ -305,24 +305,24 @@ def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> Non
 def test_r26_a_private_key_that_was_brought_in_goes_when_its_shares_are_there(world: World) -> None:
     """Until then it is the only copy that the vault could be made from."""
     node = world.nodes["a"]
-    brought = [PrivateKey("secp256k1", "", b"\x05" * 32), PrivateKey("ed25519", "", b"\x06" * 32)]
-    keys = key_import_export.bring(node, VAULT, brought)
-    others = key_import_export.bring(node, "vault-2", brought)
+    brought = [ParsedPrivateKey("secp256k1", "", b"\x05" * 32), ParsedPrivateKey("ed25519", "", b"\x06" * 32)]
+    keys = key_import_export.load_keys_for_import(node, VAULT, brought)
+    others = key_import_export.load_keys_for_import(node, "vault-2", brought)
     request = world.open_request(importer=Importer(node.identity.node_id), expected=keys)
-    request.intent = replace(request.intent, type=IMPORT, protocol=protocols_of(IMPORT)[0])
+    request.intent = replace(request.intent, type=IMPORT, protocol=allowed_protocols(IMPORT)[0])
     world.approve(request)
-    until_round(world, "a", 3)
+    sync_until_round(world, "a", 3)
     waiting = node.store.private_keys.get(import_name(VAULT, keys))
     assert waiting is not None
-    assert waiting.sealed in on_disk(world, "a")
+    assert waiting.sealed in bytes_on_disk(world, "a")
     world.finish(request)
     assert [each.name for each in node.store.private_keys.all()] == [import_name("vault-2", others)]
-    assert waiting.sealed[-32:] not in on_disk(world, "a")
+    assert waiting.sealed[-32:] not in bytes_on_disk(world, "a")
     places = [f"vault {VAULT} has it", "it waits for an Import into vault vault-2"]
-    assert [key_import_export.places_of(node, each) for each in brought] == [places, places]
+    assert [key_import_export.find_key_uses(node, each) for each in brought] == [places, places]
 
 
 def test_r16_the_only_place_that_erases_is_the_one_that_a_certificate_leads_to() -> None:
-    """`Shares` has one method that wipes a share, and rows of sets are never deleted."""
-    names = [name for name in vars(Shares) if "erase" in name or "delete" in name or "remove" in name]
+    """`ShareStore` has one method that wipes a share, and rows of sets are never deleted."""
+    names = [name for name in vars(ShareStore) if "erase" in name or "delete" in name or "remove" in name]
     assert names == ["erase"]

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from signers.coordinator.responses import News
+from signers.coordinator.responses import StreamEvent
 from signers.coordinator.transport import FREEZE_PATH, STREAM_PATH, HttpTransport, TransportError
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.workflow import event_loop
-from signers.workflow.event_loop import Listening
+from signers.workflow.event_loop import NodeEventLoop
 from tests.signers.test_transport import reply, server
 from wire.node_api_limits import MAX_WAIT_MS
 
@@ -21,13 +21,13 @@ ENDED = threading.Event()
 ENDED.set()
 
 
-class Ears:
+class RecordingNode:
     """A stand-in for a node that records what the event loop calls."""
 
     busy = has_more = False
 
     def __init__(self, url: str) -> None:
-        identity = Identity.generate()
+        identity = NodeIdentity.generate()
         self.transport = HttpTransport(url, identity.node_id, identity.sign)
         self.did: list[int] = []
         self.heard: list[str] = []
@@ -36,12 +36,12 @@ class Ears:
         self.did.append(wait_ms)
         return False
 
-    def hear(self, news: list[News]) -> bool:
+    def handle_events(self, news: list[StreamEvent]) -> bool:
         self.heard += [each.closed[0].state for each in news if each.closed]
         return True
 
 
-def stream(lines: Iterable[str], until: threading.Event) -> Any:
+def stream_handler(lines: Iterable[str], until: threading.Event) -> Any:
     """Return a handler that streams these lines and then ends the response."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -58,14 +58,14 @@ def stream(lines: Iterable[str], until: threading.Event) -> Any:
     return handle
 
 
-def closed(state: str) -> str:
+def closed_event(state: str) -> str:
     return json.dumps({"closed": [{"digest": "ab" * 32, "state": state}]})
 
 
 def test_a_site_without_a_stream_is_called_and_waits() -> None:
     with server(reply({"error_code": 2028, "error_message": "no such path"}, 404)) as (url, calls):
-        ears = Ears(url)
-        steps = Listening(ears)
+        ears = RecordingNode(url)
+        steps = NodeEventLoop(ears)
         steps.step()
         steps.step()
     assert ears.did == [MAX_WAIT_MS] * 2
@@ -78,19 +78,19 @@ def test_an_answer_without_a_body_is_one_to_items_alone() -> None:
         request.end_headers()
 
     with server(nothing) as (url, _):
-        ears = Ears(url)
-        assert not ears.transport.hand_in({}).errors
+        ears = RecordingNode(url)
+        assert not ears.transport.submit({}).errors
         with pytest.raises(TransportError):
             ears.transport.call(FREEZE_PATH, {}, 0)
-        Listening(ears).step()
+        NodeEventLoop(ears).step()
     assert ears.did == [MAX_WAIT_MS]
 
 
 def test_a_proxy_that_holds_lines_back_is_as_none(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(event_loop, "_FIRST_LINE_S", 0.2)
-    with server(stream([], until=(over := threading.Event()))) as (url, _):
-        ears = Ears(url)
-        Listening(ears).step()
+    monkeypatch.setattr(event_loop, "_FIRST_EVENT_TIMEOUT_S", 0.2)
+    with server(stream_handler([], until=(over := threading.Event()))) as (url, _):
+        ears = RecordingNode(url)
+        NodeEventLoop(ears).step()
         over.set()
     assert ears.did == [MAX_WAIT_MS]
 
@@ -102,12 +102,12 @@ def test_it_looks_once_and_then_hears() -> None:
         yield '{"look":true}\n'
         assert looked.wait(20)
         # Lines are cut where the network likes it.
-        yield closed("Rejected")[:5]
-        yield closed("Rejected")[5:] + "\n{}\n" + closed("Expired") + "\n"
+        yield closed_event("Rejected")[:5]
+        yield closed_event("Rejected")[5:] + "\n{}\n" + closed_event("Expired") + "\n"
 
-    with server(stream(said(), until=over)) as (url, _):
-        ears = Ears(url)
-        steps = Listening(ears)
+    with server(stream_handler(said(), until=over)) as (url, _):
+        ears = RecordingNode(url)
+        steps = NodeEventLoop(ears)
         assert steps.step()
         looked.set()
         while len(ears.heard) < 2:
@@ -118,17 +118,19 @@ def test_it_looks_once_and_then_hears() -> None:
     assert ears.heard == ["Rejected", "Expired"]
 
 
-@pytest.mark.parametrize(("line", "then"), [(closed("Rejected"), "listens"), ('{"look":true}', "calls")])
+@pytest.mark.parametrize(
+    ("line", "then"), [(closed_event("Rejected"), "listens"), ('{"look":true}', "calls")]
+)
 def test_a_call_that_has_only_overtaken_lines_leads_to_no_other(monkeypatch, line, then):
     now = [0.0]
     monkeypatch.setattr(event_loop, "time", SimpleNamespace(monotonic=lambda: now[0]))
-    heard = News.from_json(json.loads(line))
-    ears = Ears("http://localhost")
-    steps = Listening(ears)
-    steps._stream = SimpleNamespace(take=lambda wait_s: ears.did.append("listens") or [heard])
+    heard = StreamEvent.from_json(json.loads(line))
+    ears = RecordingNode("http://localhost")
+    steps = NodeEventLoop(ears)
+    steps._stream = SimpleNamespace(take_events=lambda wait_s: ears.did.append("listens") or [heard])
     steps.step()
     steps.step()
-    now[0] += event_loop._BUSY_S
+    now[0] += event_loop._BUSY_SYNC_S
     ears.sync_once = lambda wait_ms: ears.did.append("calls") or True
     steps.step()
     steps.step()
@@ -136,16 +138,16 @@ def test_a_call_that_has_only_overtaken_lines_leads_to_no_other(monkeypatch, lin
 
 
 def test_a_stream_that_ends_at_once_is_not_opened_without_a_pause() -> None:
-    with server(stream(['{"look":true}\n'], until=ENDED)) as (url, _):
-        steps = Listening(Ears(url))
+    with server(stream_handler(['{"look":true}\n'], until=ENDED)) as (url, _):
+        steps = NodeEventLoop(RecordingNode(url))
         outcomes = [steps.step() for _ in range(4)]
     assert False in outcomes
 
 
 @pytest.mark.parametrize("line", ["{", '{"closed": 1}', "[]"])
 def test_a_line_that_cannot_be_read_ends_the_stream(line: str) -> None:
-    with server(stream(['{"look":true}\n', f"{line}\n"], until=ENDED)) as (url, _):
-        steps = Listening(Ears(url))
+    with server(stream_handler(['{"look":true}\n', f"{line}\n"], until=ENDED)) as (url, _):
+        steps = NodeEventLoop(RecordingNode(url))
         with pytest.raises(TransportError) as caught:
             all(steps.step() for _ in range(3))
     assert caught.value.code == "bad_answer"

@@ -5,20 +5,20 @@ from pathlib import Path
 import pytest
 
 from chains import evm_networks
-from chains.amounts import decimal
+from chains.amounts import format_decimal
 from chains.decoders import rlp
 from signers.checks.fee_limits import DEFAULT_FEES
-from signers.checks.spending_limits import Wanted
+from signers.checks.spending_limits import RuleInput
 from signers.store.requests import CODE
-from signers.workflow.request_status import waits
-from tests.chains.evm_builders import BOOK, PAYEE, USDC, call, tokens, transaction
+from signers.workflow.request_status import waits_for_holder
+from tests.chains.evm_builders import BOOK, PAYEE, USDC, abi_call, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.test_passkeys import kept, own, vote
-from tests.signers.test_signing import settle
-from tests.signers.test_spending_limits import ETH, GWEI, HOUR, MIDNIGHT, rules, signing, verdict
+from tests.signers.test_passkeys import stored_decision, stored_record, vote
+from tests.signers.test_signing import sync_until_ended
+from tests.signers.test_spending_limits import ETH, GWEI, HOUR, MIDNIGHT, make_batch, rules, verdict
 from tests.wire.builders import intent
-from wire.address_book import Book, Payee, Token
+from wire.address_book import AddressBook, NamedRecipient, NamedToken
 
 PAYROLL = {"to": ["payroll"]}
 
@@ -27,7 +27,7 @@ def with_fee(fee, chain=1, nonce=7):
     """Pay nothing to payroll, with this fee for whoever builds the block."""
     price = fee // 100_000
     return b"\x02" + rlp.encode(
-        [*map(rlp.integer, (chain, nonce, price, price, 100_000)), PAYEE, b"", b"", []]
+        [*map(rlp.encode_integer, (chain, nonce, price, price, 100_000)), PAYEE, b"", b"", []]
     )
 
 
@@ -42,30 +42,33 @@ def with_fee(fee, chain=1, nonce=7):
     ],
 )
 def test_r35_unattended_payment_rules_have_a_default_fee_limit(rule):
-    assert verdict(signing(with_fee(30_000_000 * GWEI)), rule) == rule.get("action", "auto")
-    said = verdict(signing(with_fee(30_000_001 * GWEI)), rule)
+    assert verdict(make_batch(with_fee(30_000_000 * GWEI)), rule) == rule.get("action", "auto")
+    said = verdict(make_batch(with_fee(30_000_001 * GWEI)), rule)
     assert "a fee of up to 0.030000001 ETH in one transaction: the limit is 0.03 ETH" in said
 
 
 def test_r35_fee_limits_each_transaction_of_a_request():
     rule, cent = PAYROLL | {"fee": {"ETH": "0.01"}}, ETH // 100
-    assert verdict(signing(with_fee(cent), with_fee(cent, nonce=8)), rule) == "auto"
-    above = signing(with_fee(GWEI), with_fee(cent + GWEI, nonce=8))
+    assert verdict(make_batch(with_fee(cent), with_fee(cent, nonce=8)), rule) == "auto"
+    above = make_batch(with_fee(GWEI), with_fee(cent + GWEI, nonce=8))
     assert verdict(above, rule).startswith("no_rule")
     assert verdict(above, rule, {"action": "ask"}) == "ask"
-    assert verdict(signing(with_fee(ETH)), PAYROLL | {"fee": {"ETH": "1"}}) == "auto"
+    assert verdict(make_batch(with_fee(ETH)), PAYROLL | {"fee": {"ETH": "1"}}) == "auto"
 
 
 def test_rules_that_ask_and_rules_without_limits_have_no_default_fee_limit():
-    assert verdict(signing(with_fee(ETH)), PAYROLL | {"action": "ask"}) == "ask"
-    assert verdict(signing(with_fee(ETH)), {}) == "auto"
-    assert verdict(signing(with_fee(ETH)), {"action": "ask", "fee": {"ETH": "0.5"}}).startswith("no_rule")
-    assert verdict(signing(b"\x19Ethereum Signed Message:\n5hello"), {"fee": {"ETH": "0"}}) == "auto"
+    assert verdict(make_batch(with_fee(ETH)), PAYROLL | {"action": "ask"}) == "ask"
+    assert verdict(make_batch(with_fee(ETH)), {}) == "auto"
+    assert verdict(make_batch(with_fee(ETH)), {"action": "ask", "fee": {"ETH": "0.5"}}).startswith("no_rule")
+    assert verdict(make_batch(b"\x19Ethereum Signed Message:\n5hello"), {"fee": {"ETH": "0"}}) == "auto"
 
 
 def test_r35_a_coin_without_a_default_needs_a_limit():
-    book = Book((Payee("payroll", "chain 5", BOOK.payees[0].address),), (Token("chain 5", "", "GO", 18),))
-    paid = signing(with_fee(ETH, chain=5))
+    book = AddressBook(
+        (NamedRecipient("payroll", "chain 5", BOOK.payees[0].address),),
+        (NamedToken("chain 5", "", "GO", 18),),
+    )
+    paid = make_batch(with_fee(ETH, chain=5))
     assert "the limit is 0 GO" in verdict(paid, PAYROLL, book=book)
     assert verdict(paid, PAYROLL | {"fee": {"GO": "1"}}, book=book) == "auto"
     assert verdict(paid, PAYROLL | {"most": {"GO": "1"}}, book=book) == "auto"
@@ -74,36 +77,36 @@ def test_r35_a_coin_without_a_default_needs_a_limit():
 
 
 def test_every_known_coin_has_a_documented_default_that_covers_a_token_transfer():
-    assert DEFAULT_FEES.keys() == evm_networks.COINS
+    assert DEFAULT_FEES.keys() == evm_networks.NATIVE_SYMBOLS
     manual = Path("docs/holder.md").read_text()
     assert f"| coin | {' | '.join(DEFAULT_FEES)} |" in manual
-    assert f"| default `fee` | {' | '.join(map(decimal, DEFAULT_FEES.values()))} |" in manual
-    for chain in evm_networks.KNOWN:
-        paid = signing(with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=int(chain.split()[1])))
+    assert f"| default `fee` | {' | '.join(map(format_decimal, DEFAULT_FEES.values()))} |" in manual
+    for chain in evm_networks.KNOWN_CHAINS:
+        paid = make_batch(with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=int(chain.split()[1])))
         assert verdict(paid, {"to": ["*"]}) == "auto"
 
 
 def test_a_rule_for_higher_fees_is_not_hidden_by_the_default():
-    assert not rules(PAYROLL, PAYROLL | {"action": "ask"}).idle("")
-    assert not rules(PAYROLL, PAYROLL | {"fee": {"ETH": "1"}}).idle("")
-    assert rules(PAYROLL | {"fee": {"ETH": "1"}}, PAYROLL).idle("").keys() == {1}
+    assert not rules(PAYROLL, PAYROLL | {"action": "ask"}).find_unreachable_rules("")
+    assert not rules(PAYROLL, PAYROLL | {"fee": {"ETH": "1"}}).find_unreachable_rules("")
+    assert rules(PAYROLL | {"fee": {"ETH": "1"}}, PAYROLL).find_unreachable_rules("").keys() == {1}
 
 
 @pytest.mark.parametrize(
     "allowance",
     [
-        call("approve(address,uint256)", 9, 40_000 * 10**6),
-        call("increaseAllowance(address,uint256)", 9, 40_000 * 10**6),
-        call("approve(address,uint256)", 9, 2**256 - 1),
-        call("setApprovalForAll(address,bool)", 9, 1),
+        abi_call("approve(address,uint256)", 9, 40_000 * 10**6),
+        abi_call("increaseAllowance(address,uint256)", 9, 40_000 * 10**6),
+        abi_call("approve(address,uint256)", 9, 2**256 - 1),
+        abi_call("setApprovalForAll(address,bool)", 9, 1),
     ],
 )
 def test_r35_per_day_counts_allowances(allowance):
     rule = PAYROLL | {"per_day": {"USDC": "50000", "ETH": "1"}}
-    earlier = intent("Sign", sign=signing(transaction(USDC, allowance, nonce=1)))
-    day = Wanted(earlier, BOOK, MIDNIGHT - HOUR).payments
-    assert verdict(signing(tokens()), rule, day=day).startswith("not_now")
-    assert verdict(signing(transaction(PAYEE, value=1)), rule, day=day) == "auto"
+    earlier = intent("Sign", sign=make_batch(transaction(USDC, allowance, nonce=1)))
+    day = RuleInput(earlier, BOOK, MIDNIGHT - HOUR).payments
+    assert verdict(make_batch(usdc_transfer()), rule, day=day).startswith("not_now")
+    assert verdict(make_batch(transaction(PAYEE, value=1)), rule, day=day) == "auto"
 
 
 @pytest.mark.paired
@@ -115,24 +118,27 @@ def test_r35_per_day_holds_for_approvals_that_were_collected_first(keyed, first,
     (keyed.state("a") / "policy.toml").write_text(
         f'version = 2\n{rule}{limits}action = "{first}"\n{rule}action = "{second}"\n'
     )
-    asked = [keyed.ask.sign(signing(transaction(PAYEE, value=ETH * 9 // 10, nonce=n))) for n in range(2)]
+    asked = [keyed.ask.sign(make_batch(transaction(PAYEE, value=ETH * 9 // 10, nonce=n))) for n in range(2)]
     keyed.sync("a")
     for request in asked:
         if first == "passkey":
-            node.following.take([vote(keyed, request, device)])
+            node.passkey_handler.receive([vote(keyed, request, device)])
         else:
-            node.decisions.approve_by_code(node.check(kept(keyed, request)))
-            assert node.store.requests.decided_by(request.digest, keyed.node_id("a")) == CODE
+            node.decisions.approve_by_code(node.check(stored_record(keyed, request)))
+            assert node.store.requests.decision_origin(request.digest, keyed.node_id("a")) == CODE
     keyed.sync("a")
-    assert all(own(keyed, each) for each in asked)
+    assert all(stored_decision(keyed, each) for each in asked)
     for request in asked:
         keyed.approve(request, "b")
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
     assert [each.state == SUCCEEDED for each in asked] == [True, False]
     late = asked[1]
     keyed.sync("a")
-    assert (late.ceremony.reason, waits(node.store, kept(keyed, late))) == ("not_automatic", True)
-    node.approve(kept(keyed, late))
+    assert (late.ceremony.reason, waits_for_holder(node.store, stored_record(keyed, late))) == (
+        "not_automatic",
+        True,
+    )
+    node.approve(stored_record(keyed, late))
     keyed.mailbox.attempt(late)
-    settle(keyed, late)
+    sync_until_ended(keyed, late)
     assert late.state == SUCCEEDED

@@ -8,27 +8,27 @@ from functools import partial
 import pytest
 
 from signers.backups import tables
-from signers.checks import Checks
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, refusal
+from signers.checks import RequestChecks
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, VaultHistory, refusal
 
 pytestmark = pytest.mark.slow
 
 
-def promote(vault: Lineage, old_main: str, source: str = MAIN) -> None:
+def promote(vault: VaultHistory, old_main: str, source: str = MAIN) -> None:
     """Make the Signing group Main, and let node a apply the change."""
     voters = "abde" if source == MAIN else "fgde"
     vault.decrees.append(vault.decree(vault.decide(vault.change_role(SIGNING, source, old_main), *voters)))
     assert refusal(lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
 
 
-def as_left_by_0_2_0(vault: Lineage, name: str, *, history: bool) -> None:
+def as_left_by_0_2_0(vault: VaultHistory, name: str, *, history: bool) -> None:
     """Remove what 0.2.0 did not record, and start the node again. A restored backup has no history."""
     member = vault.members[name]
     member.store.database.execute("DELETE FROM retired")
     member.store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
     if not history:
         member.store.database.execute("DELETE FROM history")
-    member.checks = Checks(member.store, member.data_key)
+    member.checks = RequestChecks(member.store, member.data_key)
 
 
 @pytest.mark.parametrize("source", [MAIN, SPARE])
@@ -40,7 +40,7 @@ def test_r16_a_retired_main_group_neither_signs_nor_deals(vault, source):
         assert refusal(partial(vault.judge, "a", proposal, decrees=())) == "source_retired"
     back = vault.change_role(MAIN, source=SIGNING)
     assert refusal(lambda: vault.judge("d", back)) == "target_retired"
-    assert [row[1] for row in tables.read(vault.members["a"].store.database)["retired"]] == [MAIN]
+    assert [row[1] for row in tables.dump_tables(vault.members["a"].store.database)["retired"]] == [MAIN]
 
 
 def test_r16_a_kept_main_group_signs(vault):

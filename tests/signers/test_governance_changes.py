@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from signers.checks.vote_counting import Presented, approvals
-from signers.errors import Refusal
+from signers.checks.vote_counting import PresentedDecisions, find_valid_approvers
+from signers.errors import RefusalError
 from signers.store.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Lineage, Proposal, now_ms, refusal
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory, now_ms, refusal
 from wire.approval import APPROVE, REJECT, WITHDRAW
 from wire.holder_card import PASSKEY
 from wire.passkey_approval import PasskeyApproval
@@ -21,16 +21,16 @@ from wire.vote_checks import holder_cards
 pytestmark = pytest.mark.slow
 
 
-def decreed(vault: Lineage, proposal: Proposal) -> None:
+def record_governance_change(vault: VaultHistory, proposal: Proposal) -> None:
     """Record the governance change as successful, so that later requests include it."""
     vault.decrees.append(vault.decree(proposal))
     if proposal.new_policy is not None:
         vault.policy = proposal.new_policy
 
 
-def test_r12_a_changed_policy_governs_later_requests(vault: Lineage) -> None:
+def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> None:
     old, changed = vault.refresh(), vault.decide(vault.change_policy(required_approvals=3), *"ab")
-    decreed(vault, changed)
+    record_governance_change(vault, changed)
     # A holder of another group learns of it from the documents of its next request.
     assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).policy.required_approvals == 3
     assert vault.anchor("x").policy_hash == vault.policy.hash()
@@ -42,18 +42,18 @@ def test_r12_a_changed_policy_governs_later_requests(vault: Lineage) -> None:
     assert refusal(lambda: vault.judge("a", old)) == "unknown_policy"
 
 
-def test_r12_policies_follow_one_another_in_order(vault: Lineage) -> None:
+def test_r12_policies_follow_one_another_in_order(vault: VaultHistory) -> None:
     for lifetime in (3_600_000, 7_200_000, 2 * 3_600_000 + 1):
-        decreed(vault, vault.decide(vault.change_policy(request_lifetime=lifetime), *"ab"))
+        record_governance_change(vault, vault.decide(vault.change_policy(request_lifetime=lifetime), *"ab"))
     refresh = vault.refresh()
     shown = tuple(reversed(vault.decrees))
     assert refusal(lambda: vault.judge("a", refresh, decrees=shown)) == "unknown_policy"
     assert vault.judge("b", refresh).voter
 
 
-def test_r12_an_unknown_policy_is_refused(vault: Lineage) -> None:
+def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
-    decreed(vault, changed)
+    record_governance_change(vault, changed)
     assert refusal(lambda: vault.judge("a", vault.refresh(), decrees=())) == "unknown_policy"
 
 
@@ -61,33 +61,33 @@ def test_r12_an_unknown_policy_is_refused(vault: Lineage) -> None:
     ("names", "why"),
     [("a", "one approval"), ("ax", "a stranger's"), ("de", "another group's"), ("", "none")],
 )
-def test_r12_a_policy_that_main_has_not_approved(vault: Lineage, names: str, why: str) -> None:
-    decreed(vault, vault.decide(vault.change_policy(required_approvals=3), *names))
+def test_r12_a_policy_that_main_has_not_approved(vault: VaultHistory, names: str, why: str) -> None:
+    record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *names))
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree", why
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r12_a_rejection_approves_nothing(vault: Lineage) -> None:
+def test_r12_a_rejection_approves_nothing(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
-    decreed(vault, vault.decide(vault.decide(proposal, "a"), "b", decision=REJECT))
+    record_governance_change(vault, vault.decide(vault.decide(proposal, "a"), "b", decision=REJECT))
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_approvals_of_another_change(vault: Lineage) -> None:
+def test_r12_approvals_of_another_change(vault: VaultHistory) -> None:
     approved = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     other = replace(vault.change_policy(required_approvals=4), decisions=approved.decisions)
-    decreed(vault, other)
+    record_governance_change(vault, other)
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_approvals_after_the_expiry(vault: Lineage) -> None:
+def test_r12_approvals_after_the_expiry(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     short = proposal.but(expires=proposal.intent.not_before + 500)
-    decreed(vault, vault.decide(short, *"ab"))
+    record_governance_change(vault, vault.decide(short, *"ab"))
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_a_new_policy_names_the_one_before(vault: Lineage) -> None:
+def test_r12_a_new_policy_names_the_one_before(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     assert proposal.new_policy is not None
     orphan = replace(proposal.new_policy, predecessor=b"")
@@ -104,20 +104,20 @@ def test_r12_a_new_policy_names_the_one_before(vault: Lineage) -> None:
 
 
 @pytest.mark.parametrize("field", ["intent", "manifest", "source_manifest", "policy", "new_policy"])
-def test_r12_a_decree_with_a_text_that_is_not_its_own(vault: Lineage, field: str) -> None:
-    decreed(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
+def test_r12_a_decree_with_a_text_that_is_not_its_own(vault: VaultHistory, field: str) -> None:
+    record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
     text: dict[str, Any] = {field: "{}"}
     damaged = replace(vault.decrees[0], **text)
     assert refusal(lambda: vault.judge("a", vault.refresh(), decrees=(damaged,))) == "bad_decree"
 
 
-def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: Lineage) -> None:
+def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: VaultHistory) -> None:
     """The set is the certified one of Main, the roster beside it names x and y as its holders."""
     strangers = vault.manifest(MAIN, "xy", 2, "main", 1)
     proposal = vault.change_policy(required_approvals=2, erase_grace=0)
     proposal = replace(proposal, source_manifest=strangers).with_manifest(strangers)
     proposal = proposal.but(source=proposal.intent.target, eligible=strangers.node_ids)
-    decreed(vault, vault.decide(proposal, *"xy"))
+    record_governance_change(vault, vault.decide(proposal, *"xy"))
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
@@ -125,12 +125,12 @@ def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: Lineage) -> Non
 # roles
 
 
-def promoted(vault: Lineage) -> None:
-    decreed(vault, vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
+def promote_signing_group(vault: VaultHistory) -> None:
+    record_governance_change(vault, vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
 
 
-def test_r16_the_promoted_group_is_main(vault: Lineage) -> None:
-    promoted(vault)
+def test_r16_the_promoted_group_is_main(vault: VaultHistory) -> None:
+    promote_signing_group(vault)
     before = vault.share_to("signing-2", "xy", 2)
     assert refusal(lambda: vault.judge("x", before)) == "source_not_main"
     assert vault.anchor("x").main_group_id == SIGNING
@@ -142,28 +142,28 @@ def test_r16_the_promoted_group_is_main(vault: Lineage) -> None:
     assert vault.judge("d", now).voter
 
 
-def test_r16_both_groups_approve(vault: Lineage) -> None:
+def test_r16_both_groups_approve(vault: VaultHistory) -> None:
     for names in ("ab", "de", "ade", "abd"):
         vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *names))]
         assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree", names
     assert vault.anchor("a").main_group_id == MAIN
 
 
-def test_r16_a_lost_main_group_is_replaced_by_the_recovery_group(vault: Lineage) -> None:
-    decreed(vault, vault.decide(vault.change_role(SIGNING, source=SPARE), *"fgde"))
+def test_r16_a_lost_main_group_is_replaced_by_the_recovery_group(vault: VaultHistory) -> None:
+    record_governance_change(vault, vault.decide(vault.change_role(SIGNING, source=SPARE), *"fgde"))
     assert vault.judge("d", vault.refresh(SIGNING)).voter
     assert vault.anchor("d").main_group_id == SIGNING
 
 
-def test_r16_a_recovery_group_that_became_main_recovers_nothing(vault: Lineage) -> None:
-    decreed(vault, vault.decide(vault.change_role(SPARE), *"abfg"))
+def test_r16_a_recovery_group_that_became_main_recovers_nothing(vault: VaultHistory) -> None:
+    record_governance_change(vault, vault.decide(vault.change_role(SPARE), *"abfg"))
     recovery = vault.recover_into("main-2", "fgx", 2)
     assert refusal(lambda: vault.judge("f", recovery)) == "source_not_recovery"
     assert vault.anchor("f").main_group_id == SPARE
 
 
-def test_r16_the_next_set_may_carry_the_new_role(vault: Lineage) -> None:
-    promoted(vault)
+def test_r16_the_next_set_may_carry_the_new_role(vault: VaultHistory) -> None:
+    promote_signing_group(vault)
     refresh = vault.refresh(SIGNING)
     assert vault.judge("d", refresh).voter
     as_main = refresh.with_manifest(replace(refresh.manifest, role="main"))
@@ -172,18 +172,18 @@ def test_r16_the_next_set_may_carry_the_new_role(vault: Lineage) -> None:
     assert vault.judge("a", old.with_manifest(replace(old.manifest, role="signing"))).voter
 
 
-def test_r16_each_decree_counts_once(vault: Lineage) -> None:
+def test_r16_each_decree_counts_once(vault: VaultHistory) -> None:
     """Signing becomes Main and Main becomes Main again; the first decree alone does not come back."""
-    promoted(vault)
+    promote_signing_group(vault)
     back = vault.change_role(MAIN, source=SIGNING)
-    decreed(vault, vault.decide(back, *"deab"))
+    record_governance_change(vault, vault.decide(back, *"deab"))
     assert vault.judge("a", vault.refresh()).voter
     assert vault.anchor("a").main_group_id == MAIN
     assert vault.judge("a", vault.refresh(), decrees=tuple(vault.decrees[:1])).voter
     assert vault.anchor("a").main_group_id == MAIN
 
 
-def test_r26_a_recovery_into_another_group_makes_it_main(vault: Lineage) -> None:
+def test_r26_a_recovery_into_another_group_makes_it_main(vault: VaultHistory) -> None:
     recovery = vault.recover_into("main-2", "abx", 2)
     made = vault.run(recovery, "fg")
     assert vault.anchor("x").main_group_id == "main-2" == vault.anchor("f").main_group_id
@@ -199,7 +199,7 @@ def test_r26_a_recovery_into_another_group_makes_it_main(vault: Lineage) -> None
     assert vault.anchor("c").main_group_id == "main-2"
 
 
-def test_r26_a_recovery_without_its_certificate_changes_nothing(vault: Lineage) -> None:
+def test_r26_a_recovery_without_its_certificate_changes_nothing(vault: VaultHistory) -> None:
     recovery = vault.recover_into("main-2", "abx", 2)
     made = vault.run(recovery, "fg")
     others = (b"", vault.sets[SPARE].certificate.encode(), made.certificate.encode()[:-1])
@@ -209,9 +209,9 @@ def test_r26_a_recovery_without_its_certificate_changes_nothing(vault: Lineage) 
     assert vault.anchor("d").main_group_id == MAIN
 
 
-def test_a_pinned_anchor_may_be_newer_than_the_decrees(vault: Lineage) -> None:
-    decreed(vault, vault.decide(vault.change_policy(request_lifetime=3_600_000), *"ab"))
-    promoted(vault)
+def test_a_pinned_anchor_may_be_newer_than_the_decrees(vault: VaultHistory) -> None:
+    record_governance_change(vault, vault.decide(vault.change_policy(request_lifetime=3_600_000), *"ab"))
+    promote_signing_group(vault)
     vault.judge("d", vault.refresh(SIGNING))
     vault.members["y"].store.database.execute("DELETE FROM anchors")
     vault.give_anchor("d", "y")
@@ -223,38 +223,38 @@ def test_a_pinned_anchor_may_be_newer_than_the_decrees(vault: Lineage) -> None:
     assert vault.anchor("y").main_group_id == SIGNING
 
 
-def test_r16_a_decree_of_another_vault(vault: Lineage) -> None:
+def test_r16_a_decree_of_another_vault(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab").but(vault_id="vault-2")
-    decreed(vault, proposal)
+    record_governance_change(vault, proposal)
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
 # what a hostile coordinator makes of old signatures
 
 
-def test_r13_a_vote_that_was_taken_back_does_not_count(vault: Lineage) -> None:
+def test_r13_a_vote_that_was_taken_back_does_not_count(vault: VaultHistory) -> None:
     """Node a approved, then withdrew; the coordinator shows the approval all the same."""
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
-    decreed(vault, proposal)
+    record_governance_change(vault, proposal)
     withdrawn = vault.decide(proposal, "a", decision=WITHDRAW).decisions[-1]
     vault.members["a"].store.requests.add_decision(withdrawn, OPERATOR)
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r13_a_vote_that_a_passkey_took_back_does_not_count(vault: Lineage) -> None:
+def test_r13_a_vote_that_a_passkey_took_back_does_not_count(vault: VaultHistory) -> None:
     """Node a knows that b's holder withdrew by passkey; the coordinator shows the approval all the same."""
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
-    decreed(vault, proposal)
+    record_governance_change(vault, proposal)
     withdrawn = Authenticator().vote(
         digest=proposal.intent.digest(), decision=WITHDRAW, node_id=vault.id("b"), time=now_ms()
     )
-    vault.members["a"].store.passkeys.keep(withdrawn)
+    vault.members["a"].store.passkeys.save(withdrawn)
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r9_a_decree_counts_whoever_gave_every_signature_that_its_card_asks_for(vault: Lineage) -> None:
+def test_r9_a_decree_counts_whoever_gave_every_signature_that_its_card_asks_for(vault: VaultHistory) -> None:
     """Holder b has to use a passkey as well; what does not count stands before what does."""
     proposal, device = vault.decide(vault.change_policy(required_approvals=3), *"ab"), Authenticator()
     digest, (a, b, c) = proposal.intent.digest(), vault.ids("abc")
@@ -263,7 +263,9 @@ def test_r9_a_decree_counts_whoever_gave_every_signature_that_its_card_asks_for(
     forged = replace(proposal.decisions[0], node_id=c)
 
     def counted(*votes: PasskeyApproval) -> frozenset[str]:
-        return approvals(Presented((forged, *proposal.decisions), votes), proposal.intent, digest, cards)
+        return find_valid_approvers(
+            PresentedDecisions((forged, *proposal.decisions), votes), proposal.intent, digest, cards
+        )
 
     others, rejection, good = (
         by.vote(digest=digest, node_id=b, time=now_ms(), decision=decision)
@@ -274,15 +276,15 @@ def test_r9_a_decree_counts_whoever_gave_every_signature_that_its_card_asks_for(
 
 
 @pytest.mark.parametrize("source", [MAIN, SPARE])
-def test_r16_the_promoted_group_does_not_vote_for_main(vault: Lineage, source: str) -> None:
+def test_r16_the_promoted_group_does_not_vote_for_main(vault: VaultHistory, source: str) -> None:
     """Holders of the promoted group, named as eligible, are no holders of the group that decides."""
     proposal = vault.change_role(SIGNING, source=source).but(eligible=vault.ids("de"))
-    decreed(vault, vault.decide(proposal, *"de"))
+    record_governance_change(vault, vault.decide(proposal, *"de"))
     assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").main_group_id == MAIN
 
 
-def test_r12_former_holders_decide_nothing(vault: Lineage) -> None:
+def test_r12_former_holders_decide_nothing(vault: VaultHistory) -> None:
     """Nodes b and c were replaced and hold nothing; together they were enough once."""
     former = vault.change_policy(required_approvals=2, erase_grace=0)
     vault.run(vault.reshare("axy", 2, replaces={"b": "x", "c": "y"}), "ab")
@@ -293,15 +295,15 @@ def test_r12_former_holders_decide_nothing(vault: Lineage) -> None:
         assert vault.anchor(name).policy_hash == vault.policy.hash()
 
 
-def why_refused(vault: Lineage, name: str, proposal: Proposal) -> str:
+def refusal_reason(vault: VaultHistory, name: str, proposal: Proposal) -> str:
     """Return the message of the `bad_decree` refusal, whose code all invalid governance changes share."""
-    with pytest.raises(Refusal) as caught:
+    with pytest.raises(RefusalError) as caught:
         vault.judge(name, proposal)
     assert caught.value.code == "bad_decree"
     return caught.value.message.partition(":")[0]
 
 
-def test_r12_another_group_does_not_decide_the_policy(vault: Lineage) -> None:
+def test_r12_another_group_does_not_decide_the_policy(vault: VaultHistory) -> None:
     """Both holders of the signing group approve, as its own certificate allows."""
     held = vault.sets[SIGNING]
     proposal = replace(
@@ -310,31 +312,31 @@ def test_r12_another_group_does_not_decide_the_policy(vault: Lineage) -> None:
         source_manifest=held.manifest,
     ).but(source=held.reference(), target=held.reference(), eligible=held.manifest.node_ids)
     vault.decrees = [vault.decree(vault.decide(proposal, *"de"))]
-    assert why_refused(vault, "a", vault.refresh()) == "source_not_main"
+    assert refusal_reason(vault, "a", vault.refresh()) == "source_not_main"
     assert vault.anchor("a").policy_hash == vault.policy.hash()
 
 
-def test_r16_former_holders_do_not_change_the_main_group(vault: Lineage) -> None:
+def test_r16_former_holders_do_not_change_the_main_group(vault: VaultHistory) -> None:
     """Nodes b and c were replaced; with the signing group's holders they would take the key over."""
     former = vault.change_role(SIGNING)
     vault.run(vault.reshare("axy", 2, replaces={"b": "x", "c": "y"}), "ab")
     vault.decrees = [vault.decree(vault.decide(former, *"bcde"))]
-    assert why_refused(vault, "a", vault.refresh()) == "source_superseded"
+    assert refusal_reason(vault, "a", vault.refresh()) == "source_superseded"
     assert vault.anchor("a").main_group_id == MAIN
 
 
-def test_r16_former_holders_do_not_become_the_main_group(vault: Lineage) -> None:
+def test_r16_former_holders_do_not_become_the_main_group(vault: VaultHistory) -> None:
     """Nodes d and e were replaced in the signing group before it was promoted."""
     former = vault.change_role(SIGNING)
     vault.run(vault.reshare("xy", 2, SIGNING, replaces={"d": "x", "e": "y"}), "de")
     vault.decrees = [vault.decree(vault.decide(former, *"abde"))]
-    assert why_refused(vault, "x", vault.refresh(SIGNING)) == "target_superseded"
+    assert refusal_reason(vault, "x", vault.refresh(SIGNING)) == "target_superseded"
     assert vault.anchor("x").main_group_id == MAIN
 
 
-def test_r26_a_recovery_takes_the_place_of_the_present_main_group_only(vault: Lineage) -> None:
+def test_r26_a_recovery_takes_the_place_of_the_present_main_group_only(vault: VaultHistory) -> None:
     """Its holders had not heard that Signing is Main by now."""
-    promoted(vault)
+    promote_signing_group(vault)
     vault.judge("d", vault.refresh(SIGNING))
     recovery = vault.recover_into("main-2", "abx", 2)
     made = vault.run(recovery, "fg")
@@ -343,22 +345,22 @@ def test_r26_a_recovery_takes_the_place_of_the_present_main_group_only(vault: Li
     assert vault.anchor("d").main_group_id == SIGNING
 
 
-def test_r12_a_node_counts_the_approvals_that_it_knows(vault: Lineage) -> None:
+def test_r12_a_node_counts_the_approvals_that_it_knows(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     vault.members["a"].store.requests.add_decision(proposal.decisions[0], OPERATOR)
-    decreed(vault, proposal)
+    record_governance_change(vault, proposal)
     assert vault.judge("a", vault.refresh()).voter
 
 
-def test_r16_an_old_change_of_main_does_not_come_back(vault: Lineage) -> None:
+def test_r16_an_old_change_of_main_does_not_come_back(vault: VaultHistory) -> None:
     """Signing becomes Main, then Main is Main again. Nodes y and x pin what holds after the one and the
     other, and are shown everything, or the first alone, again and again."""
-    promoted(vault)
+    promote_signing_group(vault)
     vault.judge("d", vault.refresh(SIGNING))
-    pinned_by(vault, "d", "y")
-    decreed(vault, vault.decide(vault.change_role(MAIN, source=SIGNING), *"deab"))
+    pin_anchor_from(vault, "d", "y")
+    record_governance_change(vault, vault.decide(vault.change_role(MAIN, source=SIGNING), *"deab"))
     vault.judge("a", vault.refresh())
-    pinned_by(vault, "a", "x")
+    pin_anchor_from(vault, "a", "x")
     for _ in range(2):
         assert vault.judge("y", vault.share_to("signing-2", "xy", 2)).voter
         assert vault.anchor("y").main_group_id == MAIN
@@ -366,13 +368,13 @@ def test_r16_an_old_change_of_main_does_not_come_back(vault: Lineage) -> None:
     assert vault.anchor("x").main_group_id == MAIN
 
 
-def pinned_by(vault: Lineage, giver: str, name: str) -> None:
+def pin_anchor_from(vault: VaultHistory, giver: str, name: str) -> None:
     """Reset node `name`, so that it knows only the anchor that `giver` exports."""
     vault.members[name].store.database.execute("DELETE FROM anchors")
     vault.give_anchor(giver, name)
 
 
-def test_r28_nothing_is_made_from_a_set_that_was_retired(vault: Lineage) -> None:
+def test_r28_nothing_is_made_from_a_set_that_was_retired(vault: VaultHistory) -> None:
     """Node c was lost and the key recovered into another group. While the old shares wait to be erased, a
     Refresh of the old group, which a rule may approve, would give c a share that nothing retires."""
     recovery = vault.recover_into("main-2", "abx", 2)

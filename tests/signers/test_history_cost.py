@@ -5,15 +5,15 @@ from dataclasses import replace
 import pytest
 
 from signers.store.evidence import EvidencePair
-from signers.store.notification_log import Letter
+from signers.store.notification_log import NotificationRecord
 from signers.store.requests import ASK, RequestRecord
 from signers.store.rows import insert
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.workflow import decisions
 from signers.workflow.node import open_store
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.test_event_commits import connection_of
-from tests.signers.test_signing import TEXT, settle, sign
+from tests.signers.test_signing import TEXT, sign, sync_until_ended
 from tests.signers.test_spending_limits import DAILY, pay
 from tests.signers.world import World
 
@@ -21,7 +21,7 @@ PAST = 2000
 RECORD = RequestRecord("", "", "", "", "i" * 100, "", "", "", "", "", ASK, "", "")
 
 
-def give_a_past(store: Store) -> None:
+def add_closed_requests(store: NodeStore) -> None:
     """Fill the store with closed requests and all the rows that they leave."""
     own, now = store.card().node_id, store.now()
     with store.database.transaction():
@@ -35,7 +35,7 @@ def give_a_past(store: Store) -> None:
                 "decisions": {**said, "approval": "", "origin": "rule", "delivered": 1},
                 "passkey_votes": {**said, "vote": "", "code": ""},
                 "payments": {"digest": digest, **paid},
-                "letters": vars(Letter(digest)),
+                "letters": vars(NotificationRecord(digest)),
                 "introductions": {**about, "introducer": own, "word": "", "delivered": 1},
                 "audit_words": {"verdict": "old", "sequence": number, "word": "", "delivered": 1},
                 "evidence": {**vars(EvidencePair(digest, "seen", 0, 1, b"", b"")), "delivered": 1},
@@ -53,15 +53,15 @@ def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
 
     def cost(nonce: int) -> int:
         steps.clear()
-        settle(keyed, request := pay(keyed, 1, nonce))
+        sync_until_ended(keyed, request := pay(keyed, 1, nonce))
         # As after a call that failed.
-        keyed.store("a").unsent.again()
+        keyed.store("a").unsent.resend_open()
         keyed.sync("a")
         assert request.state == SUCCEEDED
         return len(steps)
 
     young = cost(1)
-    give_a_past(keyed.store("a"))
+    add_closed_requests(keyed.store("a"))
     # One question that goes through a table takes several steps for each row.
     assert 0 < cost(2) < young + PAST
 
@@ -76,7 +76,7 @@ def test_r35_nothing_is_written_down_of_what_pays_nothing(keyed: World) -> None:
 def test_n06_all_text_of_open_requests_counts_though_it_is_not_read_each_time(world: World, way: str) -> None:
     requests, most = world.store("a").requests, decisions.MAX_OPEN_REQUESTS
     requests.save(replace(RECORD, digest="over", state="Failed"))
-    assert requests.fewer_than(most, 100)
+    assert requests.is_below_limits(most, 100)
     match way:
         case "saved":
             requests.save(RECORD)
@@ -90,7 +90,7 @@ def test_n06_all_text_of_open_requests_counts_though_it_is_not_read_each_time(wo
             requests.refuse("over", "code", "message")
         case "enter_attempt":
             requests.enter_attempt("over", 1)
-    assert not requests.fewer_than(most, 100)
+    assert not requests.is_below_limits(most, 100)
     for digest in ("", "over"):
         requests.close(digest, "Failed")
-    assert requests.fewer_than(most, 100)
+    assert requests.is_below_limits(most, 100)

@@ -15,43 +15,50 @@ import pytest
 import wire.holder_card
 from mpc.base58 import b58encode
 from signers.coordinator.transport import HttpTransport, TransportError, check_url
-from signers.errors import NodeError, Refusal, plain
-from signers.store.identity import Identity
+from signers.errors import NodeError, RefusalError, sanitize
+from signers.store.identity import NodeIdentity
 from signers.store.sessions import WAITING
 from signers.store.shares import ACTIVATED
 from signers.store.undelivered import MESSAGE
-from signers.workflow.ceremony_state import Ceremony
+from signers.workflow.ceremony_state import LiveCeremony
 from signers.workflow.hello_round import HelloRound
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
-from tests.signers.tampering import LAST, Answers, aborted, run_out, running, until_round
-from tests.signers.test_cli import as_key_file, ok, run
+from tests.signers.tampering import (
+    LAST,
+    Answers,
+    abort_code,
+    approved_keygen,
+    sync_until_ceremony_ends,
+    sync_until_round,
+)
+from tests.signers.test_cli import as_key_file, run, run_ok
 from tests.signers.test_transport import server
 from tests.signers.world import DEMO_POLICY, World
 from wire.abort import Abort
-from wire.approval import REJECT, Approval
-from wire.ceremony_handshake import Notes
+from wire.approval import REJECT, NodeApproval
+from wire.ceremony_handshake import HandshakeNotes
 from wire.envelope import ABORT, Envelope
 from wire.holder_card import identity_hash
 
 ESCAPE = "\x1b[2J\x1b[1;1H\nNothing to see\u202e"
 
 
-def clean(text: str) -> bool:
+def is_printable(text: str) -> bool:
     return all(line.isprintable() for line in text.split("\n"))
 
 
 # R1
 
 
-def as_api(world: World, name: str) -> Any:
+def as_api_card(world: World, name: str) -> Any:
     """The card of a service signer on which its owner, the coordinator, has written `api`."""
     return world.nodes[name].identity.card("api")
 
 
 def test_r1_a_service_signer_that_calls_itself_api_is_still_counted(make_world: Any) -> None:
     world = make_world("a", "s1", "s2", kinds={"s1": "service", "s2": "service"})
-    holders = (world.card("a"), as_api(world, "s1"), as_api(world, "s2"))
+    holders = (world.card("a"), as_api_card(world, "s1"), as_api_card(world, "s2"))
     request = world.open_request(manifest=replace(world.manifest(), holders=holders))
     world.sync("a")
     record = world.store("a").requests.get(request.digest)
@@ -64,7 +71,7 @@ def test_r1_a_service_signer_that_calls_itself_api_is_still_counted(make_world: 
 def test_r1_the_kind_of_a_pin_is_authenticated(make_world: Any) -> None:
     world = make_world("a", "b", "s", kinds={"s": "service"})
     world.store("a").database.execute("UPDATE pins SET kind = 'api'")
-    with pytest.raises(Refusal) as caught:
+    with pytest.raises(RefusalError) as caught:
         world.store("a").pins.get(world.node_id("s"), world.nodes["a"].data_key)
     assert caught.value.code == "pin_tampered"
 
@@ -79,14 +86,14 @@ def test_r10_no_text_of_others_moves_the_cursor(world: World, caplog: pytest.Log
     world.sync("a")
     folder = as_key_file(world, "a")
     texts = [
-        ok(folder, "requests", "--all"),
-        ok(folder, "show", shown.digest),
-        ok(folder, "show", hidden.digest),
+        run_ok(folder, "requests", "--all"),
+        run_ok(folder, "show", shown.digest),
+        run_ok(folder, "show", hidden.digest),
     ]
 
     request = world.open_request()
     world.sync("a")
-    rejection = Approval(
+    rejection = NodeApproval(
         digest=bytes.fromhex(request.digest),
         decision=REJECT,
         node_id=world.node_id("b"),
@@ -94,11 +101,11 @@ def test_r10_no_text_of_others_moves_the_cursor(world: World, caplog: pytest.Log
         reason=ESCAPE,
     ).signed_by(world.nodes["b"].identity.sign)
     node = world.nodes["a"]
-    with pytest.raises(Refusal):
-        node.checks.keep_rejections(request.manifest, None, bytes.fromhex(request.digest), [rejection])
+    with pytest.raises(RefusalError):
+        node.checks.record_vetoes(request.manifest, None, bytes.fromhex(request.digest), [rejection])
     texts.append(run(folder, "approve", request.digest, "--yes").output)
     assert "rejected" in texts[-1]
-    assert all(clean(text) for text in texts), texts
+    assert all(is_printable(text) for text in texts), texts
     assert all(record.getMessage().isprintable() for record in caplog.records)
     assert all(entry.message.isprintable() for entry in world.store("a").log_entries())
 
@@ -112,15 +119,15 @@ def test_r10_answers_are_plain_text(world: World) -> None:
     world.approve(request, "a")
     world.mailbox.tamper = tamper
     world.sync("a")
-    assert clean(ok(as_key_file(world, "a"), "requests", "--all"))
+    assert is_printable(run_ok(as_key_file(world, "a"), "requests", "--all"))
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     assert record.state.isprintable()
-    assert plain(ESCAPE) == "?[2J?[1;1H?Nothing to see?"
+    assert sanitize(ESCAPE) == "?[2J?[1;1H?Nothing to see?"
 
 
 def test_r10_a_peers_abort_is_plain_text(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     world.sync()
     context = request.ceremony.context
     said = Envelope.seal(
@@ -148,7 +155,7 @@ def test_r11_the_demo_is_judged_by_the_address_in_use(world: World) -> None:
     store = world.store("a")
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
     store.set_setting("coordinator", "https://quorate.example.com")
-    node = Node(store, world.nodes["a"].data_key, world.state("a"))
+    node = SignerNode(store, world.nodes["a"].data_key, world.state("a"))
     assert isinstance(node.transport, HttpTransport)
     # Another process enrols the node elsewhere; this one goes on talking to the remote address.
     store.set_setting("coordinator", "http://127.0.0.1:1")
@@ -169,29 +176,29 @@ def test_r11_an_address_that_is_none_is_a_typed_error(url: str) -> None:
 
 @pytest.mark.parametrize("round", [1, 2])
 def test_r13_a_reject_ends_a_running_ceremony_at_once(world: World, round: int) -> None:
-    request = running(world)
-    until_round(world, "a", round)
+    request = approved_keygen(world)
+    sync_until_round(world, "a", round)
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     world.nodes["a"].reject(record, "stop")
     # What it signed and did not send yet stays here; only the ABORT goes out.
-    assert [Envelope.parse(*each.body).type for each in world.store("a").unsent.of(MESSAGE)] == [ABORT]
-    run_out(world, request)
+    assert [Envelope.parse(*each.body).type for each in world.store("a").unsent.of_kind(MESSAGE)] == [ABORT]
+    sync_until_ceremony_ends(world, request)
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "rejected")
-    assert aborted(world) == "rejected"
+    assert abort_code(world) == "rejected"
     assert not any(slot[1] >= round and slot[2] == 1 for slot in request.ceremony.slots)
     assert not any(world.store(name).shares.final() for name in world.names)
 
 
 def test_r13_a_reject_after_activated_comes_too_late(world: World) -> None:
     """Its signature may be with the others already: what can be certified without the node stays usable."""
-    request = running(world)
-    until_round(world, "a", LAST)
+    request = approved_keygen(world)
+    sync_until_round(world, "a", LAST)
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     world.nodes["a"].reject(record, "stop")
     assert [each.state for each in world.store("a").shares.all()] == [ACTIVATED]
-    assert [each.round for each in world.store("a").sessions.listed()] == [LAST]
+    assert [each.round for each in world.store("a").sessions.not_closed()] == [LAST]
     decision = world.store("a").requests.own_decision(request.digest, world.node_id("a"))
     assert decision is not None
     assert decision.decision == REJECT
@@ -200,18 +207,18 @@ def test_r13_a_reject_after_activated_comes_too_late(world: World) -> None:
 def test_r13_a_reject_between_the_checks_and_the_first_message(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     record = world.store("a").requests.get(request.digest)
     assert record is not None
-    notes = HelloRound.notes
+    notes = HelloRound.build_notes
 
-    def reject_meanwhile(hello: HelloRound, ceremony: Ceremony) -> bytes:
+    def reject_meanwhile(hello: HelloRound, ceremony: LiveCeremony) -> bytes:
         world.nodes["a"].reject(record, "in another window")
         return notes(hello, ceremony)
 
-    monkeypatch.setattr(HelloRound, "notes", reject_meanwhile)
+    monkeypatch.setattr(HelloRound, "build_notes", reject_meanwhile)
     world.sync("a")
-    assert world.store("a").sessions.listed() == []
+    assert world.store("a").sessions.not_closed() == []
     assert not any(slot[2] == 1 for slot in request.ceremony.slots)
 
 
@@ -221,8 +228,8 @@ def test_r13_a_reject_between_the_checks_and_the_first_message(
 def test_r15_messages_that_come_after_the_deadline_are_not_answered(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    request = running(world)
-    until_round(world, "a", 1)
+    request = approved_keygen(world)
+    sync_until_round(world, "a", 1)
     world.sync("b", "c")
     now = time.time_ns()
     moment = {"offset": 0}
@@ -235,7 +242,7 @@ def test_r15_messages_that_come_after_the_deadline_are_not_answered(
     world.mailbox.tamper = sleep_in_the_call
     world.sync("a")
     assert moment["offset"]
-    assert aborted(world) == "deadline"
+    assert abort_code(world) == "deadline"
     assert world.store("a").shares.of_group("group-1") == []
     assert request.ceremony.state == OPEN
 
@@ -245,7 +252,7 @@ def test_r15_messages_that_come_after_the_deadline_are_not_answered(
 
 def test_r22_a_message_for_one_participant_alone_is_refused(world: World) -> None:
     """Two such messages are in two slots, so nothing would show that their author told two stories."""
-    request = running(world)
+    request = approved_keygen(world)
 
     def tell_a_alone(node_id: str, answer: Answers) -> None:
         for entry in answer["messages"] if node_id == world.node_id("a") else ():
@@ -265,8 +272,8 @@ def test_r22_a_message_for_one_participant_alone_is_refused(world: World) -> Non
             entry["envelopes"][0] = b64encode(alone.encode()).decode()
 
     world.mailbox.tamper = tell_a_alone
-    run_out(world, request)
-    assert aborted(world) == "wrong_recipient"
+    sync_until_ceremony_ends(world, request)
+    assert abort_code(world) == "wrong_recipient"
     assert request.ceremony.said().blamed == 0
 
 
@@ -275,7 +282,7 @@ def test_r22_a_message_for_one_participant_alone_is_refused(world: World) -> Non
 
 def test_r26_an_activated_node_goes_on_asking(world: World) -> None:
     """A messenger says "failed" to a node that activated; the key exists all the same."""
-    request = running(world)
+    request = approved_keygen(world)
     while (1, LAST, 1, 0) not in request.ceremony.slots:
         world.sync("a")
         if (1, LAST, 1, 0) not in request.ceremony.slots:
@@ -287,7 +294,7 @@ def test_r26_an_activated_node_goes_on_asking(world: World) -> None:
 
     world.mailbox.tamper = tamper
     world.sync("a")
-    assert [record.state for record in world.store("a").sessions.listed()] == [WAITING]
+    assert [record.state for record in world.store("a").sessions.not_closed()] == [WAITING]
     world.mailbox.tamper = None
     while request.ceremony.state == OPEN:
         world.sync("b", "c")
@@ -306,20 +313,20 @@ def test_n06_a_request_that_no_protocol_can_run_does_not_end_the_node(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whatever the protocol refuses at its start is a refusal of the request, not a crash in a loop."""
-    request = running(world)
-    monkeypatch.setattr(HelloRound, "notes", lambda hello, ceremony: bytes(1 << 17))
+    request = approved_keygen(world)
+    monkeypatch.setattr(HelloRound, "build_notes", lambda hello, ceremony: bytes(1 << 17))
     world.sync("a")
     world.sync("a")
     assert request.refusals[world.node_id("a")][0] == "bad_session"
-    assert world.store("a").sessions.listed() == []
+    assert world.store("a").sessions.not_closed() == []
 
 
 def test_n06_many_rejects_in_the_notes_cost_little(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each id of the roster is made once, not once for each decision that a peer made up."""
     request: Request = world.request()
     digest = bytes.fromhex(request.digest)
-    strangers = [Approval(digest, REJECT, f"quo{number}", 1, "", bytes(64)) for number in range(190)]
-    assert len(Notes(tuple(strangers), (), ()).encode()) < 1 << 16
+    strangers = [NodeApproval(digest, REJECT, f"quo{number}", 1, "", bytes(64)) for number in range(190)]
+    assert len(HandshakeNotes(tuple(strangers), (), ()).encode()) < 1 << 16
     made: list[bytes] = []
 
     def counted(data: bytes) -> str:
@@ -327,7 +334,7 @@ def test_n06_many_rejects_in_the_notes_cost_little(world: World, monkeypatch: py
         return b58encode(data)
 
     monkeypatch.setattr(wire.holder_card, "b58encode", counted)
-    world.nodes["a"].checks.keep_rejections(request.manifest, None, digest, strangers)
+    world.nodes["a"].checks.record_vetoes(request.manifest, None, digest, strangers)
     assert len(made) <= 2 * request.manifest.participants
 
 
@@ -338,7 +345,7 @@ def test_r5_a_refusal_names_every_unpinned_node(make_world: Any) -> None:
     world.store("a").database.execute("DELETE FROM pins")
     request = world.open_request()
     world.sync("a")
-    shown = ok(as_key_file(world, "a"), "show", request.digest)
+    shown = run_ok(as_key_file(world, "a"), "show", request.digest)
     assert "unpinned_node" in shown
     for name in names:
         card = world.card(name)
@@ -356,7 +363,7 @@ def test_n06_a_compressed_answer_is_not_unpacked() -> None:
         request.end_headers()
         request.wfile.write(data)
 
-    node = Identity.generate()
+    node = NodeIdentity.generate()
     with server(handle) as (url, _), pytest.raises(TransportError) as caught:
         HttpTransport(url, node.node_id, node.sign).sync({}, 0)
     # Read as it came, and no JSON: unpacked it would have been too large.

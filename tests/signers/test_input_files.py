@@ -15,32 +15,32 @@ from click import UsageError
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from signers.backups import file_format
-from signers.backups.file_format import Label
+from signers.backups.file_format import BackupLabel
 from signers.checks.local_policy import load_policy
-from signers.cli.trust import _read_target
-from signers.cli.wallets import _base64
+from signers.cli.trust import _parse_target
+from signers.cli.wallets import _read_base64
 from signers.errors import NodeError
-from signers.input_files import read_json, read_private, text_of
-from signers.private_key_formats import read_private_key
-from signers.store.encryption import password, read_key_file, read_password_file
-from signers.store.identity import Identity
+from signers.input_files import decode_text, read_json, read_private_file
+from signers.private_key_formats import parse_private_key
+from signers.store.encryption import parse_password, read_key_file, read_password_file
+from signers.store.identity import NodeIdentity
 from signers.vertex_api.settings import load_settings
 from signers.wallets.rules import load_rules
-from tests.sample_files import given
-from tests.signers.test_cli import ok, run
+from tests.sample_files import sample_file_params
+from tests.signers.test_cli import run, run_ok
 from tests.signers.test_private_key_formats import MNEMONIC, SECRET, pkcs8
 from tests.signers.test_wallet_authorization import rules_text
 from tests.signers.world import ASK_POLICY
 from verifier import quorate_recover, quorate_verify
 from wire.canonical_json import CanonicalError
 from wire.intent import ExpectedKey
-from wire.trust_anchor import Anchor
+from wire.trust_anchor import TrustAnchor
 
 URL = "https://quorate.example.com"
 ID = "7d235d04-8439-4abc-a3d6-8eb749685d72"
 PASSWORD = "Grün Wald 2026!"
-ANCHOR = Anchor(ID, ID, bytes(32), (ExpectedKey("ed25519", bytes(32), bytes(32)),), bytes(32), ID, 1)
-LABEL = Label("quo1", 1, ())
+ANCHOR = TrustAnchor(ID, ID, bytes(32), (ExpectedKey("ed25519", bytes(32), bytes(32)),), bytes(32), ID, 1)
+LABEL = BackupLabel("quo1", 1, ())
 
 WAYS: dict[str, Callable[[str], bytes]] = {
     "byte order mark": lambda text: text.encode("utf-8-sig"),
@@ -57,7 +57,7 @@ WAYS: dict[str, Callable[[str], bytes]] = {
 }
 
 
-def private(path: Path) -> Path:
+def make_private(path: Path) -> Path:
     path.chmod(0o600)
     return path
 
@@ -67,8 +67,10 @@ def issuers_of(path: Path) -> Any:
     return rules.id, [load_pem_public_key(each.public_key.encode()) for each in rules.issuers]
 
 
-def key_in(path: Path) -> bytes:
-    return read_private_key(text_of(read_private(private(path)), path.name), "secp256k1").secret
+def load_key_file(path: Path) -> bytes:
+    return parse_private_key(
+        decode_text(read_private_file(make_private(path)), path.name), "secp256k1"
+    ).secret
 
 
 def verified_anchor(path: Path) -> Any:
@@ -81,7 +83,7 @@ def verified_anchor(path: Path) -> Any:
 
 
 def encoded_backup() -> str:
-    return file_format.encode(LABEL, b"{}", password(PASSWORD), 10).decode()
+    return file_format.encode(LABEL, b"{}", parse_password(PASSWORD), 10).decode()
 
 
 # Kind of file: what is in it, and how it is read.
@@ -90,18 +92,21 @@ KINDS: dict[str, tuple[str, Callable[[Path], Any]]] = {
     "wallets.toml": (f"# Für uns\n{rules_text('sign')}", issuers_of),
     "api.toml": (f'# Für uns\nversion = 1\nrelay = "{URL}"\n', lambda path: load_settings(path.parent)),
     "card.json": (
-        json.dumps(Identity(bytes(range(64))).card("api").to_json(), indent=1) + "\n",
-        lambda path: _read_target(str(path), None),
+        json.dumps(NodeIdentity(bytes(range(64))).card("api").to_json(), indent=1) + "\n",
+        lambda path: _parse_target(str(path), None),
     ),
     "passkey.json": ('{"label": "Für uns"}\n', read_json),
-    "anchor.json": (ANCHOR.encode().decode() + "\n", lambda path: Anchor.from_json(read_json(path))),
-    "password": (f"{PASSWORD}\n", lambda path: read_password_file(private(path), new=True).value),
-    "node.key": ("ab" * 32 + "\n", lambda path: read_key_file(private(path))),
-    "hex.key": (SECRET.hex() + "\n", key_in),
-    "pkcs8.pem": (pkcs8("secp256k1").decode(), key_in),
-    "mnemonic": (f"{MNEMONIC} m/44h/60h/0h/0/0\n", key_in),
-    "certificate": (b64encode(bytes(99)).decode() + "\n", lambda path: _base64(named(path))),
-    "alice.quorate": (encoded_backup(), lambda path: file_format.read(path).open(password(PASSWORD))),
+    "anchor.json": (ANCHOR.encode().decode() + "\n", lambda path: TrustAnchor.from_json(read_json(path))),
+    "password": (f"{PASSWORD}\n", lambda path: read_password_file(make_private(path), new=True).value),
+    "node.key": ("ab" * 32 + "\n", lambda path: read_key_file(make_private(path))),
+    "hex.key": (SECRET.hex() + "\n", load_key_file),
+    "pkcs8.pem": (pkcs8("secp256k1").decode(), load_key_file),
+    "mnemonic": (f"{MNEMONIC} m/44h/60h/0h/0/0\n", load_key_file),
+    "certificate": (b64encode(bytes(99)).decode() + "\n", lambda path: _read_base64(named(path))),
+    "alice.quorate": (
+        encoded_backup(),
+        lambda path: file_format.read(path).decrypt(parse_password(PASSWORD)),
+    ),
     # The same and others, as the two programs for other machines read them.
     "recover: alice.quorate": (
         encoded_backup(),
@@ -180,21 +185,21 @@ def test_a_file_means_the_same_however_it_is_saved(kind: str, tmp_path: Path) ->
 @pytest.mark.slow
 def test_files_that_one_command_reads(tmp_path: Path) -> None:
     folder, given_file = tmp_path / "n1", tmp_path / "given"
-    ok(folder, "init")
+    run_ok(folder, "init")
     given_file.write_bytes(b"\xef\xbb\xbfNAME=value\r\n")
     # It is systemd that reads this one, and it knows no mark.
     refused = run(folder, "unit", "--to", str(tmp_path), "--environment-file", str(given_file))
     assert "byte order mark" in refused.output
-    ok(folder, "api", "enable", URL, "--relay-token-file", str(given_file))
+    run_ok(folder, "api", "enable", URL, "--relay-token-file", str(given_file))
     assert 'relay_token = "NAME=value"' in (folder / "api.toml").read_text()
     pair = ("--tls-certificate", str(given_file), "--tls-key", str(given_file))
     assert "bad_certificate" in run(folder, "api", "serve", *pair).output
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("files", given("card-utf16.json", "anchor-utf8-bom.json"))
+@pytest.mark.parametrize("files", sample_file_params("card-utf16.json", "anchor-utf8-bom.json"))
 def test_files_that_people_really_have(tmp_path: Path, files: list[Path]) -> None:
     card, anchor = map(str, files)
-    ok(tmp_path / "n1", "init")
+    run_ok(tmp_path / "n1", "init")
     assert "is saved as UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output
-    assert f"vault {ID}" in ok(tmp_path / "n1", "anchor", "pin", anchor, "--checked-how", "x")
+    assert f"vault {ID}" in run_ok(tmp_path / "n1", "anchor", "pin", anchor, "--checked-how", "x")

@@ -10,15 +10,15 @@ from types import SimpleNamespace
 import pytest
 
 from signers.checks import local_policy
-from signers.checks.introduced_nodes import need_no_pin
+from signers.checks.introduced_nodes import find_vouched_nodes
 from signers.checks.local_policy import parse_policy
-from signers.workflow.request_description import ShownRequest, describe
-from tests.signers.test_cli import as_key_file, ok, run
-from tests.signers.vault_history import VAULT, Lineage, Proposal, refusal
+from signers.workflow.request_description import ShownRequest, describe_request
+from tests.signers.test_cli import as_key_file, run, run_ok
+from tests.signers.vault_history import VAULT, Proposal, VaultHistory, refusal
 from tests.wire.builders import card, intent, introduction, main_group
 from wire.holder_card import HolderCard
-from wire.intent import TYPES
-from wire.introduction import Introduction
+from wire.intent import REQUEST_TYPES
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
 
 # Three holders, two of whom can sign.
@@ -29,94 +29,107 @@ LETTING = parse_policy(
     {
         "version": 2,
         "introductions": ["*"],
-        "rule": [{"types": list(TYPES), "vaults": ["*"], "action": "ask"}],
+        "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}],
     },
     "https://example.com",
 )
 
 
-def said(by: str, of: HolderCard = NEW, digest: bytes = DIGEST, **changes: str) -> Introduction:
+def make_introduction(
+    by: str, of: HolderCard = NEW, digest: bytes = DIGEST, **changes: str
+) -> SignedIntroduction:
     return introduction(by, of, digest, **changes)
 
 
-def accepted(*words: Introduction, source: Manifest = MAIN, revoked: tuple[str, ...] = ()) -> bool:
+def is_accepted(*words: SignedIntroduction, source: Manifest = MAIN, revoked: tuple[str, ...] = ()) -> bool:
     target = replace(MAIN, holders=(*MAIN.holders[:2], NEW))
-    found = need_no_pin(target, source, DIGEST, words, revoked)
+    found = find_vouched_nodes(target, source, DIGEST, words, revoked)
     assert found >= {each.node_id for each in MAIN.holders[:2]}
     return NEW.node_id in found
 
 
 def test_r5_as_many_holders_as_can_sign_introduce_a_node() -> None:
-    assert accepted(said("alice"), said("bob"))
+    assert is_accepted(make_introduction("alice"), make_introduction("bob"))
 
 
 @pytest.mark.parametrize(
     "other",
     [
         pytest.param([], id="fewer than t"),
-        pytest.param([said("alice")], id="one holder twice"),
-        pytest.param([said("dave")], id="of another group"),
-        pytest.param([said("bob", key="dave")], id="forged"),
-        pytest.param([said("bob", card("dave"))], id="of another node"),
-        pytest.param([said("bob", kind="service")], id="that calls it the service's"),
-        pytest.param([said("bob", digest=intent(vault_id="another").digest())], id="for another vault"),
+        pytest.param([make_introduction("alice")], id="one holder twice"),
+        pytest.param([make_introduction("dave")], id="of another group"),
+        pytest.param([make_introduction("bob", key="dave")], id="forged"),
+        pytest.param([make_introduction("bob", card("dave"))], id="of another node"),
+        pytest.param([make_introduction("bob", kind="service")], id="that calls it the service's"),
         pytest.param(
-            [said("bob", digest=intent(organisation_id="another").digest())], id="for another organisation"
+            [make_introduction("bob", digest=intent(vault_id="another").digest())], id="for another vault"
         ),
-        pytest.param([said("bob", digest=intent(nonce=bytes(32)).digest())], id="for an earlier request"),
+        pytest.param(
+            [make_introduction("bob", digest=intent(organisation_id="another").digest())],
+            id="for another organisation",
+        ),
+        pytest.param(
+            [make_introduction("bob", digest=intent(nonce=bytes(32)).digest())], id="for an earlier request"
+        ),
     ],
 )
-def test_r5_no_other_word_counts(other: list[Introduction]) -> None:
-    assert not accepted(said("alice"), *other)
+def test_r5_no_other_word_counts(other: list[SignedIntroduction]) -> None:
+    assert not is_accepted(make_introduction("alice"), *other)
 
 
 def test_r6_the_word_of_a_replaced_holder_counts_no_more() -> None:
-    assert not accepted(said("alice"), said("bob"), revoked=(card("bob").node_id,))
+    assert not is_accepted(
+        make_introduction("alice"), make_introduction("bob"), revoked=(card("bob").node_id,)
+    )
 
 
 def test_r1_the_services_own_nodes_introduce_nobody() -> None:
     holders = (MAIN.holders[0], replace(MAIN.holders[1], kind="service"), MAIN.holders[2])
     source = replace(MAIN, holders=holders)
     target = replace(MAIN, holders=(*MAIN.holders[:2], NEW))
-    found = need_no_pin(target, source, DIGEST, [said("alice"), said("bob")], ())
+    found = find_vouched_nodes(
+        target, source, DIGEST, [make_introduction("alice"), make_introduction("bob")], ()
+    )
     # Nor does a service's node pass for a person's because it holds a share.
     assert found == {card("alice").node_id}
 
 
-def forget(vault: Lineage, name: str, *others: str) -> None:
+def remove_pins(vault: VaultHistory, name: str, *others: str) -> None:
     """Remove the pins, as if the operator had never made them."""
     for other in others:
         sql = "DELETE FROM pins WHERE node_id = ?"
         vault.members[name].store.database.execute(sql, (vault.id(other),))
 
 
-def tell(vault: Lineage, name: str, proposal: Proposal, *by: str) -> None:
+def deliver_introductions(vault: VaultHistory, name: str, proposal: Proposal, *by: str) -> None:
     """Show the request to the nodes in `by`, and deliver their introductions to node `name`."""
     for each in by:
-        vault.node(each).introducing.consider(vault.documents(proposal))
-        for word in vault.members[each].store.introductions.of(proposal.intent.digest().hex()):
-            vault.members[name].store.introductions.keep(word)
+        vault.node(each).introduction_exchange.sign_introductions(vault.documents(proposal))
+        for word in vault.members[each].store.introductions.for_request(proposal.intent.digest().hex()):
+            vault.members[name].store.introductions.add(word)
 
 
 @pytest.mark.slow
-def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Lineage) -> None:
+def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: VaultHistory) -> None:
     proposal = vault.share_to("signing-2", "cx", 2)
-    forget(vault, "c", "x")
-    forget(vault, "x", *"abc")
+    remove_pins(vault, "c", "x")
+    remove_pins(vault, "x", *"abc")
     judge: Callable[[str], object] = lambda name: vault.judge(name, proposal, LETTING)  # noqa: E731
     # Whoever joins has the anchor, which leads to those who hold the key.
     assert vault.judge("x", proposal, LETTING).voter
     assert refusal(lambda: vault.judge("x", proposal)) == "unpinned_node"
-    tell(vault, "c", proposal, "a")
+    deliver_introductions(vault, "c", proposal, "a")
     assert refusal(lambda: judge("c")) == "unpinned_node"
-    tell(vault, "c", proposal, "b")
+    deliver_introductions(vault, "c", proposal, "b")
     assert vault.judge("c", proposal, LETTING).voter
     by = "compared by a, b" if vault.id("a") < vault.id("b") else "compared by b, a"
-    assert f"{vault.id('x')}  NOT PINNED  ({by})" in ok(vault.folder("c"), "pins")
+    assert f"{vault.id('x')}  NOT PINNED  ({by})" in run_ok(vault.folder("c"), "pins")
     store = vault.members["c"].store
     pins = {each.node_id: each for each in store.pins.all()}
-    words = store.introductions.of(proposal.intent.digest().hex())
-    shown = describe(ShownRequest.of(vault.documents(proposal), pins, vault.id("c"), introduced=words))
+    words = store.introductions.for_request(proposal.intent.digest().hex())
+    shown = describe_request(
+        ShownRequest.from_documents(vault.documents(proposal), pins, vault.id("c"), introduced=words)
+    )
     assert f"{vault.id('x')}  NOT PINNED, {by}" in shown
     assert refusal(lambda: vault.judge("c", proposal)) == "unpinned_node"
     # The next request needs words of its own.
@@ -126,7 +139,7 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Li
     folder = as_key_file(
         SimpleNamespace(state=vault.folder, store=lambda name: vault.members[name].store), "c"
     )
-    ok(folder, "unpin", vault.id("x"))
+    run_ok(folder, "unpin", vault.id("x"))
     assert refusal(lambda: judge("c")) == "unpinned_node"
     assert "not_pinned" in run(folder, "unpin", vault.id("x")).output
     vault.pin("c", "x")
@@ -134,14 +147,15 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Li
 
 
 @pytest.mark.slow
-def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: Lineage) -> None:
+def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: VaultHistory) -> None:
     proposal = vault.share_to("signing-2", "xy", 2)
     digest = proposal.intent.digest().hex()
-    forget(vault, "a", "y")
+    remove_pins(vault, "a", "y")
     for name in "abdx":
-        assert vault.node(name).decisions.consider(vault.documents(proposal), LETTING)
+        assert vault.node(name).decisions.handle_presented(vault.documents(proposal), LETTING)
     said = {
-        name: {each.node_id for each in vault.members[name].store.introductions.of(digest)} for name in "abdx"
+        name: {each.node_id for each in vault.members[name].store.introductions.for_request(digest)}
+        for name in "abdx"
     }
     # Whether the request is refused for the other one or not.
     assert (said["a"], said["b"]) == ({vault.id("x")}, {vault.id("x"), vault.id("y")})
@@ -149,26 +163,28 @@ def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: Lineage) 
     assert said["d"] == said["x"] == set()
     # Nor is a replaced node brought back.
     vault.members["c"].store.anchors.revoke(VAULT, vault.id("x"))
-    vault.node("c").introducing.consider(vault.documents(proposal))
-    assert [each.node_id for each in vault.members["c"].store.introductions.of(digest)] == [vault.id("y")]
+    vault.node("c").introduction_exchange.sign_introductions(vault.documents(proposal))
+    assert [each.node_id for each in vault.members["c"].store.introductions.for_request(digest)] == [
+        vault.id("y")
+    ]
 
 
 @pytest.mark.slow
-def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: Lineage) -> None:
+def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: VaultHistory) -> None:
     kept = vault.reshare("abx", 2)
     lost = kept.but(replaces=vault.replaced({"c": "x"}))
-    forget(vault, "b", "x")
+    remove_pins(vault, "b", "x")
     for proposal in (kept, lost):
-        tell(vault, "b", proposal, *"ac")
+        deliver_introductions(vault, "b", proposal, *"ac")
     assert vault.judge("b", kept, LETTING).voter
     assert refusal(lambda: vault.judge("b", lost, LETTING)) == "unpinned_node"
 
 
 @pytest.mark.slow
 def test_the_rules_that_join_writes_have_a_line_for_it(tmp_path: Path) -> None:
-    ok(tmp_path / "n", "init")
+    run_ok(tmp_path / "n", "init")
     rules = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
     (tmp_path / "n" / "policy.toml").write_text(rules)
-    assert "may introduce" not in ok(tmp_path / "n", "policy")
+    assert "may introduce" not in run_ok(tmp_path / "n", "policy")
     (tmp_path / "n" / "policy.toml").write_text(rules.replace("# introductions", "introductions"))
-    assert "may introduce others whom you have not pinned: vaults *" in ok(tmp_path / "n", "policy")
+    assert "may introduce others whom you have not pinned: vaults *" in run_ok(tmp_path / "n", "policy")

@@ -16,7 +16,7 @@ from click.testing import CliRunner, Result
 from signers.checks import local_policy
 from signers.cli import main
 from signers.store import encryption
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.workflow.node import open_store
 from tests.signers.test_transport import reply, server
 from wire.holder_card import HolderCard
@@ -34,12 +34,12 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def call(*arguments: str, input: str | None = None) -> Result:
+def run_command(*arguments: str, input: str | None = None) -> Result:
     return CliRunner().invoke(main, arguments, input=input)
 
 
-def ok(*arguments: str, input: str | None = None) -> str:
-    result = call(*arguments, input=input)
+def run_ok(*arguments: str, input: str | None = None) -> str:
+    result = run_command(*arguments, input=input)
     assert result.exit_code == 0, result.output
     return result.output
 
@@ -52,7 +52,7 @@ def card(folder: Path) -> HolderCard:
         store.close()
 
 
-def site(codes: dict[str, str]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
+def enrolment_handler(codes: dict[str, str]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
     """Return a handler that enrols like the coordinator: one node may use a code, repeatedly."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -69,7 +69,7 @@ def site(codes: dict[str, str]) -> Callable[[BaseHTTPRequestHandler, bytes], Non
 
 def test_join_makes_all_that_a_node_needs(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, seen):
-        output = ok("join", url, CODE)
+        output = run_ok("join", url, CODE)
     folder, own = home / ".quorate" / "node", card(home / ".quorate" / "node")
     assert json.loads(seen[0][2])["code"] == CODE
     assert own.node_id in output
@@ -80,28 +80,28 @@ def test_join_makes_all_that_a_node_needs(home: Path) -> None:
     assert all(stat.S_IMODE(path.stat().st_mode) == 0o600 for path in folder.iterdir())
     assert stat.S_IMODE((home / ".quorate" / "node.key").stat().st_mode) == 0o600
     # The next commands need no option; what was printed says so.
-    assert ok("keys") == ""
+    assert run_ok("keys") == ""
     assert " pin\n" in output
     assert "--" not in output.split("Next:")[1].replace("--page --start", "")
 
 
 def test_a_named_folder_and_password_stand_in_the_next_commands(home: Path) -> None:
     password = home / "password"
-    encryption.write_private(password, "correct horse battery")
+    encryption.write_private_text(password, "correct horse battery")
     options = ("--state", str(home / "own node"), "--password-file", str(password))
     with server(reply(ENROLLED)) as (url, _):
-        output = ok(*options, "join", url, CODE)
+        output = run_ok(*options, "join", url, CODE)
     assert f"--state '{home}/own node' --password-file {password} pin" in output
     assert not (home / "own node.key").exists()
-    assert ok(*options, "keys") == ""
+    assert run_ok(*options, "keys") == ""
 
 
 def test_join_can_ask_for_a_password(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, _):
-        ok("join", url, CODE, "--ask-password", input="a long password\na long password\n")
+        run_ok("join", url, CODE, "--ask-password", input="a long password\na long password\n")
     assert not (home / ".quorate" / "node.key").exists()
-    assert call("keys", input="a long password\n").exit_code == 0
-    assert "wrong_password" in call("keys", input="another password\n").output
+    assert run_command("keys", input="a long password\n").exit_code == 0
+    assert "wrong_password" in run_command("keys", input="another password\n").output
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ def test_join_can_ask_for_a_password(home: Path) -> None:
 )
 def test_a_refusal_leaves_nothing_behind(home: Path, status: int, answer: Any) -> None:
     with server(reply(answer, status)) as (url, seen):
-        result = call("join", url, CODE)
+        result = run_command("join", url, CODE)
     assert len(seen) == 1
     assert result.exit_code == 3
     assert len(result.output.splitlines()) == 1
@@ -120,30 +120,32 @@ def test_a_refusal_leaves_nothing_behind(home: Path, status: int, answer: Any) -
 def test_a_site_that_cannot_be_reached_leaves_nothing_behind(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, _):
         pass
-    result = call("join", url, CODE)
+    result = run_command("join", url, CODE)
     assert "nothing accepts connections there" in result.output
     assert result.exit_code == 3
-    assert "tls_required" in call("join", "http://quorate.example.com", CODE).output
-    assert "bad_url" in call("join", "quorate.example.com", CODE).output
+    assert "tls_required" in run_command("join", "http://quorate.example.com", CODE).output
+    assert "bad_url" in run_command("join", "quorate.example.com", CODE).output
     assert list(home.iterdir()) == []
 
 
 def test_an_abort_at_the_password_leaves_nothing_behind(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, seen):
-        assert call("join", url, CODE, "--ask-password", input="").exit_code == 1
+        assert run_command("join", url, CODE, "--ask-password", input="").exit_code == 1
     assert not seen
     assert list(home.iterdir()) == []
 
 
 def test_a_refusal_takes_back_nothing_that_was_there(home: Path) -> None:
     """Neither an identity, nor what others put beside it."""
-    with server(site({"taken": "another node"})) as (url, _):
-        ok("init", input="a long password\na long password\n")
+    with server(enrolment_handler({"taken": "another node"})) as (url, _):
+        run_ok("init", input="a long password\na long password\n")
         before = card(home / ".quorate" / "node")
-        assert "was used by another node" in call("join", url, "taken", input="a long password\n").output
+        assert (
+            "was used by another node" in run_command("join", url, "taken", input="a long password\n").output
+        )
         assert card(home / ".quorate" / "node") == before
         (home / "nodes" / "bob").mkdir(parents=True, mode=0o700)
-        assert call("--state", str(home / "nodes" / "alice"), "join", url, "taken").exit_code == 3
+        assert run_command("--state", str(home / "nodes" / "alice"), "join", url, "taken").exit_code == 3
     assert [path.name for path in (home / "nodes").iterdir()] == ["bob"]
 
 
@@ -156,10 +158,10 @@ def test_after_a_lost_answer_the_same_line_goes_on(home: Path) -> None:
         request.close_connection = True
 
     with server(cut_off) as (url, seen):
-        assert "unreachable" in call("join", url, CODE).output
+        assert "unreachable" in run_command("join", url, CODE).output
         assert seen
-    with server(site(codes)) as (url, _):
-        assert "joined" in ok("join", url, CODE)
+    with server(enrolment_handler(codes)) as (url, _):
+        assert "joined" in run_ok("join", url, CODE)
         assert codes[CODE] == card(home / ".quorate" / "node").node_id
 
 
@@ -170,7 +172,7 @@ def test_a_join_that_was_killed_can_be_repeated(
     """Killed before it wrote the key file, the policy or the card."""
     codes: dict[str, str] = {}
     written: list[str] = []
-    write = encryption.write_new
+    write = encryption.write_new_private_file
 
     def killed(path: Path, data: bytes) -> None:
         written.append(path.name)
@@ -178,11 +180,11 @@ def test_a_join_that_was_killed_can_be_repeated(
             raise SystemExit(137)
         write(path, data)
 
-    with server(site(codes)) as (url, _):
+    with server(enrolment_handler(codes)) as (url, _):
         with monkeypatch.context() as patch:
-            patch.setattr(encryption, "write_new", killed)
-            assert call("join", url, CODE).exit_code == 137
-        ok("join", url, CODE)
+            patch.setattr(encryption, "write_new_private_file", killed)
+            assert run_command("join", url, CODE).exit_code == 137
+        run_ok("join", url, CODE)
     assert written == ["node.key", "policy.toml", "card.json"][:killed_before]
     assert len(set(codes.values())) == 1
     assert {path.name for path in (home / ".quorate" / "node").iterdir()} >= {"policy.toml", "card.json"}
@@ -190,15 +192,15 @@ def test_a_join_that_was_killed_can_be_repeated(
 
 def test_a_repeated_join_changes_nothing(home: Path) -> None:
     folder = home / ".quorate" / "node"
-    with server(site({})) as (url, _):
-        ok("join", url, CODE)
+    with server(enrolment_handler({})) as (url, _):
+        run_ok("join", url, CODE)
         (folder / "policy.toml").write_text("version = 1\n")
         before = card(folder), (home / ".quorate" / "node.key").read_bytes()
-        ok("join", url, CODE)
+        run_ok("join", url, CODE)
         assert (card(folder), (home / ".quorate" / "node.key").read_bytes()) == before
         assert (folder / "policy.toml").read_text() == "version = 1\n"
-    with server(site({})) as (url, seen):
-        assert "joined_elsewhere" in call("join", url, CODE).output
+    with server(enrolment_handler({})) as (url, seen):
+        assert "joined_elsewhere" in run_command("join", url, CODE).output
         assert not seen
     assert card(folder) == before[0]
 
@@ -209,7 +211,7 @@ def test_two_joins_at_once_make_one_node(home: Path) -> None:
     store = open_store(folder)
     assert store.database.lock()
     with server(reply(ENROLLED)) as (url, seen):
-        assert "already_running" in call("join", url, CODE).output
+        assert "already_running" in run_command("join", url, CODE).output
         assert not seen
     store.close()
     assert (folder / "node.sqlite3").exists()
@@ -219,23 +221,23 @@ def test_what_is_typed_counts_more_than_the_environment(home: Path, monkeypatch:
     named = home / "named"
     monkeypatch.setenv("QUORATE_NODE_STATE", str(named))
     monkeypatch.setenv("QUORATE_NODE_KEY_FILE", str(home / "a.key"))
-    ok("init")
+    run_ok("init")
     assert (named / "node.sqlite3").exists()
-    assert ok("keys") == ""
+    assert run_ok("keys") == ""
     wrong = home / "wrong"
-    encryption.write_private(wrong, "correct horse battery")
-    assert "wrong_secret_kind" in call("--password-file", str(wrong), "keys").output
-    both = call("--password-file", str(wrong), "--key-file", str(home / "a.key"), "keys")
+    encryption.write_private_text(wrong, "correct horse battery")
+    assert "wrong_secret_kind" in run_command("--password-file", str(wrong), "keys").output
+    both = run_command("--password-file", str(wrong), "--key-file", str(home / "a.key"), "keys")
     assert "give one of" in both.output
     monkeypatch.delenv("QUORATE_NODE_KEY_FILE")
     # Its key file is not the one beside the folder.
-    assert "key_needed" in call("keys").output
+    assert "key_needed" in run_command("keys").output
 
 
 # pin without a target: the site shows, people compare
 
 
-def peers(*shown: tuple[str, Identity]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
+def peers(*shown: tuple[str, NodeIdentity]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
     listed = [{"name": name, "holder_card": identity.card("api").to_json()} for name, identity in shown]
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -245,33 +247,33 @@ def peers(*shown: tuple[str, Identity]) -> Callable[[BaseHTTPRequestHandler, byt
 
 
 def test_r5_only_those_whose_words_were_compared_are_pinned(home: Path) -> None:
-    bob, mallory = Identity.generate(), Identity.generate()
+    bob, mallory = NodeIdentity.generate(), NodeIdentity.generate()
     with server(peers(("bob", bob), ("carol", mallory))) as (url, _):
-        ok("join", url, CODE)
-        output = ok("pin", input="y\nn\ntelephone\n")
+        run_ok("join", url, CODE)
+        output = run_ok("pin", input="y\nn\ntelephone\n")
         assert output.index("bob, run by its holder") < output.index("carol, run by its holder")
-        listed = ok("pins")
+        listed = run_ok("pins")
         assert bob.node_id in listed
         assert "checked: telephone" in listed
         assert mallory.node_id not in listed
         # Nobody is pinned by pressing Enter, nor asked about again once pinned.
-        again = ok("pin", input="\n")
+        again = run_ok("pin", input="\n")
         assert "bob" not in again
         assert "Nothing was pinned" in again
-        assert ok("pins") == listed
+        assert run_ok("pins") == listed
 
 
 def test_r4_a_card_that_the_site_changed_is_refused(home: Path) -> None:
-    shown = {"name": "bob", "holder_card": Identity.generate().card("api").to_json()}
+    shown = {"name": "bob", "holder_card": NodeIdentity.generate().card("api").to_json()}
     shown["holder_card"]["card"]["signing_key"] = os.urandom(32).hex()  # type: ignore[index]
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         reply({"peers": [shown]} if request.path.endswith("/peers") else ENROLLED)(request, body)
 
     with server(handle) as (url, _):
-        ok("join", url, CODE)
-        assert "bad_answer" in call("pin", input="y\nx\n").output
-    assert ok("pins") == ""
+        run_ok("join", url, CODE)
+        assert "bad_answer" in run_command("pin", input="y\nx\n").output
+    assert run_ok("pins") == ""
 
 
 def test_pin_says_what_to_do_where_the_site_is_older(home: Path) -> None:
@@ -280,5 +282,5 @@ def test_pin_says_what_to_do_where_the_site_is_older(home: Path) -> None:
         reply(b"<h1>Not Found</h1>" if older else ENROLLED, 404 if older else 200)(request, body)
 
     with server(handle) as (url, _):
-        ok("join", url, CODE)
-        assert "ask the others for theirs" in call("pin").output
+        run_ok("join", url, CODE)
+        assert "ask the others for theirs" in run_command("pin").output

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from signers.cli import main
 from signers.errors import NodeError
 from signers.store import key_command
-from signers.store.key_command import read_key
+from signers.store.key_command import run_key_command
 from tests.signers.test_cli import wait_for
 
 KEY = bytes(range(32)).hex()
@@ -19,7 +19,7 @@ KEY = bytes(range(32)).hex()
 
 def code_of(command: str) -> tuple[str, str]:
     with pytest.raises(NodeError) as caught:
-        read_key(command)
+        run_key_command(command)
     assert KEY not in str(caught.value)
     return caught.value.code, caught.value.message
 
@@ -29,7 +29,7 @@ def script(text: str) -> str:
 
 
 @pytest.fixture
-def keeper(tmp_path: Path) -> str:
+def key_program(tmp_path: Path) -> str:
     """Return the command of a program that prints the key."""
     path = tmp_path / "my keeper"
     path.write_text(f"#!/bin/sh\necho {KEY}\n")
@@ -37,10 +37,10 @@ def keeper(tmp_path: Path) -> str:
     return shlex.quote(str(path))
 
 
-def test_a_program_gives_the_key(keeper: str) -> None:
-    assert read_key(keeper).value.hex() == KEY
-    assert read_key(script(f"printf {KEY} | cat")).value.hex() == KEY
-    assert KEY not in repr(read_key(keeper))
+def test_a_program_gives_the_key(key_program: str) -> None:
+    assert run_key_command(key_program).value.hex() == KEY
+    assert run_key_command(script(f"printf {KEY} | cat")).value.hex() == KEY
+    assert KEY not in repr(run_key_command(key_program))
 
 
 def test_nothing_is_expanded(tmp_path: Path) -> None:
@@ -82,13 +82,13 @@ def test_each_fault_is_told_and_quotes_no_key(command: str, code: str, says: str
 def test_a_program_that_does_not_end_is_ended(
     monkeypatch: pytest.MonkeyPatch, command: str, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(key_command, "PATIENCE_S", 0.5)
+    monkeypatch.setattr(key_command, "TIMEOUT_S", 0.5)
     pid = tmp_path / "pid"
     assert code_of(script(f"echo $$ > {pid}; {command}"))[0] == "key_command_failed"
-    wait_for(lambda: not alive(pid.read_text().strip()))
+    wait_for(lambda: not is_group_alive(pid.read_text().strip()))
 
 
-def alive(group: str) -> bool:
+def is_group_alive(group: str) -> bool:
     """Return whether any process of the group is running. Zombies do not count."""
     listed = subprocess.run(["ps", "-eo", "pgid=,stat="], capture_output=True, text=True, check=True).stdout
     return any(own == group and state[0] != "Z" for own, state in map(str.split, listed.splitlines()))
@@ -99,11 +99,11 @@ def run(folder: Path, *arguments: str) -> Result:
 
 
 @pytest.mark.slow
-def test_every_way_to_a_node_takes_the_key_of_a_program(tmp_path: Path, keeper: str) -> None:
+def test_every_way_to_a_node_takes_the_key_of_a_program(tmp_path: Path, key_program: str) -> None:
     folder = tmp_path / "node"
-    assert run(folder, "--key-command", keeper, "init").exit_code == 0
+    assert run(folder, "--key-command", key_program, "init").exit_code == 0
     assert [path.name for path in tmp_path.glob("*.key")] == []
-    assert run(folder, "--key-command", keeper, "keys").exit_code == 0
+    assert run(folder, "--key-command", key_program, "keys").exit_code == 0
     # The same bytes in a file are the same key.
     key = tmp_path / "elsewhere"
     key.write_text(KEY)
@@ -111,10 +111,10 @@ def test_every_way_to_a_node_takes_the_key_of_a_program(tmp_path: Path, keeper: 
     assert run(folder, "--key-file", str(key), "keys").exit_code == 0
     other = script(f"echo {KEY[::-1]}")
     assert "wrong_key_file" in run(folder, "--key-command", other, "keys").output
-    changed = run(folder, "--key-command", keeper, "change-password", "--new-key-command", other)
+    changed = run(folder, "--key-command", key_program, "change-password", "--new-key-command", other)
     assert changed.output == "changed\n"
     assert run(folder, "--key-command", other, "keys").exit_code == 0
-    assert "wrong_key_file" in run(folder, "--key-command", keeper, "keys").output
+    assert "wrong_key_file" in run(folder, "--key-command", key_program, "keys").output
 
 
 @pytest.mark.slow

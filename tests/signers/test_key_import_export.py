@@ -15,9 +15,9 @@ import pytest
 from mpc.export import ExportContext, seal_shares
 from mpc.signing import EXPORT
 from signers.errors import NodeError
-from signers.private_key_formats import PrivateKey
+from signers.private_key_formats import ParsedPrivateKey
 from signers.workflow import key_import_export
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Lineage, Proposal, refusal
+from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory, refusal
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.intent import RetiredSets
 
@@ -25,29 +25,29 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def young(tmp_path: Path) -> Iterator[Lineage]:
+def keyless_vault(tmp_path: Path) -> Iterator[VaultHistory]:
     """Nodes of a vault that has no key yet."""
-    made = Lineage(tmp_path / "young", "abcd")
+    made = VaultHistory(tmp_path / "young", "abcd")
     yield made
     made.close()
 
 
-def refused(vault: Lineage, name: str, proposal: Proposal) -> str:
+def refusal_code(vault: VaultHistory, name: str, proposal: Proposal) -> str:
     return refusal(lambda: vault.judge(name, proposal))
 
 
 # who gets the private keys
 
 
-def test_n20_holders_let_the_keys_go_to_a_node_that_they_have_pinned(vault: Lineage) -> None:
+def test_n20_holders_let_the_keys_go_to_a_node_that_they_have_pinned(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     assert vault.judge("a", proposal).voter
     vault.members["a"].store.pins.remove(vault.id("x"))
-    assert refused(vault, "a", proposal) == "unpinned_node"
+    assert refusal_code(vault, "a", proposal) == "unpinned_node"
     assert vault.judge("b", proposal).voter
 
 
-def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: Lineage) -> None:
+def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory) -> None:
     approved = vault.decide(vault.export("x"), *"abc")
     mine = vault.export("y").intent.export
     assert mine is not None
@@ -60,45 +60,47 @@ def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: Lineage) -> 
     assert refusal(partial(vault.start, "a", misled, "ab")) == "approval_of_other_request"
     # Another key under the same name: the recipient never made it.
     forged = approved.but(export=replace(approved.intent.export, key=mine.key))
-    assert {refused(vault, name, forged) for name in "abc"} == {"forged_recipient"}
+    assert {refusal_code(vault, name, forged) for name in "abc"} == {"forged_recipient"}
 
 
 def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> None:
     """It would have the key alone, for good."""
-    vault = Lineage(tmp_path / "v", "abcs", {"s": "service"})
+    vault = VaultHistory(tmp_path / "v", "abcs", {"s": "service"})
     try:
-        keys = key_import_export.bring(vault.node("s"), VAULT, brought())
-        assert refused(vault, "a", vault.bring("abs", "s", keys)) == "service_has_key"
+        keys = key_import_export.load_keys_for_import(vault.node("s"), VAULT, keys_to_import())
+        assert refusal_code(vault, "a", vault.bring("abs", "s", keys)) == "service_has_key"
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", "s")
-        assert refused(vault, "a", vault.export("s")) == "service_has_key"
+        assert refusal_code(vault, "a", vault.export("s")) == "service_has_key"
     finally:
         vault.close()
 
 
-def test_r6_no_whole_key_goes_to_a_node_that_was_replaced(vault: Lineage) -> None:
+def test_r6_no_whole_key_goes_to_a_node_that_was_replaced(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("x"))
-    assert refused(vault, "a", proposal) == "revoked_node"
+    assert refusal_code(vault, "a", proposal) == "revoked_node"
 
 
-def test_r33_no_code_lets_the_keys_go(vault: Lineage) -> None:
+def test_r33_no_code_lets_the_keys_go(vault: VaultHistory) -> None:
     assert vault.judge("a", vault.sign()).by_code
     assert not vault.judge("a", vault.export("x")).by_code
 
 
-def test_only_the_main_group_lets_the_keys_go(vault: Lineage) -> None:
-    assert refused(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
+def test_only_the_main_group_lets_the_keys_go(vault: VaultHistory) -> None:
+    assert refusal_code(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
     proposal = vault.export("x")
-    assert refused(vault, "a", proposal.but(eligible=vault.ids("ab"))) == "bad_eligible"
+    assert refusal_code(vault, "a", proposal.but(eligible=vault.ids("ab"))) == "bad_eligible"
     other = replace(proposal.intent.target, epoch=2)
-    assert refused(vault, "a", proposal.but(target=other)) == "epoch_mismatch"
+    assert refusal_code(vault, "a", proposal.but(target=other)) == "epoch_mismatch"
 
 
 # what only the recipient can open
 
 
-def package(vault: Lineage, proposal: Proposal, held: HeldSet, *names: str, **changes: Any) -> bytes:
+def export_package(
+    vault: VaultHistory, proposal: Proposal, held: HeldSet, *names: str, **changes: Any
+) -> bytes:
     """Return the export package that the coordinator serves once these holders have sent their messages."""
     intent, recipient = proposal.intent, proposal.intent.export
     assert intent.source is not None
@@ -127,27 +129,27 @@ def package(vault: Lineage, proposal: Proposal, held: HeldSet, *names: str, **ch
     return json.dumps(shown | changes).encode()
 
 
-def test_the_recipient_and_nobody_else_opens_an_export(vault: Lineage) -> None:
+def test_the_recipient_and_nobody_else_opens_an_export(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
-    data = package(vault, proposal, held, "a", "c")
-    keys = key_import_export.open_package(vault.node("x"), data)
+    data = export_package(vault, proposal, held, "a", "c")
+    keys = key_import_export.open_export_package(vault.node("x"), data)
     expected = held.certificate.statement.root_extended_public_keys()
     assert {key.public.curve: key.public.encode() for key in keys} == expected
     for name in "ay":
         with pytest.raises(NodeError, match="not on this node"):
-            key_import_export.open_package(vault.node(name), data)
+            key_import_export.open_export_package(vault.node(name), data)
     # After the operator has erased the key, not even the recipient.
     assert proposal.intent.export is not None
-    key_import_export.forget(vault.node("x"), proposal.intent.export.key.hex()[:8])
+    key_import_export.erase_waiting_key(vault.node("x"), proposal.intent.export.key.hex()[:8])
     with pytest.raises(NodeError, match="not on this node"):
-        key_import_export.open_package(vault.node("x"), data)
+        key_import_export.open_export_package(vault.node("x"), data)
 
 
-def test_49_50_51_a_package_that_was_tampered_with_gives_nothing(vault: Lineage) -> None:
+def test_49_50_51_a_package_that_was_tampered_with_gives_nothing(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
     node = vault.node("x")
-    good = json.loads(package(vault, proposal, held, "a", "b"))
-    again = json.loads(package(vault, vault.export("x"), held, "a", "b"))
+    good = json.loads(export_package(vault, proposal, held, "a", "b"))
+    again = json.loads(export_package(vault, vault.export("x"), held, "a", "b"))
     signing = b64encode(vault.sets[SIGNING].certificate.encode()).decode()
     stranger = replace(held, shares={"x": held.shares["b"]})
     cases = {
@@ -158,49 +160,54 @@ def test_49_50_51_a_package_that_was_tampered_with_gives_nothing(vault: Lineage)
         "signature": {
             "messages": [
                 good["messages"][0],
-                json.loads(package(vault, proposal, stranger, "x"))["messages"][0],
+                json.loads(export_package(vault, proposal, stranger, "x"))["messages"][0],
             ]
         },
     }
     expected = {"certificate": "invalid_parameters", "signature": "invalid_parameters"}
     for code, change in cases.items():
         with pytest.raises(NodeError) as caught:
-            key_import_export.open_package(node, json.dumps(good | change).encode())
+            key_import_export.open_export_package(node, json.dumps(good | change).encode())
         assert caught.value.code == expected.get(code, code)
 
 
 # who brings one
 
 
-def brought() -> list[PrivateKey]:
-    return [PrivateKey("secp256k1", "", b"\x05" * 32), PrivateKey("ed25519", "", b"\x06" * 32)]
+def keys_to_import() -> list[ParsedPrivateKey]:
+    return [ParsedPrivateKey("secp256k1", "", b"\x05" * 32), ParsedPrivateKey("ed25519", "", b"\x06" * 32)]
 
 
-def test_r26_the_first_set_of_a_key_retires_nothing(young: Lineage) -> None:
+def test_r26_the_first_set_of_a_key_retires_nothing(keyless_vault: VaultHistory) -> None:
     others = RetiredSets("group-9", 1, bytes(32))
-    assert refused(young, "a", young.key_gen("abc").but(retires=(others,))) == "bad_retires"
+    assert (
+        refusal_code(keyless_vault, "a", keyless_vault.key_gen("abc").but(retires=(others,))) == "bad_retires"
+    )
 
 
-def test_n21_an_import_is_of_the_keys_that_its_importer_has(young: Lineage) -> None:
-    keys = key_import_export.bring(young.node("a"), VAULT, brought())
-    proposal = young.bring("abc", "a", keys)
-    assert all(young.judge(name, proposal).voter for name in "abc")
+def test_n21_an_import_is_of_the_keys_that_its_importer_has(keyless_vault: VaultHistory) -> None:
+    keys = key_import_export.load_keys_for_import(keyless_vault.node("a"), VAULT, keys_to_import())
+    proposal = keyless_vault.bring("abc", "a", keys)
+    assert all(keyless_vault.judge(name, proposal).voter for name in "abc")
     # It was never given these, or not for this vault.
     other = replace(keys[0], chain_code=bytes(32))
-    assert refused(young, "a", young.bring("abc", "a", (other, keys[1]))) == "no_private_key"
-    assert refused(young, "b", young.bring("abc", "b", keys)) == "no_private_key"
-    assert refused(young, "a", young.bring("abc", "d", keys)) == "bad_importer"
+    assert (
+        refusal_code(keyless_vault, "a", keyless_vault.bring("abc", "a", (other, keys[1])))
+        == "no_private_key"
+    )
+    assert refusal_code(keyless_vault, "b", keyless_vault.bring("abc", "b", keys)) == "no_private_key"
+    assert refusal_code(keyless_vault, "a", keyless_vault.bring("abc", "d", keys)) == "bad_importer"
 
 
-def test_n21_a_vault_with_a_key_takes_no_other(vault: Lineage) -> None:
-    keys = key_import_export.bring(vault.node("a"), VAULT, brought())
-    assert refused(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
+def test_n21_a_vault_with_a_key_takes_no_other(vault: VaultHistory) -> None:
+    keys = key_import_export.load_keys_for_import(vault.node("a"), VAULT, keys_to_import())
+    assert refusal_code(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
 
 
-def test_a_brought_key_is_sealed_at_rest(young: Lineage) -> None:
-    key_import_export.bring(young.node("a"), VAULT, brought())
-    (waiting,) = young.members["a"].store.private_keys.all()
+def test_a_brought_key_is_sealed_at_rest(keyless_vault: VaultHistory) -> None:
+    key_import_export.load_keys_for_import(keyless_vault.node("a"), VAULT, keys_to_import())
+    (waiting,) = keyless_vault.members["a"].store.private_keys.all()
     assert b"\x05" * 32 not in waiting.sealed
     assert "05" * 32 not in repr(waiting)
     with pytest.raises(NodeError):
-        waiting.open(young.id("b"), young.members["a"].data_key)
+        waiting.open(keyless_vault.id("b"), keyless_vault.members["a"].data_key)

@@ -8,7 +8,7 @@ from embit import bip32
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
 from signers.store.held_keys import expected_keys
-from signers.store.shares import share_place
+from signers.store.shares import share_associated_data
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import DEMO_POLICY, World
 
@@ -66,7 +66,9 @@ def test_no_share_or_session_secret_is_on_disk_in_the_clear(tmp_path: Path) -> N
         node = world.nodes[name]
         record = node.store.shares.final()[0]
 
-        share = KeyShare.parse(node.data_key.open(share_place(record, node.identity.node_id), record.sealed))
+        share = KeyShare.parse(
+            node.data_key.open(share_associated_data(record, node.identity.node_id), record.sealed)
+        )
         files = b"".join(path.read_bytes() for path in world.state(name).iterdir() if path.is_file())
         assert record.sealed in files  # the scan sees what is stored
         for scalar in share.secret_shares:

@@ -8,23 +8,23 @@ from typing import Any
 
 import pytest
 
-from chains.address_types import KINDS
+from chains.address_types import ADDRESS_TYPES
 from mpc.signing import Tweak
 from signers.checks import local_policy
-from signers.checks.spending_limits import Wanted
-from signers.checks.toml_file import MAX_FILE_BYTES, Table, parse
-from signers.errors import NodeError, Refusal
+from signers.checks.spending_limits import RuleInput
+from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, parse_toml_document
+from signers.errors import NodeError, RefusalError
 from signers.vertex_api.settings import VertexSettings
-from tests.chains.eip712_builders import data, permit
+from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.sample_files import given
+from tests.sample_files import sample_file_params
 from tests.signers.builders import ORGANISATION
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
 from wire.canonical_json import canonical_bytes
-from wire.intent import TYPES, Intent
-from wire.payloads import completed
-from wire.sign_batch import Batch, BatchItem, Payload
+from wire.intent import REQUEST_TYPES, Intent
+from wire.payloads import complete_new_batch
+from wire.sign_batch import BatchItem, SignBatch, SignPayload
 
 OTHER = "7d235d04-8439-4abc-a3d6-8eb749685d72"
 LOOPBACK, REMOTE = "http://127.0.0.1:8000", "https://quorate.example.com"
@@ -87,7 +87,7 @@ def test_the_first_rule_that_fits_decides(world: World) -> None:
     assert verdict(world) == ("refused", "threshold_below_floor")
 
 
-@pytest.mark.parametrize("type", [type for type in TYPES if type not in ("Refresh", "Sign")])
+@pytest.mark.parametrize("type", [type for type in REQUEST_TYPES if type not in ("Refresh", "Sign")])
 def test_r11_auto_is_refused_for_everything_but_a_refresh_and_signing(type: str) -> None:
     document = {"version": 1, "rule": [RULE | {"types": ["Refresh", type], "action": "auto"}]}
     code, message = code_and_message(document)
@@ -181,35 +181,35 @@ def test_a_bad_file_names_the_entry(document: dict[str, Any], named: str) -> Non
 def test_r5_others_introduce_nodes_only_where_the_operator_lets_them() -> None:
     for named, lets in (([], False), ([OTHER], True), (["*"], True), ([OTHER.replace("7", "8")], False)):
         rules = local_policy.parse_policy({"version": 2, "introductions": named, "rule": [PAY]}, REMOTE)
-        assert rules.lets_introduce(OTHER) is lets
+        assert rules.allows_introductions(OTHER) is lets
 
 
 def test_a_file_of_a_later_version_is_refused() -> None:
     """Its entries may mean something else there."""
-    kinds: tuple[tuple[type[Table], dict[str, Any]], ...] = (
-        (local_policy.Policy, {}),
+    kinds: tuple[tuple[type[TomlTable], dict[str, Any]], ...] = (
+        (local_policy.LocalPolicy, {}),
         (VertexSettings, {"relay": "https://relay.example"}),
     )
     for kind, entries in kinds:
-        assert parse(entries | {"version": kind.LATEST}, kind)
+        assert parse_toml_document(entries | {"version": kind.LATEST}, kind)
         with pytest.raises(NodeError, match="version: must be 1"):
-            parse(entries | {"version": kind.LATEST + 1}, kind)
+            parse_toml_document(entries | {"version": kind.LATEST + 1}, kind)
 
 
-def signing_verdict(batch: Batch, *rules: dict[str, Any]) -> str:
+def signing_verdict(batch: SignBatch, *rules: dict[str, Any]) -> str:
     """The action of the rule that decides, or the code of the refusal."""
     try:
         chosen = local_policy.parse_policy({"version": 1, "rule": [SIGN | rule for rule in rules]}, REMOTE)
         asked = intent("Sign", sign=batch)
-        return chosen.rule_for(Wanted(asked)).action
-    except Refusal as refusal:
+        return chosen.rule_for(RuleInput(asked)).action
+    except RefusalError as refusal:
         return refusal.code
 
 
 def batch(
     *paths: tuple[int, ...], scheme: str = "ecdsa", hash: str = "sha256", message: bytes = b"pay 1"
-) -> Batch:
-    return Batch(scheme, hash, tuple(BatchItem(message, path) for path in paths))
+) -> SignBatch:
+    return SignBatch(scheme, hash, tuple(BatchItem(message, path) for path in paths))
 
 
 def test_r18_a_bare_digest_needs_a_rule_that_allows_it() -> None:
@@ -222,7 +222,7 @@ def test_r18_a_bare_digest_needs_a_rule_that_allows_it() -> None:
     typed = batch((0, 1), hash="keccak256", message=b"\x19\x01" + bytes(64))
     assert signing_verdict(typed, {}) == "bare_digest"
     assert signing_verdict(typed, {}, {"bare_digests": True}) == "ask"
-    text = Batch("ed25519", "none", (BatchItem(b"pay 1"),))
+    text = SignBatch("ed25519", "none", (BatchItem(b"pay 1"),))
     assert signing_verdict(text, {}) == "ask"
 
 
@@ -239,7 +239,7 @@ def test_keys_and_schemes_that_a_rule_does_not_name_are_not_signed_with() -> Non
     assert signing_verdict(batch((0, 7), scheme="ed25519", hash="none"), hashes) == "ask"
     # A tweak makes the key of any path from that of m/0/7.
     tweaked = BatchItem(b"pay 1", (0, 7), (Tweak(bytes(31) + b"\x01", x_only=True),))
-    taproot = Batch("bip340", "sha256", (tweaked,))
+    taproot = SignBatch("bip340", "sha256", (tweaked,))
     assert signing_verdict(taproot, {"paths": ["m/0", "m/1"]}) == "no_rule"
     assert signing_verdict(taproot, {"paths": ["m/0", "m"]}) == "ask"
     # The first rule that fits all of a batch decides.
@@ -273,7 +273,9 @@ def test_a_name_is_no_id(entry: str, text: str) -> None:
 
 
 def idle(*rules: dict[str, Any], organisation: str = "") -> dict[int, str]:
-    return local_policy.parse_policy({"version": 1, "rule": list(rules)}, REMOTE).idle(organisation)
+    return local_policy.parse_policy({"version": 1, "rule": list(rules)}, REMOTE).find_unreachable_rules(
+        organisation
+    )
 
 
 def test_rules_that_can_never_fit_are_named() -> None:
@@ -308,12 +310,13 @@ def test_a_narrow_rule_for_signing_stands_before_the_wide_one(
 
 
 @pytest.mark.parametrize(
-    "files", given("policy-vault-id-upper-case.toml", "policy-utf8-bom.toml", "request-good.json")
+    "files",
+    sample_file_params("policy-vault-id-upper-case.toml", "policy-utf8-bom.toml", "request-good.json"),
 )
 def test_rules_that_people_really_have(files: list[Path]) -> None:
     capitals, with_mark, request = files
     asked = Intent.parse(canonical_bytes(json.loads(request.read_text())["intent"]))
-    assert local_policy.load_policy(capitals, REMOTE).rule_for(Wanted(asked)).action == "ask"
+    assert local_policy.load_policy(capitals, REMOTE).rule_for(RuleInput(asked)).action == "ask"
     assert local_policy.load_policy(with_mark, REMOTE).rules[0].delay == 3600
 
 
@@ -328,17 +331,19 @@ def test_the_example_file_is_valid() -> None:
     example = Path(local_policy.__file__).with_name("policy.example.toml")
     rules = local_policy.load_policy(example, REMOTE)
     # `join` writes it for people who have not read it yet.
-    assert {type: rule.action for rule in rules.rules for type in rule.types} == dict.fromkeys(TYPES, "ask")
+    assert {type: rule.action for rule in rules.rules for type in rule.types} == dict.fromkeys(
+        REQUEST_TYPES, "ask"
+    )
     assert [rule.delay for rule in rules.rules if "Recovery" in rule.types] == [24 * 3600]
     assert not rules.demo
     (sign,) = (rule for rule in rules.rules if "Sign" in rule.types)
-    for kinds in KINDS.values():
+    for kinds in ADDRESS_TYPES.values():
         for name, kind in kinds.items():
             assert sign.allows(batch((*kind.path, 0, 1))), name
     # What is paid in can be paid out, and taproot's tweak is no caller's.
     root = EXPECTED[0].extended()
     psbt = payment(root, [Coin(9, "p2tr")], [(9, PAYEE)]).serialize()
-    taproot = completed(Batch("bip340", "", (), (Payload("psbt", psbt),)), root)
+    taproot = complete_new_batch(SignBatch("bip340", "", (), (SignPayload("psbt", psbt),)), root)
     assert taproot.items[0].tweaks
     assert sign.allows(taproot)
     assert not sign.allows(replace(taproot, payloads=()))
@@ -353,7 +358,7 @@ def test_a_changed_file_is_read_again_and_refused_requests_are_judged_again(worl
     record = world.store("a").requests.all()[0]
     assert (record.verdict, record.code) == ("ask", "")
     # What waits for its operator goes on waiting, also while another one is refused.
-    world.nodes["a"].decisions.refuse("ab" * 32, Refusal("not_approved_here", "never shown"))
+    world.nodes["a"].decisions.refuse("ab" * 32, RefusalError("not_approved_here", "never shown"))
     path.write_text(DEMO_POLICY)
     world.sync("a")
     assert world.store("a").requests.own_decision(record.digest, world.node_id("a")) is None
@@ -427,14 +432,16 @@ def test_r17_what_nobody_could_read_does_not_count(world: World) -> None:
 
 def test_r34_a_rule_that_asks_nobody_signs_no_typed_data() -> None:
     """It was written when there was none, and a permit is worth as much as a payment."""
-    payload = Payload("evm-typed", data(permit()), (0,))
-    signing = intent("Sign", sign=completed(Batch("ecdsa", "", (), (payload,)), EXPECTED[0].extended()))
+    payload = SignPayload("evm-typed", encode_document(permit()), (0,))
+    signing = intent(
+        "Sign", sign=complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
+    )
 
     def rule(**entries: Any) -> str:
         rules = local_policy.parse_policy({"version": 1, "rule": [SIGN | entries]}, REMOTE)
         try:
-            return rules.rule_for(Wanted(signing)).action
-        except Refusal as refusal:
+            return rules.rule_for(RuleInput(signing)).action
+        except RefusalError as refusal:
             return refusal.code
 
     assert rule() == "ask"

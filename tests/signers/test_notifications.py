@@ -4,22 +4,22 @@ from dataclasses import replace
 
 import pytest
 
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from signers.errors import NodeError
 from signers.workflow import notification_transport, request_description, request_status
 from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES
-from tests.chains.evm_builders import USDC, call, transaction
+from tests.chains.evm_builders import USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED
-from tests.signers.notifications import Phone
+from tests.signers.notifications import NotificationInbox
 from tests.signers.test_notifier import text_to_sign
-from tests.signers.test_passkeys import kept
+from tests.signers.test_passkeys import stored_record
 from tests.signers.test_signing import sign
 from tests.signers.test_weaker_protection import change_policy, freeze
 from tests.signers.world import ASK_POLICY, VAULT, World
 from wire import intent as intent_module
-from wire.address_book import Book, Payee
-from wire.sign_batch import Batch, BatchItem
+from wire.address_book import AddressBook, NamedRecipient
+from wire.sign_batch import BatchItem, SignBatch
 
 
 @pytest.mark.slow
@@ -31,7 +31,7 @@ def test_r17_the_old_main_group_hears_of_a_recovery_when_its_delay_begins(make_w
     request = world.ask.recovery({"a": "x"}, source="spare")
     # Holder a is replaced. Holder b stays, and votes when the delay is over.
     for name, advice in (("a", "You have no vote"), ("b", "waits for the delay")):
-        phone = Phone(world, monkeypatch, name)
+        phone = NotificationInbox(world, monkeypatch, name)
         (notice,) = phone.news()
         assert "1 lost node is replaced for ever" in notice
         assert f"Recovery request {request.intent.request_id}" in notice
@@ -46,7 +46,7 @@ def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch)
     world.keygen("ab")
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
     world.approve(change := change_policy(world, erase_grace=1), "a")
-    phone = Phone(world, monkeypatch)
+    phone = NotificationInbox(world, monkeypatch)
     real = world.ask.recovery_into("new-main", "fg", source="spare")
     real.policy, policy = replace(real.policy, erase_grace=2), real.policy
     assert ["Your node refuses it" in each for each in phone.news()] == [True]
@@ -65,28 +65,31 @@ def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch)
 
 def test_the_holder_hears_of_a_freeze(keyed: World, monkeypatch) -> None:
     freeze(keyed, "b")
-    (signed,) = keyed.store("b").freezes.standing(VAULT)
+    (signed,) = keyed.store("b").freezes.active(VAULT)
     keyed.mailbox.tamper = lambda _, answer: answer.update(
         freezes=[{"freeze": signed.to_json(), "certificates": []}]
     )
-    (notice,) = Phone(keyed, monkeypatch).news()
+    (notice,) = NotificationInbox(keyed, monkeypatch).news()
     assert "has frozen vault" in notice
     assert "FROZEN" in keyed.command("a", "changes", "list").output
 
 
 def test_r33_an_unexpected_request_is_rejected_on_the_node(keyed: World, monkeypatch) -> None:
     keyed.nodes["a"].add_passkey(Authenticator().credential("blue key"))
-    phone, request = Phone(keyed, monkeypatch), text_to_sign(keyed)
+    phone, request = NotificationInbox(keyed, monkeypatch), text_to_sign(keyed)
     (text,) = phone.news()
     assert f"If you did not expect this, run `reject {request.intent.request_id}` on your node" in text
 
 
 def test_a_long_notification_fits_ntfy_and_keeps_its_warnings(keyed: World, monkeypatch) -> None:
-    phone = Phone(keyed, monkeypatch)
-    calls = (transaction(USDC, call(f"claim{nonce}(uint256)", nonce), nonce=nonce) for nonce in range(64))
-    keyed.ask.sign(Batch("ecdsa", "keccak256", tuple(map(BatchItem, calls))))
-    payees = (Payee(f"\u00fc{each}", "chain 1", evm_address(bytes([each + 1]) * 20)) for each in range(100))
-    change_policy(keyed, book=Book(tuple(payees)), erase_grace=5)
+    phone = NotificationInbox(keyed, monkeypatch)
+    calls = (transaction(USDC, abi_call(f"claim{nonce}(uint256)", nonce), nonce=nonce) for nonce in range(64))
+    keyed.ask.sign(SignBatch("ecdsa", "keccak256", tuple(map(BatchItem, calls))))
+    payees = (
+        NamedRecipient(f"\u00fc{each}", "chain 1", evm_checksum_address(bytes([each + 1]) * 20))
+        for each in range(100)
+    )
+    change_policy(keyed, book=AddressBook(tuple(payees)), erase_grace=5)
     texts = phone.news()
     assert max(len(each.encode()) for each in texts) <= MAX_NOTIFICATION_BYTES
     change, signature = sorted(texts, key=lambda each: "Change the rules" not in each)
@@ -100,9 +103,9 @@ def test_a_long_notification_fits_ntfy_and_keeps_its_warnings(keyed: World, monk
 @pytest.mark.parametrize("stage", ["decoding", "describing"])
 def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch, stage: str) -> None:
     module, name = (
-        (intent_module, "read")
+        (intent_module, "decode_batch")
         if stage == "decoding"
-        else (request_description.summaries_intent_summary, "meaning")
+        else (request_description.intent_summary, "summarize_intent")
     )
     working = getattr(module, name)
 
@@ -117,12 +120,12 @@ def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch
     keyed.mailbox.requests.remove(poison)
     keyed.mailbox.tamper = lambda _, answer: answer["requests"].append({"documents": texts})
     monkeypatch.setattr(module, name, faulty)
-    phone, request = Phone(keyed, monkeypatch), text_to_sign(keyed)
+    phone, request = NotificationInbox(keyed, monkeypatch), text_to_sign(keyed)
     assert ["> Invoice 17" in each for each in phone.news()] == [True]
     keyed.restart("a")
-    store, record = keyed.store("a"), kept(keyed, poison)
-    assert "IndexError" in request_status.in_words(store, record)
-    assert "a secret" not in request_status.in_words(store, record)
+    store, record = keyed.store("a"), stored_record(keyed, poison)
+    assert "IndexError" in request_status.full_description(store, record)
+    assert "a secret" not in request_status.full_description(store, record)
     assert keyed.command("a", "requests").exit_code == 0
     assert "internal_error" in keyed.command("a", "approve", poison.digest, "--yes").output
     sign(keyed, request, "a", "b")
@@ -132,5 +135,5 @@ def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch
 @pytest.mark.parametrize("address", ["https://[ntfy", "https://ntfy]/topic", "mailtos://a:[b@host"])
 def test_an_address_that_is_no_url_is_refused(address: str) -> None:
     with pytest.raises(NodeError) as caught:
-        notification_transport.sender(address)
+        notification_transport.make_sender(address)
     assert caught.value.code == "bad_channel"

@@ -16,13 +16,13 @@ from signers.errors import NodeError
 from signers.store.requests import CODE
 from signers.store.shares import Quarantine
 from signers.workflow import notification_transport, notifier
-from tests.chains.evm_builders import PAYEE, tokens, transaction
+from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.quorate.webhooks.receiver import Receiver, Reply
+from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.signers.fake_coordinator import Request
-from tests.signers.test_passkeys import own, vote
+from tests.signers.test_passkeys import stored_decision, vote
 from tests.signers.world import VAULT, World, now_ms
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 PASSWORD = "s3cret-topic"
 
@@ -39,19 +39,19 @@ def device() -> Authenticator:
 
 
 @pytest.fixture
-def told(world: World, device: Authenticator, phone: Receiver) -> World:
+def notifying_world(world: World, device: Authenticator, phone: Receiver) -> World:
     """Return a world in which node a notifies the phone and has a passkey, but votes need only the node."""
     world.nodes["a"].add_passkey(device.credential("blue key"))
-    world.nodes["a"].telling.address = f"{phone.url}/{PASSWORD}"
+    world.nodes["a"].notifier.address = f"{phone.url}/{PASSWORD}"
     return world
 
 
-def letter(world: World, phone: Receiver, number: int = 1) -> str:
+def received_notification(world: World, phone: Receiver, number: int = 1) -> str:
     """Return the received notification, once the node has recorded its delivery."""
     world.sync("a")
     world.sync("a")
     text: str = phone.wait(number)[number - 1].body.decode()
-    while world.nodes["a"].telling.tell(world.nodes["a"].policy()):
+    while world.nodes["a"].notifier.send_next(world.nodes["a"].policy()):
         pass
     return text
 
@@ -62,7 +62,7 @@ def code_in(text: str) -> str:
     return found[1] + found[2]
 
 
-def give(world: World, request: Request, code: str) -> None:
+def submit_code(world: World, request: Request, code: str) -> None:
     """Submit the code, as the dashboard does after the passkey vote."""
 
     def with_code(node_id: str, answer: dict[str, Any]) -> None:
@@ -74,72 +74,86 @@ def give(world: World, request: Request, code: str) -> None:
 
 
 def text_to_sign(world: World, text: str = "Invoice 17") -> Request:
-    return world.ask.sign(Batch("ed25519", "none", (BatchItem(text.encode()),)))
+    return world.ask.sign(SignBatch("ed25519", "none", (BatchItem(text.encode()),)))
 
 
 def test_r33_code_and_passkey_together_are_the_holders_word(
-    told: World, phone: Receiver, device: Authenticator
+    notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
-    request = told.open_request()
-    text = letter(told, phone)
+    request = notifying_world.open_request()
+    text = received_notification(notifying_world, phone)
     assert "Make a new root key" in text
     assert text.endswith(f"/admin/request/{request.intent.request_id}/")
     code = code_in(text)
     # Neither counts alone, and a code without a vote costs no try.
-    give(told, request, code)
-    assert own(told, request) is None
-    told.mailbox.vote(request, vote(told, request, device))
-    told.sync("a")
-    assert own(told, request) is None
-    assert told.store("a").letters.get(request.digest).tries == 0
-    give(told, request, code)
-    assert own(told, request) is not None
-    assert told.store("a").requests.decided_by(request.digest, told.node_id("a")) == "code"
-    assert told.store("a").database.rows("SELECT origin FROM decisions") == [(CODE,)]
-    told.approve(request, "b", "c")
-    told.finish(request)
+    submit_code(notifying_world, request, code)
+    assert stored_decision(notifying_world, request) is None
+    notifying_world.mailbox.vote(request, vote(notifying_world, request, device))
+    notifying_world.sync("a")
+    assert stored_decision(notifying_world, request) is None
+    assert notifying_world.store("a").notifications.get(request.digest).tries == 0
+    submit_code(notifying_world, request, code)
+    assert stored_decision(notifying_world, request) is not None
+    assert (
+        notifying_world.store("a").requests.decision_origin(request.digest, notifying_world.node_id("a"))
+        == "code"
+    )
+    assert notifying_world.store("a").database.rows("SELECT origin FROM decisions") == [(CODE,)]
+    notifying_world.approve(request, "b", "c")
+    notifying_world.finish(request)
     assert request.state == "succeeded"
 
 
 def test_r33_a_code_is_good_for_one_request_and_three_tries(
-    told: World, phone: Receiver, device: Authenticator
+    notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
-    shown, wanted = told.open_request(), told.open_request(manifest=told.manifest(group_id="group-2"))
-    codes = {code_in(letter(told, phone)), code_in(letter(told, phone, 2))}
-    other, right = (told.nodes["a"].telling.code(bytes.fromhex(each.digest)) for each in (shown, wanted))
+    shown, wanted = (
+        notifying_world.open_request(),
+        notifying_world.open_request(manifest=notifying_world.manifest(group_id="group-2")),
+    )
+    codes = {
+        code_in(received_notification(notifying_world, phone)),
+        code_in(received_notification(notifying_world, phone, 2)),
+    }
+    other, right = (
+        notifying_world.nodes["a"].notifier.confirmation_code(bytes.fromhex(each.digest))
+        for each in (shown, wanted)
+    )
     assert codes == {right, other}
-    told.mailbox.vote(wanted, vote(told, wanted, device))
-    told.sync("a")
+    notifying_world.mailbox.vote(wanted, vote(notifying_world, wanted, device))
+    notifying_world.sync("a")
     for left in (2, 1, 0):
-        give(told, wanted, other)
-        told.sync("a")
-        assert wanted.refusals[told.node_id("a")] == (
+        submit_code(notifying_world, wanted, other)
+        notifying_world.sync("a")
+        assert wanted.refusals[notifying_world.node_id("a")] == (
             "wrong_code",
             f"that was not the code of this request; tries left: {left}",
         )
     # Also after a restart.
-    told.restart("a")
-    give(told, wanted, right)
-    told.sync("a")
-    assert own(told, wanted) is None
-    assert "no code counts here" in wanted.refusals[told.node_id("a")][1]
+    notifying_world.restart("a")
+    submit_code(notifying_world, wanted, right)
+    notifying_world.sync("a")
+    assert stored_decision(notifying_world, wanted) is None
+    assert "no code counts here" in wanted.refusals[notifying_world.node_id("a")][1]
     # The node itself still does, and what it said of the code does not stand in the way.
-    told.approve(wanted, "a")
-    assert own(told, wanted) is not None
+    notifying_world.approve(wanted, "a")
+    assert stored_decision(notifying_world, wanted) is not None
 
 
 @pytest.mark.slow
-def test_r33_what_needs_the_node_itself_has_no_code(told: World, phone: Receiver) -> None:
-    made = told.open_request()
-    letter(told, phone)
-    told.run(made)
+def test_r33_what_needs_the_node_itself_has_no_code(notifying_world: World, phone: Receiver) -> None:
+    made = notifying_world.open_request()
+    received_notification(notifying_world, phone)
+    notifying_world.run(made)
     plain, hidden, long, many = (
-        text_to_sign(told),
-        told.ask.sign(Batch("ed25519", "none", (BatchItem(b"\xff" * 40),))),
-        text_to_sign(told, "all of it " * 400),
-        told.ask.sign(Batch("ecdsa", "keccak256", tuple(BatchItem(tokens(each)) for each in range(1, 10)))),
+        text_to_sign(notifying_world),
+        notifying_world.ask.sign(SignBatch("ed25519", "none", (BatchItem(b"\xff" * 40),))),
+        text_to_sign(notifying_world, "all of it " * 400),
+        notifying_world.ask.sign(
+            SignBatch("ecdsa", "keccak256", tuple(BatchItem(usdc_transfer(each)) for each in range(1, 10)))
+        ),
     )
-    said = {letter(told, phone, number) for number in (2, 3, 4, 5)}
+    said = {received_notification(notifying_world, phone, number) for number in (2, 3, 4, 5)}
     by_end = {each.rsplit("/", 2)[1]: each for each in said}
     assert "> Invoice 17" in by_end[plain.intent.request_id]
     assert code_in(by_end[plain.intent.request_id])
@@ -152,41 +166,45 @@ def test_r33_what_needs_the_node_itself_has_no_code(told: World, phone: Receiver
 
 @pytest.mark.slow
 def test_r33_both_and_a_quarantine_ask_for_the_node(
-    told: World, phone: Receiver, device: Authenticator
+    notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
-    told.nodes["a"].set_method("both")
-    request = told.open_request()
-    assert "Code" not in letter(told, phone)
-    told.mailbox.vote(request, vote(told, request, device))
-    told.sync("a")
-    give(told, request, told.nodes["a"].telling.code(bytes.fromhex(request.digest)))
-    told.sync("a")
-    assert own(told, request) is None
-    assert "decide on the node" in request.refusals[told.node_id("a")][1]
-    told.run(request)
+    notifying_world.nodes["a"].set_method("both")
+    request = notifying_world.open_request()
+    assert "Code" not in received_notification(notifying_world, phone)
+    notifying_world.mailbox.vote(request, vote(notifying_world, request, device))
+    notifying_world.sync("a")
+    submit_code(
+        notifying_world,
+        request,
+        notifying_world.nodes["a"].notifier.confirmation_code(bytes.fromhex(request.digest)),
+    )
+    notifying_world.sync("a")
+    assert stored_decision(notifying_world, request) is None
+    assert "decide on the node" in request.refusals[notifying_world.node_id("a")][1]
+    notifying_world.run(request)
     quarantine = Quarantine(VAULT, "main", 2, "rolled_back", "went back", now_ms())
-    told.store("a").shares.set_quarantine(quarantine)
-    told.ask.refresh()
-    assert "your rules or your card ask for that" in letter(told, phone, 2)
+    notifying_world.store("a").shares.set_quarantine(quarantine)
+    notifying_world.ask.refresh()
+    assert "your rules or your card ask for that" in received_notification(notifying_world, phone, 2)
 
 
 def test_r33_a_site_that_shows_a_small_payment_gets_no_code_for_a_large_one(
     keyed: World, phone: Receiver, device: Authenticator
 ) -> None:
     keyed.nodes["a"].add_passkey(device.credential("blue key"))
-    keyed.nodes["a"].telling.address = phone.url
+    keyed.nodes["a"].notifier.address = phone.url
     asked = {}
     for number, amount in enumerate((1, 1000), start=1):
         item = BatchItem(transaction(PAYEE, value=amount * 10**18), (0, 1))
-        request = keyed.ask.sign(Batch("ecdsa", "keccak256", (item,)))
-        text = letter(keyed, phone, number)
+        request = keyed.ask.sign(SignBatch("ecdsa", "keccak256", (item,)))
+        text = received_notification(keyed, phone, number)
         assert f"Pay {amount:,} ETH" in text
         asked[amount] = request, code_in(text)
     large, small_code = asked[1000][0], asked[1][1]
     keyed.mailbox.vote(large, vote(keyed, large, device))
     keyed.sync("a")
-    give(keyed, large, small_code)
-    assert own(keyed, large) is None
+    submit_code(keyed, large, small_code)
+    assert stored_decision(keyed, large) is None
 
 
 def test_r33_a_rule_asks_for_the_node_or_is_content_with_a_passkey(
@@ -195,18 +213,18 @@ def test_r33_a_rule_asks_for_the_node_or_is_content_with_a_passkey(
     """Payments that the node has read within a rule's limits take less, what a rule is strict with more."""
     node, rules = keyed.nodes["a"], keyed.state("a") / "policy.toml"
     node.add_passkey(device.credential("blue key"))
-    node.telling.address = phone.url
+    node.notifier.address = phone.url
     limited = 'version = 2\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nto = ["*"]\nmost = { ETH = "1" }\n'
     strict = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "node"\n'
     rules.write_text(f'{limited}action = "passkey"\n{strict}')
     for amount, enough in ((10**17, True), (2 * 10**18, False)):
         message = transaction(PAYEE, value=amount)
-        request = keyed.ask.sign(Batch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
-        assert ("Code" in letter(keyed, phone, 1 if enough else 2)) == enough
+        request = keyed.ask.sign(SignBatch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
+        assert ("Code" in received_notification(keyed, phone, 1 if enough else 2)) == enough
         keyed.mailbox.vote(request, vote(keyed, request, device))
         keyed.sync("a")
         keyed.sync("a")
-        assert (own(keyed, request) is not None) == enough
+        assert (stored_decision(keyed, request) is not None) == enough
     for text in (
         f"{strict.replace('node', 'passkey')}",
         limited.replace("Sign", "Refresh") + 'action = "passkey"',
@@ -227,41 +245,44 @@ def test_r35_a_passkey_is_enough_only_for_what_fits_the_rule_that_says_so(
     (keyed.state("a") / "policy.toml").write_text(f'version = 2\n{small}{rule}action = "ask"\n')
     for amount, enough in ((10**17, True), (2 * 10**18, False)):
         item = BatchItem(transaction(PAYEE, value=amount), (0, 1))
-        request = keyed.ask.sign(Batch("ecdsa", "keccak256", (item,)))
+        request = keyed.ask.sign(SignBatch("ecdsa", "keccak256", (item,)))
         keyed.sync("a")
         keyed.mailbox.vote(request, vote(keyed, request, device))
         keyed.sync("a")
         keyed.sync("a")
-        assert (own(keyed, request) is not None) == enough
+        assert (stored_decision(keyed, request) is not None) == enough
 
 
 def test_a_letter_that_did_not_arrive_is_sent_later(
-    told: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    phone.answer = lambda request: Reply(500)
-    request = told.open_request()
-    letter(told, phone)
-    assert told.store("a").letters.get(request.digest).failures == 1
-    told.sync("a")
+    phone.answer = lambda request: ReceiverReply(500)
+    request = notifying_world.open_request()
+    received_notification(notifying_world, phone)
+    assert notifying_world.store("a").notifications.get(request.digest).failures == 1
+    notifying_world.sync("a")
     assert len(phone.received) == 1
     monkeypatch.setattr(notifier, "_FIRST_PAUSE_MS", 0)
-    phone.answer = lambda request: Reply()
-    told.store("a").letters.failed(request.digest, 0)
-    assert code_in(letter(told, phone, 2))
-    told.sync("a")
-    assert (len(phone.received), told.store("a").letters.get(request.digest).sent_at > 0) == (2, True)
+    phone.answer = lambda request: ReceiverReply()
+    notifying_world.store("a").notifications.mark_failed(request.digest, 0)
+    assert code_in(received_notification(notifying_world, phone, 2))
+    notifying_world.sync("a")
+    assert (
+        len(phone.received),
+        notifying_world.store("a").notifications.get(request.digest).sent_at > 0,
+    ) == (2, True)
     assert PASSWORD not in caplog.text
 
 
 def test_a_hostile_coordinator_does_not_ring_all_night(
-    told: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch
+    notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifier, "_MAX_PER_HOUR", 1)
-    told.open_request()
-    told.open_request(manifest=told.manifest(group_id="group-2"))
-    letter(told, phone)
-    told.sync("a")
-    assert not told.nodes["a"].telling.tell(told.nodes["a"].policy())
+    notifying_world.open_request()
+    notifying_world.open_request(manifest=notifying_world.manifest(group_id="group-2"))
+    received_notification(notifying_world, phone)
+    notifying_world.sync("a")
+    assert not notifying_world.nodes["a"].notifier.send_next(notifying_world.nodes["a"].policy())
     assert len(phone.received) == 1
 
 
@@ -282,28 +303,30 @@ class MailServer(StreamRequestHandler):
 @pytest.mark.slow
 def test_mail_goes_out_through_apprise() -> None:
     with ThreadingTCPServer(("127.0.0.1", 0), MailServer) as server:
-        threads.start(lambda: server.serve_forever(0.01))
+        threads.start_thread(lambda: server.serve_forever(0.01))
         address = f"mailto://127.0.0.1:{server.server_address[1]}?from=node@example.com&to=alice@example.com"
-        notification_transport.sender(address)("Code 482 913")
+        notification_transport.make_sender(address)("Code 482 913")
         server.shutdown()
     (letter,) = MailServer.letters
     assert b"alice@example.com" in letter
     assert b"Code 482 913" in letter
     with pytest.raises(NodeError, match="did not take it") as caught:
-        notification_transport.sender(address)("Code 482 913")
+        notification_transport.make_sender(address)("Code 482 913")
     assert "482" not in str(caught.value)
 
 
-def test_the_address_is_sealed_and_never_shown(told: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_address_is_sealed_and_never_shown(
+    notifying_world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(sys.modules, "apprise", None)
-    assert PASSWORD in told.nodes["a"].telling.address
-    assert PASSWORD not in str(told.store("a").database.rows("SELECT name, value FROM settings"))
+    assert PASSWORD in notifying_world.nodes["a"].notifier.address
+    assert PASSWORD not in str(notifying_world.store("a").database.rows("SELECT name, value FROM settings"))
     for address, code in (
         ("http://example.com/" + PASSWORD, "bad_channel"),
         (PASSWORD, "bad_channel"),
         ("mailtos://" + PASSWORD, "apprise_missing"),
     ):
         with pytest.raises(NodeError) as caught:
-            notification_transport.sender(address)
+            notification_transport.make_sender(address)
         assert caught.value.code == code
         assert PASSWORD not in caught.value.message

@@ -12,15 +12,15 @@ from urllib.parse import quote
 import pytest
 from jinja2 import UndefinedError
 
-from quickstart.processes import ROOT, python
-from signers.store.identity import Identity
+from quickstart.processes import ROOT, python_command
+from signers.store.identity import NodeIdentity
 from signers.web.rendering import TEMPLATES, PageRenderer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_double_payments import pay
 from tests.signers.test_join import peers
-from tests.signers.test_pending_changes import withheld
+from tests.signers.test_pending_changes import approve_and_withhold
 from tests.signers.test_transport import reply, server
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import VAULT
@@ -61,14 +61,14 @@ def with_suffix(value, suffix):
 def visit_every_page(world, browser, name):
     """Return the HTML of the pages, with `name` as the name of a peer, of a pin and of a passkey."""
     store = world.store("a")
-    withheld(world, change_policy(world, required_approvals=3), "a")
+    approve_and_withhold(world, change_policy(world, required_approvals=3), "a")
     request = pay(world, 1)
     world.sync("a")
     pages = [browser.get("/")[1]]
     token = browser.open()
     paths = ["/", f"/request/{request.digest}", "/none", "/vaults", f"/addresses/{VAULT}", "/addresses/none"]
     pages += [browser.get(path)[1] for path in (*paths, "/messages")]
-    with server(peers((name, Identity.generate()), (name, Identity.generate()))) as (url, _):
+    with server(peers((name, NodeIdentity.generate()), (name, NodeIdentity.generate()))) as (url, _):
         store.set_setting("coordinator", url)
         browser.post("/holders", **browser.hidden("/holders"), how=name)
         pages.append(browser.get("/holders")[1])
@@ -138,7 +138,7 @@ def test_a_missing_value_is_an_error_instead_of_an_empty_text():
 
 @pytest.mark.slow
 def test_commands_that_do_not_serve_the_page_do_not_import_jinja2():
-    command = python("-X", "importtime", "-m", "signers", "--help")
+    command = python_command("-X", "importtime", "-m", "signers", "--help")
     imported = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stderr
     assert "click" in imported
     assert "jinja2" not in imported

@@ -8,16 +8,16 @@ from contextlib import closing
 
 import pytest
 
-from signers.store.identity import Identity
-from tests.signers.test_confirm_page import Browser, decided
+from signers.store.identity import NodeIdentity
+from tests.signers.test_confirm_page import Browser, own_decision
 from tests.signers.test_double_payments import WARNING, pay
-from tests.signers.test_pending_changes import withheld
+from tests.signers.test_pending_changes import approve_and_withhold
 from tests.signers.test_transport import reply, server
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import VAULT, World
 
 
-def opened(world: World) -> Iterator[Browser]:
+def open_browser(world: World) -> Iterator[Browser]:
     with closing(Browser(world)) as browser:
         browser.open()
         yield browser
@@ -25,12 +25,12 @@ def opened(world: World) -> Iterator[Browser]:
 
 @pytest.fixture
 def browser(world: World) -> Iterator[Browser]:
-    yield from opened(world)
+    yield from open_browser(world)
 
 
 @pytest.fixture
 def holder(keyed: World) -> Iterator[Browser]:
-    yield from opened(keyed)
+    yield from open_browser(keyed)
 
 
 def swap_and_confirm(world: World, browser: Browser, path: str, read: object, swapped: object) -> list[int]:
@@ -65,7 +65,7 @@ def test_r6_the_pinned_anchor_is_the_one_whose_words_were_read(
 def test_r5_the_pinned_name_and_kind_are_those_that_were_read(
     world: World, browser: Browser, name, kind
 ) -> None:
-    node = Identity.generate()
+    node = NodeIdentity.generate()
     answers = [
         {"peers": [{"name": name, "holder_card": node.card(kind).to_json()}]}
         for name, kind in (("service-1", "service"), (name, kind))
@@ -82,13 +82,13 @@ def test_r10_a_warning_that_came_after_the_page_has_to_be_read(keyed: World, hol
     form = holder.hidden(path, "approve")
     keyed.approve(first, "a")
     response, text = holder.post(f"{path}/approve", **form)
-    assert (response.status, WARNING in text, decided(keyed, second)) == (409, True, "")
+    assert (response.status, WARNING in text, own_decision(keyed, second)) == (409, True, "")
     holder.post(f"{path}/approve", **holder.hidden(path, "approve"))
-    assert decided(keyed, second) == "approve"
+    assert own_decision(keyed, second) == "approve"
 
 
 def test_r12_the_holder_lifts_a_restriction_on_the_page(keyed: World, holder: Browser) -> None:
-    change = withheld(keyed, change_policy(keyed, required_approvals=3), "a")
+    change = approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a")
     assert change.intent.request_id in holder.get("/vaults")[1]
     form = holder.hidden("/vaults", "lift")
     assert [holder.post("/lift", **form)[0].status for _ in range(2)] == [303, 500]

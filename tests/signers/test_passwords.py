@@ -9,18 +9,18 @@ import pytest
 
 from signers.backups import file_format
 from signers.errors import NodeError
-from signers.store.encryption import PASSWORD, Keyring, Secret, password, read_password_file
-from tests.sample_files import given, private
+from signers.store.encryption import PASSWORD, Keyring, UnlockSecret, parse_password, read_password_file
+from tests.sample_files import private_copy, sample_file_params
 from tests.signers.world import CHEAP
 from verifier import quorate_recover
-from wire.user_input import TypedError, password_forms
+from wire.user_input import UserInputError, password_forms
 
 TYPED = "Grün Wald 2026!"
 # As macOS writes accents into files, and as some keyboards type a space.
 OTHERWISE = (unicodedata.normalize("NFD", TYPED), TYPED.replace(" ", "\u00a0"), f"{TYPED} ")
 
 
-def saved(folder: Path, data: bytes) -> Path:
+def write_password_file(folder: Path, data: bytes) -> Path:
     path = folder / "password"
     path.write_bytes(data)
     path.chmod(0o600)
@@ -30,26 +30,26 @@ def saved(folder: Path, data: bytes) -> Path:
 def made_by_0_1_0(data: bytes) -> Keyring:
     """The data key of a node whose password file has these bytes."""
     text = data.decode("utf-8", errors="replace").splitlines()[0]
-    return Keyring.create(Secret(PASSWORD, text.encode()), bytes(32), CHEAP)
+    return Keyring.create(UnlockSecret(PASSWORD, text.encode()), bytes(32), CHEAP)
 
 
 @pytest.mark.parametrize("text", OTHERWISE)
 def test_however_it_is_typed_it_is_one_password(tmp_path: Path, text: str) -> None:
-    assert password(text).value == password(TYPED).value == TYPED.encode()
+    assert parse_password(text).value == parse_password(TYPED).value == TYPED.encode()
     for encoding in ("utf-8", "utf-8-sig"):
-        path = saved(tmp_path, f"{text}\r\nand a note\r\n".encode(encoding))
+        path = write_password_file(tmp_path, f"{text}\r\nand a note\r\n".encode(encoding))
         assert read_password_file(path, new=True).value == TYPED.encode()
 
 
 @pytest.mark.parametrize("encoding", ["latin-1", "cp1252", "utf-16"])
 def test_nothing_new_is_sealed_with_a_file_that_nobody_can_type(tmp_path: Path, encoding: str) -> None:
-    path = saved(tmp_path, f"{TYPED}\n".encode(encoding))
+    path = write_password_file(tmp_path, f"{TYPED}\n".encode(encoding))
     with pytest.raises(NodeError, match="UTF-16" if encoding == "utf-16" else "not UTF-8") as caught:
         read_password_file(path, new=True)
     assert caught.value.code == "bad_encoding"
     # Nor does it open what the right password sealed, and it says why.
     with pytest.raises(NodeError, match="save it as UTF-8") as caught:
-        Keyring.create(password(TYPED), cost=CHEAP).unlock(read_password_file(path))
+        Keyring.create(parse_password(TYPED), cost=CHEAP).unlock(read_password_file(path))
     assert caught.value.code == "wrong_password"
 
 
@@ -68,29 +68,29 @@ def test_what_0_1_0_sealed_opens_by_the_same_file_and_by_hand(
 ) -> None:
     data = f"{text}\r\n".encode(encoding)
     keyring = made_by_0_1_0(data)
-    keyring.unlock(read_password_file(saved(tmp_path, data)))
-    keyring.unlock(password(unicodedata.normalize("NFC", text)))
+    keyring.unlock(read_password_file(write_password_file(tmp_path, data)))
+    keyring.unlock(parse_password(unicodedata.normalize("NFC", text)))
     with pytest.raises(NodeError):
-        keyring.unlock(password("another password"))
+        keyring.unlock(parse_password("another password"))
 
 
 def test_spaces_around_do_not_make_a_password_long() -> None:
     for text in (" " * 12, " eleven char"):
         with pytest.raises(NodeError, match="12 characters"):
-            password(text, new=True)
-        assert password(text).kind == PASSWORD
+            parse_password(text, new=True)
+        assert parse_password(text).kind == PASSWORD
 
 
 def test_a_terminal_that_writes_no_utf_8_is_named() -> None:
     with pytest.raises(NodeError, match="terminal"):
-        password("Gr\udcfcn-Wald-2026!")
+        parse_password("Gr\udcfcn-Wald-2026!")
 
 
 @pytest.mark.parametrize("text", [TYPED, *OTHERWISE, "ascii only", "пароль", "\udcfc"])
 def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
     try:
         forms: object = password_forms(text, of_files=True)
-    except TypedError:
+    except UserInputError:
         with pytest.raises(quorate_recover.Fault):
             quorate_recover.password_forms(text)
     else:
@@ -100,7 +100,7 @@ def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
-    given(
+    sample_file_params(
         "alice-made-with-latin1-password-file.quorate",
         "backup-password-typed-utf8.txt",
         "alice-crlf.quorate",
@@ -109,5 +109,5 @@ def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
 )
 def test_backups_that_people_really_have(files: list[Path], tmp_path: Path) -> None:
     latin1, typed, crlf, with_mark = files
-    assert file_format.read(latin1).open(read_password_file(private(typed, tmp_path)))
-    assert file_format.read(crlf).open(read_password_file(private(with_mark, tmp_path)))
+    assert file_format.read(latin1).decrypt(read_password_file(private_copy(typed, tmp_path)))
+    assert file_format.read(crlf).decrypt(read_password_file(private_copy(with_mark, tmp_path)))

@@ -6,22 +6,22 @@ from dataclasses import replace
 
 import pytest
 
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from signers.store import store as store_module
 from signers.store.requests import ASK
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
-from tests.signers.notifications import Phone
-from tests.signers.test_backup import back_up, start_from
+from tests.signers.notifications import NotificationInbox
+from tests.signers.test_backup import back_up, restore_from
 from tests.signers.test_notifier import text_to_sign
-from tests.signers.test_passkeys import kept, logged, own
-from tests.signers.test_signing import settle, sign
+from tests.signers.test_passkeys import logged_codes, stored_decision, stored_record
+from tests.signers.test_signing import sign, sync_until_ended
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
-from wire.address_book import Book, Payee
+from wire.address_book import AddressBook, NamedRecipient
 from wire.intent import SIGN
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
 ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'
@@ -32,7 +32,7 @@ def write_rules(world: World, *rules: str) -> None:
         (world.state(name) / "policy.toml").write_text("\n[[rule]]\n".join(("version = 2", *rules)))
 
 
-def withheld(world: World, request: Request, *names: str) -> Request:
+def approve_and_withhold(world: World, request: Request, *names: str) -> Request:
     """Let these holders approve a change whose success the coordinator then hides."""
     world.approve(request, *names)
     world.mailbox.decrees.clear()
@@ -42,54 +42,59 @@ def withheld(world: World, request: Request, *names: str) -> Request:
 
 def pay(world: World, nonce: int = 1) -> Request:
     message = transaction(PAYEE, value=10**17, nonce=nonce)
-    request = world.ask.sign(Batch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
+    request = world.ask.sign(SignBatch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
     world.sync("a")
     return request
 
 
 @pytest.fixture
-def paying(keyed: World) -> World:
+def auto_paying_world(keyed: World) -> World:
     """Every node pays the recipient "payroll" by a rule."""
     change = change_policy(keyed, book=BOOK)
     keyed.approve(change, "a", "b")
     keyed.announce()
     keyed.ask.policy = change.new_policy
     write_rules(keyed, PAYROLL, ASK_ALL)
-    assert own(keyed, pay(keyed, 0)) is not None
+    assert stored_decision(keyed, pay(keyed, 0)) is not None
     keyed.mailbox.requests[-1].state = "Cancelled"
     return keyed
 
 
 @pytest.mark.parametrize(
-    "book", [Book(), Book((Payee("payroll", "chain 10", PAYEE_TEXT),))], ids=["removed", "moved"]
+    "book",
+    [AddressBook(), AddressBook((NamedRecipient("payroll", "chain 10", PAYEE_TEXT),))],
+    ids=["removed", "moved"],
 )
-def test_r12_a_rule_does_not_pay_a_removed_recipient(paying: World, book: Book) -> None:
-    withheld(paying, change_policy(paying, book=book), "a", "b")
-    paying.restart("a")
-    request = pay(paying)
-    assert (kept(paying, request).verdict, own(paying, request)) == (ASK, None)
-    write_rules(paying, PAYROLL)
-    assert kept(paying, pay(paying, 2)).code == "pending_change"
+def test_r12_a_rule_does_not_pay_a_removed_recipient(auto_paying_world: World, book: AddressBook) -> None:
+    approve_and_withhold(auto_paying_world, change_policy(auto_paying_world, book=book), "a", "b")
+    auto_paying_world.restart("a")
+    request = pay(auto_paying_world)
+    assert (
+        stored_record(auto_paying_world, request).verdict,
+        stored_decision(auto_paying_world, request),
+    ) == (ASK, None)
+    write_rules(auto_paying_world, PAYROLL)
+    assert stored_record(auto_paying_world, pay(auto_paying_world, 2)).code == "pending_change"
 
 
 @pytest.mark.paired
-def test_r12_an_earlier_approval_by_a_rule_is_not_used_after_the_change(paying: World) -> None:
-    request = pay(paying)
-    withheld(paying, change_policy(paying, book=Book()), "a")
-    settle(paying, request)
-    assert paying.node_id("a") in request.ceremony.dealers
+def test_r12_an_earlier_approval_by_a_rule_is_not_used_after_the_change(auto_paying_world: World) -> None:
+    request = pay(auto_paying_world)
+    approve_and_withhold(auto_paying_world, change_policy(auto_paying_world, book=AddressBook()), "a")
+    sync_until_ended(auto_paying_world, request)
+    assert auto_paying_world.node_id("a") in request.ceremony.dealers
     assert request.ceremony.reason == "not_automatic"
 
 
 def test_r12_a_stricter_policy_binds_votes_and_requesters_at_once(keyed: World) -> None:
-    withheld(keyed, change_policy(keyed, required_approvals=3), "a", "b")
+    approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a", "b")
     sign(keyed, request := text_to_sign(keyed), "a", "b")
     assert request.ceremony.reason == "pending_change"
     creators = {**vault_policy().creators, SIGN: ("admin",)}
-    withheld(keyed, change_policy(keyed, creators=creators), "a")
+    approve_and_withhold(keyed, change_policy(keyed, creators=creators), "a")
     request = text_to_sign(keyed)
     keyed.sync("a")
-    assert "lets no robot ask for Sign" in kept(keyed, request).message
+    assert "lets no robot ask for Sign" in stored_record(keyed, request).message
     # The requests that repair a vault are not restricted.
     keyed.run(keyed.ask.refresh())
 
@@ -102,11 +107,11 @@ def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: Wo
     keyed.approve(request, "a", "b")
     keyed.sync("a", "b")
     for name in "bc" if verified else "a":
-        keyed.nodes[name].approve(kept(keyed, change, name))
+        keyed.nodes[name].approve(stored_record(keyed, change, name))
         keyed.nodes[name].deliver()
     keyed.announce("a")
-    settle(keyed, request)
-    assert ("unknown_policy" if verified else "pending_change") in logged(keyed)
+    sync_until_ended(keyed, request)
+    assert ("unknown_policy" if verified else "pending_change") in logged_codes(keyed)
     assert request.state != SUCCEEDED
 
 
@@ -116,11 +121,11 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
     world = make_world(*"abde")
     world.keygen("ab")
     world.run(world.ask.share_to("signing", "de"))
-    withheld(world, world.ask.role_change("signing", original_main=original_main), *"abde")
+    approve_and_withhold(world, world.ask.role_change("signing", original_main=original_main), *"abde")
     signature, sharing = text_to_sign(world), world.ask.share_to("another", "de")
     world.sync("a")
-    assert kept(world, signature).code == ("" if signs else "pending_change")
-    assert kept(world, sharing).code == "pending_change"
+    assert stored_record(world, signature).code == ("" if signs else "pending_change")
+    assert stored_record(world, sharing).code == "pending_change"
 
 
 @pytest.mark.slow
@@ -134,45 +139,49 @@ def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_worl
     world.approve(request, "a", "b")
     world.sync("a", "b")
     for name in "bcde":
-        world.nodes[name].approve(kept(world, change, name))
+        world.nodes[name].approve(stored_record(world, change, name))
         world.nodes[name].deliver()
     world.announce("a")
-    settle(world, request)
-    assert "source_retired" in logged(world)
+    sync_until_ended(world, request)
+    assert "source_retired" in logged_codes(world)
 
 
 def test_r12_a_shorter_lifetime_binds_at_once(keyed: World, monkeypatch) -> None:
-    withheld(keyed, change_policy(keyed, request_lifetime=60_000), "a")
+    approve_and_withhold(keyed, change_policy(keyed, request_lifetime=60_000), "a")
     request = text_to_sign(keyed)
     keyed.sync("a")
-    assert keyed.nodes["a"].check(kept(keyed, request)).voter
+    assert keyed.nodes["a"].check(stored_record(keyed, request)).voter
     monkeypatch.setattr(store_module, "clock", lambda: request.intent.not_before + 60_000)
-    with pytest.raises(Refusal, match="the request has expired"):
-        keyed.nodes["a"].check(kept(keyed, request))
+    with pytest.raises(RefusalError, match="the request has expired"):
+        keyed.nodes["a"].check(stored_record(keyed, request))
 
 
-def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(paying: World, monkeypatch) -> None:
-    change = withheld(paying, change_policy(paying, book=Book()), "a")
-    phone, request_id = Phone(paying, monkeypatch), change.intent.request_id
+def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(
+    auto_paying_world: World, monkeypatch
+) -> None:
+    change = approve_and_withhold(
+        auto_paying_world, change_policy(auto_paying_world, book=AddressBook()), "a"
+    )
+    phone, request_id = NotificationInbox(auto_paying_world, monkeypatch), change.intent.request_id
     change.state = "Rejected"
     (notice,) = phone.news()
     assert "the coordinator reports it as Rejected" in notice
     assert f"changes lift {request_id}" in notice
-    start_from(paying, "a", back_up(paying))
-    write_rules(paying, PAYROLL)
-    request = pay(paying)
-    assert kept(paying, request).code == "pending_change"
-    assert request_id in paying.command("a", "changes", "list").output
-    assert paying.command("a", "changes", "lift", request_id, input="n\n").exit_code == 1
-    assert "no_pending_change" in paying.command("a", "changes", "lift", "1", "--yes").output
-    assert paying.command("a", "changes", "lift", request_id, input="y\n").exit_code == 0
-    paying.sync("a")
-    assert own(paying, request) is not None
+    restore_from(auto_paying_world, "a", back_up(auto_paying_world))
+    write_rules(auto_paying_world, PAYROLL)
+    request = pay(auto_paying_world)
+    assert stored_record(auto_paying_world, request).code == "pending_change"
+    assert request_id in auto_paying_world.command("a", "changes", "list").output
+    assert auto_paying_world.command("a", "changes", "lift", request_id, input="n\n").exit_code == 1
+    assert "no_pending_change" in auto_paying_world.command("a", "changes", "lift", "1", "--yes").output
+    assert auto_paying_world.command("a", "changes", "lift", request_id, input="y\n").exit_code == 0
+    auto_paying_world.sync("a")
+    assert stored_decision(auto_paying_world, request) is not None
 
 
 def test_r12_the_holder_hears_of_a_change_that_expires_unverified(keyed: World, monkeypatch) -> None:
-    withheld(keyed, change_policy(keyed, required_approvals=3), "a", "b")
-    phone = Phone(keyed, monkeypatch)
+    approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a", "b")
+    phone = NotificationInbox(keyed, monkeypatch)
     assert phone.news() == []
     monkeypatch.setattr(store_module, "clock", lambda: now_ms() + DAY)
     (notice,) = phone.news()

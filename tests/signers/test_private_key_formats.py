@@ -20,16 +20,16 @@ from embit import bip32 as independent
 from embit import ec as independent_ec
 from nacl.signing import SigningKey
 
-from chains.wallet_chains import chain_named
+from chains.wallet_chains import get_wallet_chain
 from mpc.base58 import b58encode, b58encode_check
 from mpc.curves import ED25519, SECP256K1
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import COBO, ExtendedPublicKey
 from signers.errors import NodeError
-from signers.hd_keys import ed25519_seed, parse_path
-from signers.private_key_formats import read_private_key
-from signers.wallets.chain_key_formats import import_private_key, write_private_key
-from tests.sample_files import given
+from signers.hd_keys import derive_ed25519_seed, parse_hardened_path
+from signers.private_key_formats import parse_private_key
+from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
+from tests.sample_files import sample_file_params
 from tests.signers.test_cli import as_key_file, run
 from tests.signers.world import VAULT, World
 
@@ -72,7 +72,7 @@ def pkcs8(curve: str, encoding: Encoding = Encoding.PEM, password: str = "") -> 
     ],
 )
 def test_one_key_of_secp256k1_in_all_its_forms(text: str) -> None:
-    key = read_private_key(text, SECP)
+    key = parse_private_key(text, SECP)
     assert (key.secret, key.public_key) == (SECRET, WALLET.get_public_key().sec())
     assert key.chain_code == (WALLET.chain_code if "prv" in text else b"")
 
@@ -91,7 +91,7 @@ def test_one_key_of_secp256k1_in_all_its_forms(text: str) -> None:
     ],
 )
 def test_one_key_of_ed25519_in_all_its_forms(text: str) -> None:
-    assert read_private_key(text, ED).public_key == SigningKey(SEED).verify_key.encode()
+    assert parse_private_key(text, ED).public_key == SigningKey(SEED).verify_key.encode()
 
 
 @pytest.mark.parametrize(
@@ -106,32 +106,32 @@ def test_one_key_of_ed25519_in_all_its_forms(text: str) -> None:
 def test_a_mnemonic_gives_the_address_that_the_chains_wallets_show(
     chain: str, kind: str, address: str
 ) -> None:
-    on = chain_named(chain, kind, imported=True)
-    assert address in import_private_key(on, f" {MNEMONIC.title()}\r\n").shown()
+    on = get_wallet_chain(chain, kind, imported=True)
+    assert address in parse_chain_private_key(on, f" {MNEMONIC.title()}\r\n").describe()
 
 
 def test_a_path_behind_a_text_says_which_key_is_meant() -> None:
     wallet = independent.HDKey.from_seed(b"\x02" * 32)
     for path in ("m/44'/60'/0'", "m/44h/60H/0h/0/3", "m"):
         expected = wallet.derive(path.replace("'", "h").replace("H", "h"))
-        key = read_private_key(f"{wallet.to_base58()} {path}", SECP)
+        key = parse_private_key(f"{wallet.to_base58()} {path}", SECP)
         assert (key.secret, key.chain_code) == (expected.key.secret, expected.chain_code)
-    assert read_private_key(f"{MNEMONIC} m/44'/60'/0'/0/0", SECP).shown().count("0x9858EfFD232B4033")
+    assert parse_private_key(f"{MNEMONIC} m/44'/60'/0'/0/0", SECP).describe().count("0x9858EfFD232B4033")
     # SLIP-0010, test vector 1 for ed25519.
     for path, seed in (
         ("m", "2b4be7f19ee27bbf30c667b642d5f4aa69fd169872f8fc3059c08ebae2eb19e7"),
         ("m/0h/1h/2h/2h", "30d1dc7e5fc04c31219ab25a27ae00b50f6fd66622f6e9c913253d6511d1e662"),
     ):
-        assert ed25519_seed(bytes(range(16)), parse_path(path)).hex() == seed
+        assert derive_ed25519_seed(bytes(range(16)), parse_hardened_path(path)).hex() == seed
 
 
 def test_what_goes_out_comes_in_again() -> None:
     for chain, kind in (("EVM", ""), ("SVM", ""), ("BTC", "taproot"), ("BTC", "native_segwit")):
-        on = chain_named(chain, kind, imported=True)
+        on = get_wallet_chain(chain, kind, imported=True)
         root = OWN if chain == "SVM" else ExtendedPrivateKey.parse(WALLET.to_base58(), SECP)
-        key = import_private_key(on, write_private_key(on, root), "scalar")
+        key = parse_chain_private_key(on, format_chain_private_key(on, root), "scalar")
         assert key.secret == root.secret
-    key = read_private_key(f"ed25519 m {OWN.encode()}", ED)
+    key = parse_private_key(f"ed25519 m {OWN.encode()}", ED)
     assert (key.secret, key.chain_code) == (OWN.secret, OWN.public.chain_code)
 
 
@@ -139,7 +139,7 @@ def test_a_root_key_of_cobos_tools_comes_in_with_its_children() -> None:
     cobo = OWN.with_rule(COBO)
     assert cobo.encode().startswith("cprv")
     for path, key in (("m", cobo), ("m/44/501", cobo.derive((44, 501)))):
-        found = read_private_key(f"{cobo.encode()} {path}", ED)
+        found = parse_private_key(f"{cobo.encode()} {path}", ED)
         assert (found.secret, found.chain_code) == (key.secret, key.public.chain_code)
 
 
@@ -190,7 +190,7 @@ def test_n21_52_what_is_no_private_key_is_refused_by_name_and_never_quoted(why: 
         if why == "out of the range" and curve == ED:
             continue  # any 32 bytes are a seed
         with pytest.raises(NodeError) as caught:
-            read_private_key(text, curve)
+            parse_private_key(text, curve)
         assert caught.value.code == "bad_private_key"
         assert not text or text not in caught.value.message
     assert why in caught.value.message or why in refusal(text, SECP)
@@ -198,7 +198,7 @@ def test_n21_52_what_is_no_private_key_is_refused_by_name_and_never_quoted(why: 
 
 def refusal(text: str, curve: str) -> str:
     with pytest.raises(NodeError) as caught:
-        read_private_key(text, curve)
+        parse_private_key(text, curve)
     return caught.value.message
 
 
@@ -212,14 +212,14 @@ def test_a_key_of_the_other_curve_is_named() -> None:
 
 def test_hex_digits_that_could_be_a_seed_or_a_scalar_need_a_word() -> None:
     assert "--ed25519-hex" in refusal(SCALAR.hex(), ED)
-    assert read_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
-    seed = read_private_key(SCALAR.hex(), ED, ed25519_hex="seed")
+    assert parse_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
+    seed = parse_private_key(SCALAR.hex(), ED, ed25519_hex="seed")
     assert seed.public_key == SigningKey(SCALAR).verify_key.encode()
     # Above the group's order it cannot be a scalar; a public key is the one thing that it could be besides.
-    assert "is it a public key" not in read_private_key(SEED.hex(), ED).form
-    assert "is it a public key" in read_private_key(PAIR[32:].hex(), ED).form
+    assert "is it a public key" not in parse_private_key(SEED.hex(), ED).form
+    assert "is it a public key" in parse_private_key(PAIR[32:].hex(), ED).form
     with pytest.raises(NodeError, match="out of the range"):
-        read_private_key(SEED.hex(), ED, ed25519_hex="scalar")
+        parse_private_key(SEED.hex(), ED, ed25519_hex="scalar")
 
 
 @pytest.mark.slow
@@ -253,20 +253,25 @@ def test_import_bring_shows_the_key_and_says_where_it_is_already(world: World) -
                 "ed25519-seed-rfc8032.hex",
             ),
         )
-        for files in given(*names)
+        for files in sample_file_params(*names)
     ],
 )
 def test_keys_that_people_really_have(chain: str, files: list[Path]) -> None:
-    on = chain_named(chain, imported=True)
+    on = get_wallet_chain(chain, imported=True)
     texts = [path.read_bytes().decode() for path in files]
     if chain == "EVM":
         for text in (texts[0], texts[2]):
-            assert "0x6370eF2f4Db3611D657b90667De398a2Cc2a370C" in import_private_key(on, text).shown()
+            assert (
+                "0x6370eF2f4Db3611D657b90667De398a2Cc2a370C" in parse_chain_private_key(on, text).describe()
+            )
         assert "extended public key" in refusal(texts[1], SECP)
         return
     assert "Solana address" in refusal(texts[0], ED)
     assert "--ed25519-hex" in refusal(texts[1], ED)
     assert "--ed25519-hex" in refusal(texts[2], ED)
-    exported, seed = (import_private_key(on, texts[1], "scalar"), import_private_key(on, texts[2], "seed"))
-    assert "GyGKxMyg1p9SsHfm15MkNUu1u9TN2JtTspcdmrtGUdse" in exported.shown()
+    exported, seed = (
+        parse_chain_private_key(on, texts[1], "scalar"),
+        parse_chain_private_key(on, texts[2], "seed"),
+    )
+    assert "GyGKxMyg1p9SsHfm15MkNUu1u9TN2JtTspcdmrtGUdse" in exported.describe()
     assert seed.public_key.hex().startswith("d03688669ac2")

@@ -10,32 +10,32 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import CheckedRequest
-from signers.store.cache import Kept
+from signers.store.cache import RevisionCache
 from signers.store.database import open_database
 from signers.store.shares import Quarantine
-from signers.store.store import Store
-from tests.signers.vault_history import MAIN, VAULT, Lineage, now_ms, refusal
-from wire.freeze import Freeze
+from signers.store.store import NodeStore
+from tests.signers.vault_history import MAIN, VAULT, VaultHistory, now_ms, refusal
+from wire.freeze import SignedFreeze
 
 pytestmark = pytest.mark.slow
 
-Change = Callable[[Lineage, Store], object]
+Change = Callable[[VaultHistory, NodeStore], object]
 
 
-def frozen(vault: Lineage, store: Store) -> None:
+def add_freeze(vault: VaultHistory, store: NodeStore) -> None:
     holder = vault.members["b"]
-    store.freezes.keep(Freeze(VAULT, holder.card, now_ms(), "").signed_by(holder.identity.sign))
+    store.freezes.add(SignedFreeze(VAULT, holder.card, now_ms(), "").signed_by(holder.identity.sign))
 
 
-def later_set(vault: Lineage, store: Store) -> None:
+def add_newer_share_set(vault: VaultHistory, store: NodeStore) -> None:
     made = vault.run(vault.refresh(), "bc", unseen="a")
     store.anchors.trust(made.certificate, VAULT, vault.members["a"].data_key, group_id=MAIN)
 
 
-def later_card(vault: Lineage, store: Store) -> None:
+def add_newer_card(vault: VaultHistory, store: NodeStore) -> None:
     member = vault.members["x"]
     unsigned = replace(member.card, version=2, signature=b"")
-    store.cards.saw(replace(unsigned, signature=member.identity.sign(unsigned.signed_bytes())))
+    store.cards.remember(replace(unsigned, signature=member.identity.sign(unsigned.signed_bytes())))
 
 
 CHANGES: dict[str, Change] = {
@@ -43,12 +43,12 @@ CHANGES: dict[str, Change] = {
     "pin_tampered": lambda vault, store: store.database.execute("UPDATE pins SET label = 'other'"),
     "anchor_tampered": lambda vault, store: store.database.execute("UPDATE anchors SET pinned_by = 'other'"),
     "revoked_node": lambda vault, store: store.anchors.revoke(VAULT, vault.id("x")),
-    "card_rolled_back": later_card,
-    "frozen": frozen,
+    "card_rolled_back": add_newer_card,
+    "frozen": add_freeze,
     "unknown_policy": lambda vault, store: store.anchors.change_policy(
         vault.change_policy(required_approvals=3).intent, vault.members["a"].data_key
     ),
-    "source_superseded": later_set,
+    "source_superseded": add_newer_share_set,
     "source_retired": lambda vault, store: store.anchors.retire(VAULT, [vault.sets[MAIN].retired()]),
     "quarantined": lambda vault, store: store.shares.set_quarantine(
         Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", 1)
@@ -57,11 +57,11 @@ CHANGES: dict[str, Change] = {
 
 
 @pytest.mark.parametrize("code", CHANGES)
-def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: Lineage, code: str) -> None:
+def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: VaultHistory, code: str) -> None:
     proposal = vault.share_to("signing-2", "xy", 2)
     documents = vault.documents(proposal)
     assert vault.judge("a", proposal).voter
-    command_line = Store(open_database(vault.folder("a")))
+    command_line = NodeStore(open_database(vault.folder("a")))
     try:
         CHANGES[code](vault, command_line)
     finally:
@@ -73,7 +73,7 @@ def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: Lineage, co
     "code",
     ["anchor_tampered", "frozen", "pin_tampered", "quarantined", "source_retired", "source_superseded"],
 )
-def test_r5_r6_r12_it_counts_for_signatures_too(vault: Lineage, code: str) -> None:
+def test_r5_r6_r12_it_counts_for_signatures_too(vault: VaultHistory, code: str) -> None:
     """Of them the node keeps who decides, as long as its store says the same."""
     proposal = vault.sign()
 
@@ -81,7 +81,7 @@ def test_r5_r6_r12_it_counts_for_signatures_too(vault: Lineage, code: str) -> No
         return vault.judge("a", proposal, certificates=(), decrees=())
 
     assert judge().by_code
-    command_line = Store(open_database(vault.folder("a")))
+    command_line = NodeStore(open_database(vault.folder("a")))
     try:
         CHANGES[code](vault, command_line)
     finally:
@@ -92,9 +92,9 @@ def test_r5_r6_r12_it_counts_for_signatures_too(vault: Lineage, code: str) -> No
         assert refusal(judge) == code
 
 
-def test_nothing_is_kept_that_rests_on_what_was_taken_back(vault: Lineage) -> None:
+def test_nothing_is_kept_that_rests_on_what_was_taken_back(vault: VaultHistory) -> None:
     store = vault.members["a"].store
-    kept = Kept[str](store.database)
+    kept = RevisionCache[str](store.database)
 
     def fail() -> None:
         with store.database.transaction():

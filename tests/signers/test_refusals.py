@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from signers.errors import NodeError, Refusal
+from signers.errors import NodeError, RefusalError
 from signers.store.pins import Pin
 from signers.store.undelivered import DECISION, REFUSAL
 from signers.workflow import decisions
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.world import DAY, DEMO_POLICY, World, now_ms
-from wire.approval import REJECT, Approval
+from wire.approval import REJECT, NodeApproval
 from wire.canonical_json import canonical_bytes
 
 Answers = dict[str, Any]
@@ -228,17 +228,17 @@ def test_what_the_operator_has_put_right_is_no_refusal_any_more(world: World) ->
     node, card = world.nodes["a"], world.card("b")
     node.store.pins.remove(card.node_id)
     request = world.open_request()
-    node.decisions.consider(world.mailbox.shown(request), node.policy())
-    assert [each.key[1] for each in node.store.unsent.of(REFUSAL)] == ["unpinned_node"]
+    node.decisions.handle_presented(world.mailbox.shown(request), node.policy())
+    assert [each.key[1] for each in node.store.unsent.of_kind(REFUSAL)] == ["unpinned_node"]
     world.pin("a", card, "b")
     node.approve(node.store.requests.all()[0])
-    assert node.store.unsent.of(REFUSAL) == []
+    assert node.store.unsent.of_kind(REFUSAL) == []
     assert [(each.verdict, each.code) for each in node.store.requests.all()] == [("ask", "")]
     # So it is with what was approved, and then hindered the start.
     node.store.pins.remove(card.node_id)
-    node.decisions.refuse(request.digest, Refusal("unpinned_node", "b"))
+    node.decisions.refuse(request.digest, RefusalError("unpinned_node", "b"))
     world.pin("a", card, "b")
-    node.decisions.review(node.policy())
+    node.decisions.recheck_refused(node.policy())
     assert [(each.verdict, each.code) for each in node.store.requests.all()] == [("ask", "")]
 
 
@@ -377,7 +377,7 @@ def test_r26_an_activated_set_counts_even_without_the_certificate(keyed: World) 
 
 def test_r13_a_rejection_counts_beside_what_nobody_can_read(world: World) -> None:
     request, b = world.open_request(), world.nodes["b"].identity
-    reject = Approval(
+    reject = NodeApproval(
         digest=request.intent.digest(), decision=REJECT, node_id=b.node_id, time=now_ms()
     ).signed_by(b.sign)
 
@@ -398,24 +398,24 @@ def test_r13_what_has_ended_for_good_does_not_begin_anew(world: World) -> None:
 
     def shown_again(state: str) -> tuple[str, str, int]:
         """After this end: verdict, code, and how many decisions are handed in once more."""
-        node.store.unsent.taken(node.store.unsent.of(DECISION))
+        node.store.unsent.mark_delivered(node.store.unsent.of_kind(DECISION))
         requests.close(request.digest, state)
-        assert not node.decisions.consider(shown, node.policy())
+        assert not node.decisions.handle_presented(shown, node.policy())
         (record,) = requests.all()
-        return record.verdict, record.code, len(node.store.unsent.of(DECISION))
+        return record.verdict, record.code, len(node.store.unsent.of_kind(DECISION))
 
     assert shown_again("open") == ("ask", "", 0)
     # A retry opens it again; and what this node can prove it gives back to a site that has lost it.
     assert shown_again("Failed") == ("ask", "", 1)
-    history.keep(shown.as_decree(), proved=True)
+    history.save(shown.as_history(), proved=True)
     assert shown_again("Succeeded") == ("ask", "", 1)
-    history.keep(shown.as_decree(), proved=False)
+    history.save(shown.as_history(), proved=False)
     assert shown_again("Expired") == ("refused", "already_ended", 0)
     # Nor do other rules or pins begin it anew, as they do with what is open.
     node.store.pins.remove(world.node_id("b"))
-    node.decisions.consider(world.mailbox.shown(world.open_request()), node.policy())
+    node.decisions.handle_presented(world.mailbox.shown(world.open_request()), node.policy())
     world.pin("a", world.card("b"), "b")
-    node.decisions.review(node.policy())
+    node.decisions.recheck_refused(node.policy())
     assert [each.code for each in requests.all()] == ["already_ended", ""]
 
 
@@ -428,7 +428,7 @@ def test_r17_whoever_is_only_told_has_nothing_to_approve(keyed: World) -> None:
     node = keyed.nodes["c"]
     assert "reshare_notice" in [entry.code for entry in node.store.log_entries()]
     node.store.requests.close(record.digest, "Expired")
-    node.decisions.consider(keyed.mailbox.shown(leaves_c_out), node.policy())
+    node.decisions.handle_presented(keyed.mailbox.shown(leaves_c_out), node.policy())
     assert node.store.requests.get(record.digest) == replace(record, proofs="")
     with pytest.raises(NodeError) as caught:
         keyed.nodes["c"].approve(record)
@@ -438,7 +438,7 @@ def test_r17_whoever_is_only_told_has_nothing_to_approve(keyed: World) -> None:
 def test_n06_nobody_fills_a_nodes_disk_with_requests(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     requests = [world.open_request() for _ in range(3)]
     kept = world.store("a").requests.all
-    monkeypatch.setattr(decisions, "MAX_KEPT_BYTES", 1)
+    monkeypatch.setattr(decisions, "MAX_OPEN_BYTES", 1)
     world.sync("a")
     assert len(kept()) == 1
     monkeypatch.undo()

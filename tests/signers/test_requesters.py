@@ -10,19 +10,19 @@ from signers.checks import local_policy
 from signers.checks.local_policy import parse_policy
 from signers.errors import NodeError
 from signers.workflow import request_status
-from tests.chains.evm_builders import PAYEE, tokens, transaction
+from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.test_cli import ok
+from tests.signers.test_cli import run_ok
 from tests.signers.test_fee_limits import with_fee
-from tests.signers.test_passkeys import kept
-from tests.signers.test_signing import settle
-from tests.signers.test_spending_limits import ETH, URL, code, rules, signing, verdict
+from tests.signers.test_passkeys import stored_record
+from tests.signers.test_signing import sync_until_ended
+from tests.signers.test_spending_limits import ETH, URL, make_batch, rules, verdict, verdict_code
 from tests.signers.world import now_ms
 from tests.wire.builders import intent
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.address_book import Book, Token
-from wire.fee_bump import replacing_batch
-from wire.intent import Requester
+from wire.address_book import AddressBook, NamedToken
+from wire.fee_bump import build_replacement_batch
+from wire.intent import IntentRequester
 
 CLIENT, DAY = ApiClient(), 24 * 3600 * 1000
 RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
@@ -40,13 +40,17 @@ def vault(keyed):
     return keyed
 
 
-def unsigned(world, batch, client=CLIENT, **changes):
-    fields = {"requester": Requester("robot", "1", client.key), "description": "", "overlap_accepted": False}
+def unsigned_request(world, batch, client=CLIENT, **changes):
+    fields = {
+        "requester": IntentRequester("robot", "1", client.key),
+        "description": "",
+        "overlap_accepted": False,
+    }
     return world.ask.sign(batch, **fields | changes)
 
 
-def asked(world, message, client=CLIENT, age=0, **fields):
-    request = unsigned(world, signing(message), client)
+def client_signed_request(world, message, client=CLIENT, age=0, **fields):
+    request = unsigned_request(world, make_batch(message), client)
     path = f"/vaults/{request.intent.vault_id}/requests"
     # Two equal bodies within one millisecond would be one signed request.
     body = evm_body(message, **fields, padding=request.digest)
@@ -55,8 +59,8 @@ def asked(world, message, client=CLIENT, age=0, **fields):
     return request
 
 
-def replaced(world, request, *, call_off=False):
-    later = unsigned(world, replacing_batch(request.intent, None, call_off=call_off))
+def replacement_request(world, request, *, call_off=False):
+    later = unsigned_request(world, build_replacement_batch(request.intent, None, call_off=call_off))
     body = {"external_id": "inv-17", "call_off": call_off}
     later.calls = [
         *request.calls,
@@ -68,33 +72,33 @@ def replaced(world, request, *, call_off=False):
 
 def refusal(world, request):
     world.sync("a")
-    assert code(world, request) == "no_rule"
-    return kept(world, request).message
+    assert verdict_code(world, request) == "no_rule"
+    return stored_record(world, request).message
 
 
 def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
-    assert "no API client signed it" in refusal(vault, unsigned(vault, signing(FIRST)))
-    assert f"API key {ApiClient(2).key}" in refusal(vault, asked(vault, FIRST, ApiClient(2)))
-    assert "external_id: is required" in refusal(vault, asked(vault, FIRST, external_id=None))
-    assert "had expired" in refusal(vault, asked(vault, FIRST, age=DAY))
-    good = asked(vault, FIRST)
-    swapped = unsigned(vault, signing(SECOND))
+    assert "no API client signed it" in refusal(vault, unsigned_request(vault, make_batch(FIRST)))
+    assert f"API key {ApiClient(2).key}" in refusal(vault, client_signed_request(vault, FIRST, ApiClient(2)))
+    assert "external_id: is required" in refusal(vault, client_signed_request(vault, FIRST, external_id=None))
+    assert "had expired" in refusal(vault, client_signed_request(vault, FIRST, age=DAY))
+    good = client_signed_request(vault, FIRST)
+    swapped = unsigned_request(vault, make_batch(SECOND))
     swapped.signed_request = good.signed_request
     assert "sign: differs" in refusal(vault, swapped)
-    assert (code(vault, good), kept(vault, good).verdict) == ("", "auto")
-    shown = re.sub(r"\n +", "", request_status.in_words(vault.store("a"), kept(vault, good)))
+    assert (verdict_code(vault, good), stored_record(vault, good).verdict) == ("", "auto")
+    shown = re.sub(r"\n +", "", request_status.full_description(vault.store("a"), stored_record(vault, good)))
     assert f"verified     API key {CLIENT.key}, external_id inv-17" in shown
-    elsewhere = unsigned(vault, signing(SECOND), organisation_id="another")
-    elsewhere.signed_request = asked(vault, SECOND).signed_request
+    elsewhere = unsigned_request(vault, make_batch(SECOND), organisation_id="another")
+    elsewhere.signed_request = client_signed_request(vault, SECOND).signed_request
     vault.sync("a")
-    assert kept(vault, elsewhere).verdict == "refused"
+    assert stored_record(vault, elsewhere).verdict == "refused"
 
 
 def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
-    first = asked(vault, FIRST)
+    first = client_signed_request(vault, FIRST)
     vault.sync("a")
-    vault.nodes["a"].reject(kept(vault, first), "not this one")
-    copy = unsigned(vault, signing(FIRST))
+    vault.nodes["a"].reject(stored_record(vault, first), "not this one")
+    copy = unsigned_request(vault, make_batch(FIRST))
     copy.signed_request = first.signed_request
     assert "already used for another intent" in refusal(vault, copy)
 
@@ -102,65 +106,68 @@ def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
 @pytest.mark.parametrize("veto", ["reject", "withdraw"])
 def test_r35_a_vetoed_payment_does_not_return_as_a_retry_of_its_client(vault, veto):
     """A coordinator that answers 500 gets the same call again, with a new timestamp and signature."""
-    first = asked(vault, FIRST)
+    first = client_signed_request(vault, FIRST)
     vault.sync("a")
-    getattr(vault.nodes["a"], veto)(kept(vault, first), "not this one")
-    assert "a holder rejected or withdrew" in refusal(vault, asked(vault, FIRST))
-    corrected, renamed = asked(vault, SECOND), asked(vault, FIRST, external_id="inv-18")
+    getattr(vault.nodes["a"], veto)(stored_record(vault, first), "not this one")
+    assert "a holder rejected or withdrew" in refusal(vault, client_signed_request(vault, FIRST))
+    corrected, renamed = (
+        client_signed_request(vault, SECOND),
+        client_signed_request(vault, FIRST, external_id="inv-18"),
+    )
     vault.sync("a")
-    assert (code(vault, corrected), code(vault, renamed)) == ("", "")
+    assert (verdict_code(vault, corrected), verdict_code(vault, renamed)) == ("", "")
 
 
 @pytest.mark.paired
 def test_r35_an_external_id_pays_once_across_restarts_and_fees_can_rise(vault):
-    first = asked(vault, FIRST)
-    settle(vault, first)
+    first = client_signed_request(vault, FIRST)
+    sync_until_ended(vault, first)
     assert first.state == SUCCEEDED
     for name in "abc":
         vault.restart(name)
-    again = asked(vault, SECOND)
-    settle(vault, again)
+    again = client_signed_request(vault, SECOND)
+    sync_until_ended(vault, again)
     assert again.state != SUCCEEDED
     assert (
         f"other payments or nonces for the same `external_id`, in request {first.intent.request_id}"
         in refusal(vault, again)
     )
-    assert "other payments" in refusal(vault, replaced(vault, again))
-    bumped = replaced(vault, first)
+    assert "other payments" in refusal(vault, replacement_request(vault, again))
+    bumped = replacement_request(vault, first)
     for request in (
         bumped,
-        replaced(vault, bumped, call_off=True),
-        asked(vault, SECOND, external_id="inv-18"),
+        replacement_request(vault, bumped, call_off=True),
+        client_signed_request(vault, SECOND, external_id="inv-18"),
     ):
-        settle(vault, request)
+        sync_until_ended(vault, request)
         assert request.state == SUCCEEDED
 
 
 @pytest.mark.paired
 def test_r35_two_payments_of_one_external_id_at_once_are_not_both_signed(vault):
-    both = [asked(vault, each) for each in (FIRST, SECOND)]
+    both = [client_signed_request(vault, each) for each in (FIRST, SECOND)]
     vault.sync("a")
-    assert [code(vault, each) for each in both] == ["", ""]
+    assert [verdict_code(vault, each) for each in both] == ["", ""]
     for each in both:
-        settle(vault, each)
+        sync_until_ended(vault, each)
     assert sorted(each.state == SUCCEEDED for each in both) == [False, True]
 
 
 @pytest.mark.paired
 def test_r35_a_replacement_revives_no_expired_request_that_this_node_did_not_sign(vault):
-    old = asked(vault, FIRST, age=2 * DAY)
-    assert "replaces a request that has expired" in refusal(vault, replaced(vault, old))
-    settle(vault, asked(vault, FIRST))
-    late = unsigned(vault, replacing_batch(old.intent, 10, call_off=False))
+    old = client_signed_request(vault, FIRST, age=2 * DAY)
+    assert "replaces a request that has expired" in refusal(vault, replacement_request(vault, old))
+    sync_until_ended(vault, client_signed_request(vault, FIRST))
+    late = unsigned_request(vault, build_replacement_batch(old.intent, 10, call_off=False))
     bump = CLIENT.call("/requests/1/replace", {"external_id": "inv-17", "rise": 10}, now_ms())
     late.signed_request = forwarded(*old.calls, bump)
-    settle(vault, late)
+    sync_until_ended(vault, late)
     assert late.state == SUCCEEDED
 
 
 def test_made_up_signed_requests_do_not_fill_the_store(vault):
     for _ in range(3):
-        request = unsigned(vault, signing(FIRST))
+        request = unsigned_request(vault, make_batch(FIRST))
         request.signed_request = "{}"
         refusal(vault, request)
         request.state = "Cancelled"
@@ -170,12 +177,16 @@ def test_made_up_signed_requests_do_not_fill_the_store(vault):
 
 def test_requests_without_a_verified_requester_fit_rules_for_anybody():
     named = {"requesters": [CLIENT.key]}
-    assert verdict(signing(tokens()), named).startswith("no_rule")
-    assert verdict(signing(tokens()), named, {"action": "ask"}) == "ask"
-    assert verdict(signing(tokens()), {"requesters": [CLIENT.key, "*"]}) == "auto"
-    assert not rules(named, {}).idle("")
-    assert rules({}, named).idle("").keys() == rules(named, named).idle("").keys() == {1}
-    assert rules({"requesters": []}).idle("") == {0: "`requesters` is empty"}
+    assert verdict(make_batch(usdc_transfer()), named).startswith("no_rule")
+    assert verdict(make_batch(usdc_transfer()), named, {"action": "ask"}) == "ask"
+    assert verdict(make_batch(usdc_transfer()), {"requesters": [CLIENT.key, "*"]}) == "auto"
+    assert not rules(named, {}).find_unreachable_rules("")
+    assert (
+        rules({}, named).find_unreachable_rules("").keys()
+        == rules(named, named).find_unreachable_rules("").keys()
+        == {1}
+    )
+    assert rules({"requesters": []}).find_unreachable_rules("") == {0: "`requesters` is empty"}
 
 
 @pytest.mark.parametrize(
@@ -187,7 +198,7 @@ def test_requests_without_a_verified_requester_fit_rules_for_anybody():
     ],
 )
 def test_version_3_refuses_what_version_2_leaves_open(entries, named):
-    assert rules(entries, version=2).rules[0].gaps()
+    assert rules(entries, version=2).rules[0].find_missing_safeguards()
     with pytest.raises(NodeError, match=re.escape(named)):
         rules(entries, version=3)
 
@@ -209,17 +220,19 @@ def test_requesters_and_texts_only_are_checked(entries, named):
 def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
     texts = {"requesters": ["*"], "texts_only": True}
     passkey = {"action": "passkey", "to": ["payroll"], "most": {"ETH": "1"}}
-    assert not rules(texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=3).idle("")
-    assert verdict(signing(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
-    assert "anything but plain texts" in verdict(signing(tokens()), texts)
+    assert not rules(
+        texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=3
+    ).find_unreachable_rules("")
+    assert verdict(make_batch(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
+    assert "anything but plain texts" in verdict(make_batch(usdc_transfer()), texts)
 
 
 def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
-    book, rule = Book((), (Token("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
-    wanted = local_policy.Wanted(intent("Sign", sign=signing(with_fee(ETH, chain=5))), book)
-    assert rules(rule, version=2).rules[0].fits(wanted)
-    assert not rules(rule, version=3).rules[0].fits(wanted)
-    assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].fits(wanted)
+    book, rule = AddressBook((), (NamedToken("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
+    wanted = local_policy.RuleInput(intent("Sign", sign=make_batch(with_fee(ETH, chain=5))), book)
+    assert rules(rule, version=2).rules[0].limits_allow(wanted)
+    assert not rules(rule, version=3).rules[0].limits_allow(wanted)
+    assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].limits_allow(wanted)
 
 
 def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
@@ -232,7 +245,7 @@ def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
 def test_the_policy_command_says_what_is_left_open(vault):
     def shown(text):
         (vault.state("a") / "policy.toml").write_text(text)
-        return ok(vault.state("a"), "policy")
+        return run_ok(vault.state("a"), "policy")
 
     assert "WARNING" not in shown(AUTO)
     assert f"requested by API key {CLIENT.key}; 9 ETH in 24 hours; a fee of at most 0.03 ETH" in shown(AUTO)

@@ -38,95 +38,105 @@ def public_key_of(shares: dict[int, bytes]) -> str:
 
 
 @pytest.fixture
-def family(make_world: object) -> World:
+def world_with_newcomers(make_world: object) -> World:
     """Main of a, b, c; x, y and z hold nothing yet and know the anchor."""
     world: World = make_world("a", "b", "c", "x", "y", "z")  # type: ignore[operator]
     world.keygen(["a", "b", "c"])
     return world
 
 
-def test_a_signing_group_gets_shares_of_the_same_key(family: World) -> None:
-    request = family.run(family.ask.share_to("signing-1", ["x", "y"]))
+def test_a_signing_group_gets_shares_of_the_same_key(world_with_newcomers: World) -> None:
+    request = world_with_newcomers.run(world_with_newcomers.ask.share_to("signing-1", ["x", "y"]))
     assert request.state == SUCCEEDED
-    assert family.epochs("signing-1") == {"x": 1, "y": 1}
-    assert family.epochs() == {"a": 1, "b": 1, "c": 1}
-    assert family.roots("x") == family.roots("a")
+    assert world_with_newcomers.epochs("signing-1") == {"x": 1, "y": 1}
+    assert world_with_newcomers.epochs() == {"a": 1, "b": 1, "c": 1}
+    assert world_with_newcomers.roots("x") == world_with_newcomers.roots("a")
     # Two of three Main holders dealt; whoever did keeps no set of the new group.
     assert request.ceremony.dealing.pure_dealers == 2
-    (key,) = family.nodes["x"].keys()
+    (key,) = world_with_newcomers.nodes["x"].keys()
     assert (key.role, key.threshold, key.participants) == ("signing", 2, 2)
 
 
-def test_a_refresh_replaces_every_share_and_erases_the_old_ones(family: World) -> None:
-    old = family.store("a").shares.active()[0]
-    request = family.run(family.ask.refresh())
-    family.sync()
+def test_a_refresh_replaces_every_share_and_erases_the_old_ones(world_with_newcomers: World) -> None:
+    old = world_with_newcomers.store("a").shares.active()[0]
+    request = world_with_newcomers.run(world_with_newcomers.ask.refresh())
+    world_with_newcomers.sync()
     assert request.state == SUCCEEDED
-    assert family.epochs() == {"a": 2, "b": 2, "c": 2}
+    assert world_with_newcomers.epochs() == {"a": 2, "b": 2, "c": 2}
     for name in ("a", "b", "c"):
-        states = [(each.epoch, each.state, bool(each.sealed)) for each in family.store(name).shares.all()]
+        states = [
+            (each.epoch, each.state, bool(each.sealed))
+            for each in world_with_newcomers.store(name).shares.all()
+        ]
         assert states == [(1, ERASED, False), (2, FINAL, True)]
-        assert len(family.roots(name)) == 2
-    family.sync()
-    said = {(each.node_id, each.state, each.session_id.hex()) for each in family.mailbox.statements}
-    assert said == {(family.node_id(name), SAID_ERASED, old.session_id) for name in "abc"}
+        assert len(world_with_newcomers.roots(name)) == 2
+    world_with_newcomers.sync()
+    said = {
+        (each.node_id, each.state, each.session_id.hex()) for each in world_with_newcomers.mailbox.statements
+    }
+    assert said == {(world_with_newcomers.node_id(name), SAID_ERASED, old.session_id) for name in "abc"}
 
 
-def test_38_n17_shares_of_two_epochs_do_not_make_the_key(family: World) -> None:
+def test_38_n17_shares_of_two_epochs_do_not_make_the_key(world_with_newcomers: World) -> None:
     """A stolen backup of one holder, and what another holds after a Refresh."""
-    root = family.nodes["a"].keys()[0].root_keys[0].public_key
-    stolen = secret_shares(family, "a", GROUP, 1, "secp256k1")
-    family.run(family.ask.refresh())
-    new = {name: secret_shares(family, name, GROUP, 2, "secp256k1") for name in "abc"}
+    root = world_with_newcomers.nodes["a"].keys()[0].root_keys[0].public_key
+    stolen = secret_shares(world_with_newcomers, "a", GROUP, 1, "secp256k1")
+    world_with_newcomers.run(world_with_newcomers.ask.refresh())
+    new = {name: secret_shares(world_with_newcomers, name, GROUP, 2, "secp256k1") for name in "abc"}
     for pair in combinations("abc", 2):
         assert public_key_of(dict(new[name] for name in pair)) == root
     for name in "bc":
         assert public_key_of(dict([stolen, new[name]])) != root
 
 
-def test_d01_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(family: World) -> None:
-    family.run(family.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+def test_d01_a_recovery_puts_a_new_node_in_the_place_of_a_lost_one(world_with_newcomers: World) -> None:
+    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
     # Node b is lost for good.
-    family.names.remove("b")
-    request = family.run(family.ask.recovery({"b": "z"}, "recovery-1"))
+    world_with_newcomers.names.remove("b")
+    request = world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, "recovery-1"))
     assert request.state == SUCCEEDED
-    assert family.epochs() == {"a": 2, "c": 2, "z": 2}
-    assert family.roots("z") == family.roots("a")
-    family.sync()
+    assert world_with_newcomers.epochs() == {"a": 2, "c": 2, "z": 2}
+    assert world_with_newcomers.roots("z") == world_with_newcomers.roots("a")
+    world_with_newcomers.sync()
     # What b holds opens with one more old share only, and the two others are erased.
-    assert {each.node_id for each in family.mailbox.statements} == {family.node_id("a"), family.node_id("c")}
-    assert family.node_id("b") in family.store("a").anchors.revoked(VAULT)
+    assert {each.node_id for each in world_with_newcomers.mailbox.statements} == {
+        world_with_newcomers.node_id("a"),
+        world_with_newcomers.node_id("c"),
+    }
+    assert world_with_newcomers.node_id("b") in world_with_newcomers.store("a").anchors.revoked(VAULT)
 
 
-def test_d02_a_recovery_makes_another_main_group_when_main_is_lost(family: World) -> None:
-    family.run(family.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+def test_d02_a_recovery_makes_another_main_group_when_main_is_lost(world_with_newcomers: World) -> None:
+    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
     for name in ("a", "b"):
-        family.names.remove(name)
-    request = family.run(family.ask.recovery_into("main-2", ["x", "z"], "recovery-1"))
+        world_with_newcomers.names.remove(name)
+    request = world_with_newcomers.run(
+        world_with_newcomers.ask.recovery_into("main-2", ["x", "z"], "recovery-1")
+    )
     assert request.state == SUCCEEDED
-    assert family.epochs("main-2") == {"x": 1, "z": 1}
-    assert family.nodes["x"].anchor(VAULT).main_group_id == "main-2"
-    assert family.roots("z") == family.roots("x")
+    assert world_with_newcomers.epochs("main-2") == {"x": 1, "z": 1}
+    assert world_with_newcomers.nodes["x"].anchor(VAULT).main_group_id == "main-2"
+    assert world_with_newcomers.roots("z") == world_with_newcomers.roots("x")
 
 
-def test_a_change_of_members_and_threshold_keeps_the_key(family: World) -> None:
-    before = family.roots("a")
-    request = family.run(family.ask.reshare(["a", "c", "x", "y"], threshold=3))
+def test_a_change_of_members_and_threshold_keeps_the_key(world_with_newcomers: World) -> None:
+    before = world_with_newcomers.roots("a")
+    request = world_with_newcomers.run(world_with_newcomers.ask.reshare(["a", "c", "x", "y"], threshold=3))
     assert request.state == SUCCEEDED
-    assert family.epochs() == {"a": 2, "c": 2, "x": 2, "y": 2}
-    assert family.roots("y") == before
+    assert world_with_newcomers.epochs() == {"a": 2, "c": 2, "x": 2, "y": 2}
+    assert world_with_newcomers.roots("y") == before
 
 
-def test_every_type_one_after_the_other(family: World) -> None:
-    before = family.roots("a")
-    family.run(family.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
-    family.run(family.ask.refresh())
-    family.run(family.ask.recovery({"b": "z"}, "recovery-1"))
-    family.run(family.ask.reshare(["a", "z"]))
-    family.run(family.ask.refresh("recovery-1"))
-    family.run(family.ask.share_to("signing-1", ["c", "y"]))
-    assert family.epochs() == {"a": 4, "z": 4}
-    assert family.epochs("recovery-1") == {"x": 2, "y": 2}
-    assert family.epochs("signing-1") == {"c": 1, "y": 1}
+def test_every_type_one_after_the_other(world_with_newcomers: World) -> None:
+    before = world_with_newcomers.roots("a")
+    world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
+    world_with_newcomers.run(world_with_newcomers.ask.refresh())
+    world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, "recovery-1"))
+    world_with_newcomers.run(world_with_newcomers.ask.reshare(["a", "z"]))
+    world_with_newcomers.run(world_with_newcomers.ask.refresh("recovery-1"))
+    world_with_newcomers.run(world_with_newcomers.ask.share_to("signing-1", ["c", "y"]))
+    assert world_with_newcomers.epochs() == {"a": 4, "z": 4}
+    assert world_with_newcomers.epochs("recovery-1") == {"x": 2, "y": 2}
+    assert world_with_newcomers.epochs("signing-1") == {"c": 1, "y": 1}
     for name in ("a", "z", "x", "y", "c"):
-        assert family.roots(name) == before
+        assert world_with_newcomers.roots(name) == before

@@ -6,25 +6,25 @@ from typing import Any
 import pytest
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES
-from signers.coordinator.responses import Documents
+from signers.coordinator.responses import RequestDocuments
 from signers.store.requests import ASK, MAX_OPEN_REQUESTS, NOTICE, RequestRecord
-from tests.signers.vault_history import SIGNING, Lineage
+from tests.signers.vault_history import SIGNING, VaultHistory
 from wire.canonical_json import parse_json
 from wire.fields import WireError
 
 
-def shown(vault: Lineage, **changes: Any) -> Documents:
+def received_documents(vault: VaultHistory, **changes: Any) -> RequestDocuments:
     """Return the documents that a node receives from an honest coordinator, with optional changes."""
     vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))]
     documents = vault.documents(vault.decide(vault.refresh(), "a"))
     texts = {name: value for name, value in vars(documents).items() if isinstance(value, str)}
     del texts["signed_request"]  # A coordinator leaves it out where there is none.
-    sent = {**texts, "decisions": list(documents.decisions), **parse_json(documents.proofs().encode())}
-    return Documents.from_json({**sent, **changes}, "documents")
+    sent = {**texts, "decisions": list(documents.decisions), **parse_json(documents.encode_proofs().encode())}
+    return RequestDocuments.from_json({**sent, **changes}, "documents")
 
 
-def test_documents_arrive_as_they_were_sent(vault: Lineage) -> None:
-    documents = shown(vault)
+def test_documents_arrive_as_they_were_sent(vault: VaultHistory) -> None:
+    documents = received_documents(vault)
     assert len(documents.certificates) == 3
     assert len(documents.decrees) == 1
     record = RequestRecord(
@@ -37,7 +37,7 @@ def test_documents_arrive_as_they_were_sent(vault: Lineage) -> None:
         documents.source_manifest,
         documents.policy,
         documents.new_policy,
-        documents.proofs(),
+        documents.encode_proofs(),
         ASK,
         "",
         "",
@@ -60,18 +60,18 @@ def test_documents_arrive_as_they_were_sent(vault: Lineage) -> None:
         ("decrees", [{}]),
     ],
 )
-def test_documents_have_an_upper_size(vault: Lineage, field: str, value: Any) -> None:
+def test_documents_have_an_upper_size(vault: VaultHistory, field: str, value: Any) -> None:
     with pytest.raises(WireError):
-        shown(vault, **{field: value})
+        received_documents(vault, **{field: value})
 
 
-def test_a_certificate_that_is_none_is_empty(vault: Lineage) -> None:
+def test_a_certificate_that_is_none_is_empty(vault: VaultHistory) -> None:
     huge = b64encode(bytes(MAX_CERTIFICATE_BYTES + 1)).decode()
-    assert shown(vault, certificates=[huge, "no base64!", None]).certificates == (b"", b"", b"")
+    assert received_documents(vault, certificates=[huge, "no base64!", None]).certificates == (b"", b"", b"")
 
 
 @pytest.mark.slow
-def test_r17_what_was_told_is_kept_but_not_without_end(vault: Lineage) -> None:
+def test_r17_what_was_told_is_kept_but_not_without_end(vault: VaultHistory) -> None:
     """An old holder needs the request to know which shares its outcome retires; a liar could send many."""
     requests = vault.members["c"].store.requests
     for number in range(MAX_OPEN_REQUESTS + 5):

@@ -12,9 +12,9 @@ import pytest
 
 from signers.store.database import SqliteDatabase, open_database
 from signers.store.share_set_rules import ERASED
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.store.undelivered import MESSAGE
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.world import SECRET, World
 from wire.envelope import ABORT, Envelope
@@ -26,7 +26,7 @@ class Killed(BaseException):
     """What a kill looks like from inside: nothing after it runs."""
 
 
-class Mortal:
+class CrashingDatabase:
     """A node's real database that crashes right after, or right before, selected outermost commits."""
 
     def __init__(self, database: SqliteDatabase, deadly: Callable[[Any], bool], *, before: bool) -> None:
@@ -53,13 +53,13 @@ class Mortal:
             raise Killed
 
 
-class OnceEverywhere:
+class CrashAtEachCommit:
     """A selector that crashes at each commit in the code, once in each round of a ceremony."""
 
     def __init__(self) -> None:
         self.seen: set[Any] = set()
 
-    def __call__(self, database: Mortal) -> bool:
+    def __call__(self, database: CrashingDatabase) -> bool:
         # Two frames up the `with` statement has ended; who called its function belongs to the place.
         places = [(each.name, each.lineno) for each in traceback.extract_stack(limit=6)[:-2]]
         place = (*places, *database.rows("SELECT state, round FROM sessions ORDER BY 1, 2"))
@@ -67,18 +67,20 @@ class OnceEverywhere:
         return bool(new)
 
 
-def with_killer(world: World, name: str, deadly: Callable[[Mortal], bool], *, before: bool) -> Mortal:
+def install_crashing_database(
+    world: World, name: str, deadly: Callable[[CrashingDatabase], bool], *, before: bool
+) -> CrashingDatabase:
     world.nodes[name].store.close()
     database = open_database(world.state(name))
     assert isinstance(database, SqliteDatabase)
-    store = Store(database)
-    killer = Mortal(database, deadly, before=before)
+    store = NodeStore(database)
+    killer = CrashingDatabase(database, deadly, before=before)
     parts = (store.pins, store.anchors, store.requests, store.sessions, store.shares, store.statements)
     store.database = killer
     for part in (*parts, store.evidence, store.unsent):
         part._database = killer
     transport = MailboxTransport(world.mailbox, store.sealed_identity()[0])
-    world.nodes[name] = Node.unlock(store, SECRET, world.state(name), transport)
+    world.nodes[name] = SignerNode.unlock(store, SECRET, world.state(name), transport)
     return killer
 
 
@@ -93,15 +95,17 @@ def finish_over_kills(world: World, limit: int = 30) -> int:
             except Killed:
                 deaths += 1
                 world.restart(name)
-        if request.ceremony.state != OPEN and not any(world.store(n).sessions.listed() for n in world.names):
+        if request.ceremony.state != OPEN and not any(
+            world.store(n).sessions.not_closed() for n in world.names
+        ):
             return deaths
     raise AssertionError("not over")
 
 
 def finish_over_a_kill_at_each_commit(world: World, name: str, *, before: bool) -> int:
     """Exchange until all is over; this node dies at each of its commits, once. The number of deaths."""
-    request, deadly = world.mailbox.requests[-1], OnceEverywhere()
-    with_killer(world, name, deadly, before=before)
+    request, deadly = world.mailbox.requests[-1], CrashAtEachCommit()
+    install_crashing_database(world, name, deadly, before=before)
     deaths = 0
     for _ in range(100):
         died = False
@@ -110,8 +114,10 @@ def finish_over_a_kill_at_each_commit(world: World, name: str, *, before: bool) 
                 world.sync(each)
             except Killed:
                 died, deaths = True, deaths + 1
-                with_killer(world, name, deadly, before=before)
-        busy = request.ceremony.state == OPEN or any(world.store(n).sessions.listed() for n in world.names)
+                install_crashing_database(world, name, deadly, before=before)
+        busy = request.ceremony.state == OPEN or any(
+            world.store(n).sessions.not_closed() for n in world.names
+        )
         if not died and not busy:
             return deaths
     raise AssertionError("not over")
@@ -142,7 +148,7 @@ def test_32_killed_once_at_any_commit_of_a_ceremony(make_world: Any, before: boo
         world = make_world("a", "b", "c")
         request = world.open_request()
         world.approve(request)
-        killer = with_killer(world, "a", lambda it: it.commits == commit, before=before)  # noqa: B023
+        killer = install_crashing_database(world, "a", lambda it: it.commits == commit, before=before)  # noqa: B023
         deaths = finish_over_kills(world)
         assert request.state == SUCCEEDED
         roots = {world.nodes[name].keys()[0].root_keys for name in world.names}
@@ -212,7 +218,7 @@ def test_n13_40_killed_once_at_any_commit_of_a_reshare(
         with closing(standing.copied(tmp_path / f"killed{commit}")) as world:
             request = ask(world)
             world.approve(request)
-            killer = with_killer(world, victim, lambda it: it.commits == commit, before=before)  # noqa: B023
+            killer = install_crashing_database(world, victim, lambda it: it.commits == commit, before=before)  # noqa: B023
             deaths = finish_over_kills(world)
             for _ in range(2):
                 try:
@@ -235,7 +241,7 @@ def test_32_every_node_restarted_between_all_rounds(world: World) -> None:
     for _ in range(20):
         for name in world.names:
             world.restart(name).sync_once(0)
-            seen |= {record.round for record in world.store(name).sessions.listed()}
+            seen |= {record.round for record in world.store(name).sessions.not_closed()}
         if request.ceremony.state != OPEN:
             break
     world.finish(request)
@@ -252,7 +258,7 @@ def test_r23_a_restarted_node_sends_the_same_bytes(world: World) -> None:
     for _ in range(12):
         for name in world.names:
             node = world.nodes[name]
-            for message in node.store.unsent.of(MESSAGE):
+            for message in node.store.unsent.of_kind(MESSAGE):
                 _, type, round, _ = message.key
                 sent.setdefault((name, type, round), set()).add(*message.body)
             node.sync_once(0)
@@ -272,7 +278,7 @@ def test_a_damaged_session_state_ends_the_session_with_a_reason(world: World) ->
     world.approve(request)
     world.sync("a")
     database = world.store("a").database
-    sealed = world.store("a").sessions.listed()[0].sealed
+    sealed = world.store("a").sessions.not_closed()[0].sealed
     database.execute("UPDATE sessions SET sealed = ?", (sealed[:-1] + bytes([sealed[-1] ^ 1]),))
     world.restart("a")
     for _ in range(6):

@@ -11,10 +11,10 @@ import pytest
 from mpc.dealing_messages import parse_hello
 from signers.store.share_set_rules import ABANDONED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
-from tests.signers.tampering import Answers, resigned, run_out, until_round
-from tests.signers.test_share_sets import refreshing, states
+from tests.signers.tampering import Answers, resigned_envelope, sync_until_ceremony_ends, sync_until_round
+from tests.signers.test_share_sets import approved_refresh, states
 from tests.signers.world import GROUP, VAULT, World
-from wire.ceremony_handshake import Notes, SetNote
+from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.envelope import ROUND_MESSAGE, Envelope
 
 pytestmark = pytest.mark.slow
@@ -26,7 +26,7 @@ def world(keyed: World) -> World:
     return keyed
 
 
-def rolled_back(world: World) -> None:
+def roll_back_node(world: World) -> None:
     """Node a is restored from a backup of epoch 1 while the group is at epoch 2."""
     backup = world.back_up("a")
     world.run(world.ask.refresh())
@@ -35,39 +35,39 @@ def rolled_back(world: World) -> None:
     assert world.epochs()["a"] == 1
 
 
-def codes(world: World, name: str) -> list[str]:
+def logged_codes(world: World, name: str) -> list[str]:
     return [entry.code for entry in world.store(name).log_entries()]
 
 
 def test_n07_41_a_restored_node_is_quarantined_with_an_instruction(world: World) -> None:
-    rolled_back(world)
+    roll_back_node(world)
     world.sync("a")
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert (quarantine.code, quarantine.epoch) == ("rolled_back", 2)
     assert "Recovery" in quarantine.message
     assert f"quarantine lift {VAULT}" in quarantine.message
-    assert codes(world, "a").count("rolled_back") == 1
+    assert logged_codes(world, "a").count("rolled_back") == 1
     # It stays through restarts, and is said once.
     world.restart("a")
     world.sync("a")
     assert world.store("a").shares.quarantine(VAULT) == quarantine
-    assert codes(world, "a").count("rolled_back") == 1
+    assert logged_codes(world, "a").count("rolled_back") == 1
 
 
 def test_n07_a_quarantined_node_does_not_deal(world: World) -> None:
-    rolled_back(world)
+    roll_back_node(world)
     world.sync("a")
     request = world.ask.refresh()
     world.approve(request)
     # The coordinator wants it to deal all the same.
     assert world.node_id("a") in request.ceremony.dealers
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert request.refusals[world.node_id("a")][0] == "quarantined"
 
 
 def test_n07_a_quarantined_node_receives_a_new_share_and_is_free_again(world: World) -> None:
-    rolled_back(world)
+    roll_back_node(world)
     world.sync("a")
     dealers = (world.node_id("b"), world.node_id("c"), world.node_id("a"))
     request = world.run(world.ask.refresh(eligible=dealers))
@@ -82,25 +82,27 @@ def test_n07_a_quarantined_node_receives_a_new_share_and_is_free_again(world: Wo
 def claim_epoch(world: World, request: Request, epoch: int) -> None:
     """Node b says in round 0 that it holds a final set of this epoch."""
     held = world.store("b").shares.of_group(GROUP)[0]
-    later = SetNote(GROUP, epoch, 1, bytes(32), bytes.fromhex(held.session_id), "final")
+    later = ShareSetNote(GROUP, epoch, 1, bytes(32), bytes.fromhex(held.session_id), "final")
 
     def forge(node_id: str, body: Answers) -> None:
         for at, item in enumerate(body["messages"]):
             envelope = Envelope.parse(b64decode(item))
             if node_id == world.node_id("b") and (envelope.type, envelope.round) == (ROUND_MESSAGE, 0):
                 hello = parse_hello(request.ceremony.dealing, envelope.sender, envelope.body)
-                notes = replace(Notes.parse(hello.notes), sets=(later,)).encode()
-                body["messages"][at] = resigned(world, "b", item, body=replace(hello, notes=notes).encode())
+                notes = replace(HandshakeNotes.parse(hello.notes), sets=(later,)).encode()
+                body["messages"][at] = resigned_envelope(
+                    world, "b", item, body=replace(hello, notes=notes).encode()
+                )
 
     world.mailbox.forge = forge
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert request.ceremony.reason == "behind_peers"
     world.mailbox.forge = None
 
 
 def test_n08_the_signed_word_of_a_peer_is_enough(world: World) -> None:
     """Everything on disk went back, and the coordinator hides all certificates: round 0 tells."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     claim_epoch(world, request, 7)
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
@@ -113,21 +115,21 @@ def test_n08_the_signed_word_of_a_peer_is_enough(world: World) -> None:
 def test_r30_what_is_quarantined_is_the_role_whose_set_is_missing(world: World) -> None:
     """Be it the one that deals or the one that receives."""
     intent, shares = world.ask.refresh().intent, world.store("a").shares
-    settlement, main = world.nodes["a"].runner._settlement, intent.target
+    settlement, main = world.nodes["a"].runner._lifecycle, intent.target
     other = replace(main, group_id="other-1", role="recovery")
-    note = SetNote(GROUP, 2, 1, bytes(32), b"", "final")
+    note = ShareSetNote(GROUP, 2, 1, bytes(32), b"", "final")
     for source, target in ((main, other), (other, main)):
         asked = replace(intent, source=source, target=target)
-        settlement.behind_peer(asked, replace(note, epoch=1), 2)
+        settlement.quarantine_behind_peer(asked, replace(note, epoch=1), 2)
         assert shares.quarantines() == []  # this node has it too
-        settlement.behind_peer(asked, note, 2)
+        settlement.quarantine_behind_peer(asked, note, 2)
         assert [each.role for each in shares.quarantines()] == ["main"]
         assert shares.lift_quarantine(VAULT)
 
 
 def test_n08_a_peer_that_lied_quarantines_nobody_for_long(world: World) -> None:
     """Whatever epoch it claims, the next set that the node receives shows that nothing was missing."""
-    claim_epoch(world, refreshing(world), 2**40)
+    claim_epoch(world, approved_refresh(world), 2**40)
     assert world.store("a").shares.quarantine(VAULT) is not None
     # One operator sees through it; with this one's share and the liar's a receives a new one.
     world.store("c").shares.lift_quarantine(VAULT)
@@ -149,8 +151,8 @@ def test_n08_an_old_request_does_not_bring_an_old_set_back(keyed: World) -> None
 
 
 def test_n07_a_store_that_went_back_within_a_ceremony_is_found_by_its_certificate(world: World) -> None:
-    request = refreshing(world)
-    until_round(world, "a", 1)
+    request = approved_refresh(world)
+    sync_until_round(world, "a", 1)
     backup = world.back_up("a")
     world.finish(request)
     world.restore("a", backup)
@@ -160,13 +162,13 @@ def test_n07_a_store_that_went_back_within_a_ceremony_is_found_by_its_certificat
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert quarantine.code == "rolled_back"
-    assert "certificate_without_share" not in codes(world, "b")
+    assert "certificate_without_share" not in logged_codes(world, "b")
 
 
 def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> None:
     """Node a is restored from before it activated, and abandons what it has signed for already."""
-    request = refreshing(world)
-    until_round(world, "a", 2)
+    request = approved_refresh(world)
+    sync_until_round(world, "a", 2)
     backup = world.back_up("a")
     world.finish(request)
     certificate = request.ceremony.certificate
@@ -179,7 +181,7 @@ def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> No
     world.mailbox.attempt(request)
     world.sync("a")
     assert states(world, "a") == [ABANDONED]
-    world.nodes["a"].runner.known_certificates([certificate])
+    world.nodes["a"].runner.handle_certificates([certificate])
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert (quarantine.code, quarantine.epoch) == ("rolled_back", 2)
@@ -187,10 +189,10 @@ def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> No
 
 def test_r30_a_restored_session_says_the_same_bytes_again(world: World) -> None:
     """Its seeds are in the backup: what it sent is what it sends."""
-    request = refreshing(world)
-    until_round(world, "a", 1)
+    request = approved_refresh(world)
+    sync_until_round(world, "a", 1)
     backup = world.back_up("a")
-    until_round(world, "a", 3)
+    sync_until_round(world, "a", 3)
     world.restore("a", backup)
     world.finish(request)
     assert request.state == SUCCEEDED
@@ -200,9 +202,9 @@ def test_r30_a_restored_session_says_the_same_bytes_again(world: World) -> None:
 def test_r30_a_session_that_begins_anew_after_a_rollback_is_found_out(world: World) -> None:
     """The backup is older than the session: its second hello is another one, and never takes the first's
     place."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     backup = world.back_up("a")
-    until_round(world, "a", 1)
+    sync_until_round(world, "a", 1)
     first = request.ceremony.slots[(ROUND_MESSAGE, 0, 1, 0)]
     world.restore("a", backup)
     world.sync("a")
@@ -214,9 +216,9 @@ def test_r30_a_session_that_begins_anew_after_a_rollback_is_found_out(world: Wor
 
 def test_r30_a_peer_that_has_the_first_message_keeps_both_as_evidence(world: World) -> None:
     """The same with a coordinator that takes the second message and shows it."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     backup = world.back_up("a")
-    until_round(world, "b", 1)
+    sync_until_round(world, "b", 1)
     first = request.ceremony.slots[(ROUND_MESSAGE, 0, 1, 0)]
     world.restore("a", backup)
     del request.ceremony.slots[(ROUND_MESSAGE, 0, 1, 0)]
@@ -237,7 +239,7 @@ def test_r30_a_peer_that_has_the_first_message_keeps_both_as_evidence(world: Wor
 
 
 def test_the_operator_can_lift_a_quarantine(world: World) -> None:
-    rolled_back(world)
+    roll_back_node(world)
     world.sync("a")
     assert world.store("a").shares.lift_quarantine(VAULT)
     assert world.store("a").shares.quarantine(VAULT) is None
@@ -246,12 +248,12 @@ def test_the_operator_can_lift_a_quarantine(world: World) -> None:
 
 def test_a_lifted_quarantine_does_not_make_an_old_share_deal(world: World) -> None:
     """Without the later set there is nothing to deal from, whatever the operator says."""
-    rolled_back(world)
+    roll_back_node(world)
     world.sync("a")
     world.store("a").shares.lift_quarantine(VAULT)
     request = world.ask.refresh()
     world.approve(request)
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert request.refusals[world.node_id("a")][0] == "no_share"
 
 

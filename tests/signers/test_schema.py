@@ -13,96 +13,96 @@ import pytest
 
 from chains.decoders.effects import Asset
 from signers.errors import NodeError
-from signers.store.database import Database, open_database
-from signers.store.introductions import Introductions
-from signers.store.schema import STEPS, Step, bring_forward
-from signers.store.signed_requests import Binding, SignedRequestRecord, SignedRequests
-from signers.store.spending import DAY_MS, Payment, Payments
+from signers.store.database import NodeDatabase, open_database
+from signers.store.introductions import IntroductionStore
+from signers.store.schema import STEPS, SchemaStep, migrate
+from signers.store.signed_requests import ExternalIdBinding, SignedRequestRecord, SignedRequestStore
+from signers.store.spending import DAY_MS, SignedPayment, SpendingLog
 from signers.store.undelivered import (
-    ANSWER,
-    AUDIT_WORD,
+    AUDIT_STATEMENT,
+    CODE_FEEDBACK,
     DECISION,
     EVIDENCE,
     INTRODUCTION,
     MESSAGE,
     REFUSAL,
     STATEMENT,
-    Unsent,
+    UndeliveredItems,
 )
-from tests.services.databases import own_database
+from tests.services.databases import temporary_database
 from tests.signers.test_cli import run
 from tests.wire.builders import card, introduction
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 
-FIRST = Step("0.1.0", ("CREATE TABLE things (name TEXT)", "INSERT INTO things VALUES ('kept')"), True)
-ADDING = Step("0.8.0", ("CREATE TABLE more (name TEXT)",), True)
-CHANGING = Step("0.9.0", ("ALTER TABLE things RENAME COLUMN name TO title",), False)
+FIRST = SchemaStep("0.1.0", ("CREATE TABLE things (name TEXT)", "INSERT INTO things VALUES ('kept')"), True)
+ADDING = SchemaStep("0.8.0", ("CREATE TABLE more (name TEXT)",), True)
+CHANGING = SchemaStep("0.9.0", ("ALTER TABLE things RENAME COLUMN name TO title",), False)
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
-def connect(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Callable[[], Database]]:
-    with own_database() if request.param == "postgres" else nullcontext("") as url:
+def connect(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Callable[[], NodeDatabase]]:
+    with temporary_database() if request.param == "postgres" else nullcontext("") as url:
         yield lambda: open_database(tmp_path, url)
 
 
 @pytest.fixture
-def database(connect: Callable[[], Database]) -> Iterator[Database]:
+def database(connect: Callable[[], NodeDatabase]) -> Iterator[NodeDatabase]:
     with closing(connect()) as database:
         yield database
 
 
-def taken(database: Database) -> list[int]:
+def applied_steps(database: NodeDatabase) -> list[int]:
     return [number for (number,) in database.rows("SELECT number FROM schema_steps ORDER BY number")]
 
 
-def test_a_store_without_steps_keeps_what_it_has(database: Database) -> None:
+def test_a_store_without_steps_keeps_what_it_has(database: NodeDatabase) -> None:
     """0.1.0 wrote none down, and made the tables of each program when that first ran."""
     for statement in STEPS[0].statements[:5]:
         database.execute(statement)
     database.execute("INSERT INTO settings VALUES ('coordinator', 'https://quorate.example.com')")
-    bring_forward(database)
-    assert taken(database) == [number for number, _ in enumerate(STEPS, start=1)]
+    migrate(database)
+    assert applied_steps(database) == [number for number, _ in enumerate(STEPS, start=1)]
     assert database.rows("SELECT value FROM settings") == [("https://quorate.example.com",)]
     assert database.rows("SELECT * FROM api_uses") == []
 
 
-def test_r35_payments_larger_than_any_number_of_a_database_are_kept(database: Database) -> None:
-    bring_forward(database)
-    payments, now = Payments(database), 10 * DAY_MS
-    huge = Payment(now, frozenset("ab"), ((Asset("chain 1", decimals=18), 2**255),))
+def test_r35_payments_larger_than_any_number_of_a_database_are_kept(database: NodeDatabase) -> None:
+    migrate(database)
+    payments, now = SpendingLog(database), 10 * DAY_MS
+    huge = SignedPayment(now, frozenset("ab"), ((Asset("chain 1", decimals=18), 2**255),))
     for _ in range(2):
         payments.add("d", "v", [huge, replace(huge, slots=frozenset())])
-    assert payments.of_the_day("v", now, "") == [huge, replace(huge, slots=frozenset())]
-    assert payments.of_the_day("v", now, "d") == payments.of_the_day("v", now + DAY_MS, "") == []
+    assert payments.last_24_hours("v", now, "") == [huge, replace(huge, slots=frozenset())]
+    assert payments.last_24_hours("v", now, "d") == payments.last_24_hours("v", now + DAY_MS, "") == []
     # The next one clears away what no limit counts any more.
     payments.add("e", "v", [replace(huge, time=now + DAY_MS)])
     assert database.rows("SELECT digest FROM payments") == [("e",)]
 
 
-def test_r35_signed_requests_expire_and_the_first_binding_stays(database: Database) -> None:
-    bring_forward(database)
-    kept, first = SignedRequests(database), SignedRequestRecord("d", "m", 10, "", "key", "inv-17", "paid")
+def test_r35_signed_requests_expire_and_the_first_binding_stays(database: NodeDatabase) -> None:
+    migrate(database)
+    kept, first = SignedRequestStore(database), SignedRequestRecord("d", "m", 10, "", "key", "inv-17", "paid")
     assert kept.add(SignedRequestRecord("d", "d", 10, "a bad signature"), now=0)
     assert (kept.add(first, now=0), kept.add(replace(first, digest="e"), now=10)) == (True, False)
     assert kept.get("d") == first
     kept.bind(first, "1")
     kept.bind(replace(first, payments_hash="other"), "2")
     assert kept.add(replace(first, digest="f", message_hash="n", keep_until=20), now=11)
-    assert (kept.get("d"), kept.binding(first)) == (None, Binding("paid", "1"))
+    assert (kept.get("d"), kept.binding(first)) == (None, ExternalIdBinding("paid", "1"))
 
 
 def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_in_it(
-    database: Database,
+    database: NodeDatabase,
 ) -> None:
-    bring_forward(database)
-    kept, word = Introductions(database), introduction("alice", card("dave"), bytes(32))
+    migrate(database)
+    kept, word = IntroductionStore(database), introduction("alice", card("dave"), bytes(32))
     digest = word.digest.hex()
-    assert (kept.keep(word, delivered=False), kept.keep(word)) == (True, False)
-    assert kept.of(digest) == [word]
-    unsent = Unsent(database)
+    assert (kept.add(word, delivered=False), kept.add(word)) == (True, False)
+    assert kept.for_request(digest) == [word]
+    unsent = UndeliveredItems(database)
 
-    def waiting() -> list[Introduction]:
-        return [Introduction.parse(each.body[0].encode()) for each in unsent.of(INTRODUCTION)]
+    def waiting() -> list[SignedIntroduction]:
+        return [SignedIntroduction.parse(each.body[0].encode()) for each in unsent.of_kind(INTRODUCTION)]
 
     # No such request is open.
     assert waiting() == []
@@ -110,20 +110,20 @@ def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_i
     marks = ", ".join("?" * 18)
     database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1))  # noqa: S608
     assert waiting() == [word]
-    unsent.taken(unsent.of(INTRODUCTION))
+    unsent.mark_delivered(unsent.of_kind(INTRODUCTION))
     assert waiting() == []
     kept.deliver_again(word.introducer)
     assert waiting() == [word]
     kept.forget(digest)
-    assert kept.all() == {word.node_id: [word.introducer]}
+    assert kept.introducers_by_node() == {word.node_id: [word.introducer]}
     database.execute("DELETE FROM requests")
     kept.forget(digest)
-    assert kept.all() == {}
+    assert kept.introducers_by_node() == {}
 
 
-def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(database: Database) -> None:
+def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(database: NodeDatabase) -> None:
     """So it is delivered by whichever of the two runs next."""
-    bring_forward(database, STEPS[:1])
+    migrate(database, STEPS[:1])
     for row in (
         "requests VALUES ('d', " + "'', " * 9 + "'refused', 'code', 'why', 0, 'open', 0, '', 1)",
         "decisions VALUES ('d', 'n', 'reject', '{}', 'operator', 0)",
@@ -134,58 +134,61 @@ def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(data
         "audit_words VALUES ('seen', 7, '{}', 0)",
     ):
         database.execute(f"INSERT INTO {row}")
-    bring_forward(database)
-    unsent, kinds = Unsent(database), (REFUSAL, DECISION, MESSAGE, STATEMENT, EVIDENCE, AUDIT_WORD)
-    waiting = unsent.among((*kinds, ANSWER))
+    migrate(database)
+    unsent, kinds = (
+        UndeliveredItems(database),
+        (REFUSAL, DECISION, MESSAGE, STATEMENT, EVIDENCE, AUDIT_STATEMENT),
+    )
+    waiting = unsent.of_kinds((*kinds, CODE_FEEDBACK))
     assert tuple(each.kind for each in waiting) == kinds
-    unsent.taken(waiting)
-    assert Unsent(database).among(kinds) == []
+    unsent.mark_delivered(waiting)
+    assert UndeliveredItems(database).of_kinds(kinds) == []
     assert database.rows("SELECT refusal_sent FROM requests") == [(1,)]
     for table in ("decisions", "outgoing", "statements", "evidence", "audit_words"):
         assert database.rows(f"SELECT delivered FROM {table}") == [(1,)]  # noqa: S608
-    unsent.again()
-    assert [each.kind for each in unsent.among(kinds)] == [REFUSAL, DECISION]
+    unsent.resend_open()
+    assert [each.kind for each in unsent.of_kinds(kinds)] == [REFUSAL, DECISION]
 
 
-def test_a_step_that_breaks_off_is_taken_again_as_a_whole(database: Database) -> None:
-    broken = Step("0.9.0", (*CHANGING.statements, "INSERT INTO missing VALUES (1)"), False)
+def test_a_step_that_breaks_off_is_taken_again_as_a_whole(database: NodeDatabase) -> None:
+    broken = SchemaStep("0.9.0", (*CHANGING.statements, "INSERT INTO missing VALUES (1)"), False)
     with pytest.raises(Exception, match="missing"):
-        bring_forward(database, (FIRST, ADDING, broken))
-    assert taken(database) == [1, 2]
+        migrate(database, (FIRST, ADDING, broken))
+    assert applied_steps(database) == [1, 2]
     assert database.rows("SELECT name FROM things") == [("kept",)]
-    bring_forward(database, (FIRST, ADDING, CHANGING))
-    assert taken(database) == [1, 2, 3]
+    migrate(database, (FIRST, ADDING, CHANGING))
+    assert applied_steps(database) == [1, 2, 3]
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
 def test_processes_that_start_together_take_each_step_once(
-    connect: Callable[[], Database], database: Database
+    connect: Callable[[], NodeDatabase], database: NodeDatabase
 ) -> None:
     together = Barrier(4)
 
     def start(_: int) -> None:
         with closing(connect()) as own:
             together.wait()
-            bring_forward(own, (FIRST, ADDING, CHANGING))
+            migrate(own, (FIRST, ADDING, CHANGING))
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(start, range(4)))
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
-def test_older_software_leaves_a_changed_store_alone(database: Database) -> None:
-    bring_forward(database, (FIRST, ADDING, CHANGING))
+def test_older_software_leaves_a_changed_store_alone(database: NodeDatabase) -> None:
+    migrate(database, (FIRST, ADDING, CHANGING))
     with pytest.raises(NodeError, match=r"Quorate 0\.9\.0 has .*: install 0\.9\.0 or newer") as refused:
-        bring_forward(database, (FIRST,))
+        migrate(database, (FIRST,))
     assert refused.value.code == "store_too_new"
-    assert taken(database) == [1, 2, 3]
+    assert applied_steps(database) == [1, 2, 3]
 
 
-def test_older_software_goes_on_where_steps_only_added(database: Database) -> None:
-    bring_forward(database, (FIRST, ADDING))
-    bring_forward(database, (FIRST,))
-    bring_forward(database, (FIRST, ADDING, CHANGING))
-    assert taken(database) == [1, 2, 3]
+def test_older_software_goes_on_where_steps_only_added(database: NodeDatabase) -> None:
+    migrate(database, (FIRST, ADDING))
+    migrate(database, (FIRST,))
+    migrate(database, (FIRST, ADDING, CHANGING))
+    assert applied_steps(database) == [1, 2, 3]
 
 
 def test_the_command_line_says_what_to_install(tmp_path: Path) -> None:

@@ -16,14 +16,14 @@ import pytest
 from celery import signals
 from click.testing import CliRunner
 
-from quickstart.processes import python
+from quickstart.processes import python_command
 from signers.backups import backup_restore, file_format
 from signers.cli import main
 from signers.errors import NodeError
 from signers.store import encryption
-from signers.store.database import TakenOver, open_database
-from signers.store.store import Store
-from signers.workflow.node import Node, create_node
+from signers.store.database import LockTakenOver, open_database
+from signers.store.store import NodeStore
+from signers.workflow.node import SignerNode, create_node
 from tests.services import provide_pgbouncer
 from tests.services.server import free_port
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
@@ -45,7 +45,7 @@ class ServiceWorld(World):
         self.state("s").mkdir(mode=0o700)
         (self.state("s") / "policy.toml").write_text(DEMO_POLICY)
         key_file = self.state("s") / "key"
-        store = Store(open_database(self.state("s"), url))
+        store = NodeStore(open_database(self.state("s"), url))
         create_node(store, encryption.make_key_file(key_file), "service", CHEAP)
         store.set_setting("coordinator", "http://127.0.0.1:1")
         self.nodes["s"] = self._service(store)
@@ -54,16 +54,16 @@ class ServiceWorld(World):
             self.pin("s", self.card(name), name)
         self.names = ["a", "b", "s"]
 
-    def _service(self, store: Store) -> Node:
+    def _service(self, store: NodeStore) -> SignerNode:
         secret = encryption.read_key_file(self.state("s") / "key")
         transport = MailboxTransport(self.mailbox, store.sealed_identity()[0])
-        return Node.unlock(store, secret, self.state("s"), transport)
+        return SignerNode.unlock(store, secret, self.state("s"), transport)
 
-    def restart(self, name: str) -> Node:
+    def restart(self, name: str) -> SignerNode:
         if name != "s":
             return super().restart(name)
         self.nodes["s"].store.close()
-        self.nodes["s"] = self._service(Store(open_database(self.state("s"), self.url)))
+        self.nodes["s"] = self._service(NodeStore(open_database(self.state("s"), self.url)))
         return self.nodes["s"]
 
 
@@ -74,7 +74,7 @@ def world(tmp_path: Path, database_url: str) -> Iterator[ServiceWorld]:
     made.close()
 
 
-def approved(world: ServiceWorld) -> Request:
+def approved_request(world: ServiceWorld) -> Request:
     """A request that the operators and the service's rule approve; the ceremony waits."""
     request = world.open_request(manifest=world.manifest(["a", "b", "s"]))
     world.approve(request, "a", "b")
@@ -82,7 +82,7 @@ def approved(world: ServiceWorld) -> Request:
 
 
 def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: ServiceWorld) -> None:
-    request = approved(world)
+    request = approved_request(world)
     for _ in range(20):
         world.sync("a", "b")
         world.restart("s").sync_once(0)
@@ -95,7 +95,7 @@ def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: 
 
 @pytest.mark.paired
 def test_the_service_signer_finishes_its_pairs_before_it_rests(world: ServiceWorld) -> None:
-    world.finish(approved(world))
+    world.finish(approved_request(world))
     node = world.restart("s")
     while node.sync_once(0):
         pass
@@ -106,7 +106,7 @@ def test_the_service_signer_finishes_its_pairs_before_it_rests(world: ServiceWor
 
 
 def test_the_database_of_the_service_signer_holds_no_share_in_the_clear(world: ServiceWorld) -> None:
-    request = approved(world)
+    request = approved_request(world)
     world.finish(request)
     rows = world.store("s").database.rows("SELECT sealed FROM share_sets")
     assert len(rows) == 1
@@ -124,7 +124,7 @@ def test_one_process_at_a_time_is_the_node(world: ServiceWorld, database_url: st
         assert time.monotonic() < deadline
         time.sleep(0.01)
     second.close()
-    world.nodes["s"] = world._service(Store(open_database(world.state("s"), database_url)))
+    world.nodes["s"] = world._service(NodeStore(open_database(world.state("s"), database_url)))
 
 
 def end_sessions(url: str) -> None:
@@ -154,9 +154,9 @@ def test_a_node_ends_when_another_process_has_taken_over(world: ServiceWorld, da
     end_sessions(database_url)
     second = open_database(world.state("s"), database_url)
     assert second.lock()
-    with pytest.raises(TakenOver):
+    with pytest.raises(LockTakenOver):
         node.run(time.sleep)
-    with pytest.raises(TakenOver):
+    with pytest.raises(LockTakenOver):
         store.set_setting("word", "late")
     assert second.rows("SELECT value FROM settings WHERE name = ?", ("word",)) == []
     second.close()
@@ -183,14 +183,14 @@ def test_all_connections_of_a_process_work_under_its_lock(world: ServiceWorld, d
     """A wallet signer has the lock on one that does nothing else, and works on others."""
     place = open_database(world.state("s"), database_url)
     assert place.lock()
-    working = open_database(world.state("s"), database_url, place.hold)
+    working = open_database(world.state("s"), database_url, place.ensure_lock)
     second = open_database(world.state("s"), database_url)
     end_sessions(database_url)
     assert working.rows("SELECT 1") == [(1,)]
     assert not second.lock()
     end_sessions(database_url)
     assert second.lock()
-    with pytest.raises(TakenOver):
+    with pytest.raises(LockTakenOver):
         working.rows("SELECT 1")
     for each in (place, working, second):
         each.close()
@@ -279,7 +279,9 @@ COMMANDS = {
 
 
 @contextlib.contextmanager
-def started(world: ServiceWorld, command: str, until: str, **settings: str) -> Iterator[list[str]]:
+def start_service_signer(
+    world: ServiceWorld, command: str, until: str, **settings: str
+) -> Iterator[list[str]]:
     """The service signer's process once it has said `until`, and all it says; it ends well by a signal."""
     environment = {
         "PATH": os.environ["PATH"],
@@ -291,7 +293,7 @@ def started(world: ServiceWorld, command: str, until: str, **settings: str) -> I
     }
     log, said = world.folder / "service.log", list[str]()
     with log.open("w") as file:
-        process = subprocess.Popen(python(*COMMANDS[command]), cwd=ROOT, env=environment, stderr=file)
+        process = subprocess.Popen(python_command(*COMMANDS[command]), cwd=ROOT, env=environment, stderr=file)
     try:
         eventually(lambda: until in log.read_text() or process.poll() is not None)
         assert process.poll() is None, log.read_text()
@@ -314,7 +316,7 @@ def eventually(probe: Callable[[], object]) -> None:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_it_says_that_its_database_is_away_and_stays(world: ServiceWorld, command: str) -> None:
     url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
-    with started(world, command, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
+    with start_service_signer(world, command, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
         pass
     assert said[0].startswith("error: database_unreachable: the node's database")
     assert set(said) == {said[0]}
@@ -334,7 +336,7 @@ def service_signer(monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_it_tries_again_until_it_is_stopped(service_signer: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     ends = [1, 3, 0, 1]
     monkeypatch.setattr(service_signer, "signer", lambda *_, **__: sys.exit(ends.pop(0)))
-    monkeypatch.setattr(service_signer, "_AGAIN_S", 0)
+    monkeypatch.setattr(service_signer, "_RETRY_DELAY_S", 0)
     service_signer.run()
     assert ends == [1]
 
@@ -351,16 +353,18 @@ def test_it_takes_its_key_from_a_program_and_calls_the_site(world: ServiceWorld,
     key = world.state("s") / "key"
     with server(reply(EMPTY)) as (url, seen):
         world.store("s").set_setting("coordinator", url)
-        with started(world, command, "error: key_command_failed", SERVICE_SIGNER_KEY_COMMAND="false"):
+        with start_service_signer(
+            world, command, "error: key_command_failed", SERVICE_SIGNER_KEY_COMMAND="false"
+        ):
             assert not seen
         by_program = {"SERVICE_SIGNER_KEY_FILE": "", "SERVICE_SIGNER_KEY_COMMAND": f"cat '{key}'"}
-        with started(world, command, "event=started", **by_program) as said:
+        with start_service_signer(world, command, "event=started", **by_program) as said:
             eventually(lambda: seen)
     assert key.read_text().strip() not in "".join(said)
 
 
 def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
-    with started(world, "celery", "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
+    with start_service_signer(world, "celery", "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
         pass
     loaded = {
         line.rpartition("|")[2].strip().split(".")[0] for line in said if line.startswith("import time")
@@ -370,19 +374,19 @@ def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
 
 
 def test_a_backup_fills_an_empty_database_again(world: ServiceWorld) -> None:
-    world.finish(approved(world))
-    path, password = world.folder / "s.quorate", encryption.password("a password for backups")
+    world.finish(approved_request(world))
+    path, password = world.folder / "s.quorate", encryption.parse_password("a password for backups")
     node, state = world.nodes["s"], world.state("s")
     keys = node.keys()
-    backup_restore.make(node, path, password, 10)
-    backup_restore.drill(node, file_format.read(path), password)
+    backup_restore.create_backup(node, path, password, 10)
+    backup_restore.run_restore_test(node, file_format.read(path), password)
     node.store.close()
     with psycopg.connect(world.url, autocommit=True) as connection:
         connection.execute("DROP SCHEMA public CASCADE")
         connection.execute("CREATE SCHEMA public")
-    store = Store(open_database(state, world.url))
-    backup_restore.restore(
-        backup_restore.check(file_format.read(path), password),
+    store = NodeStore(open_database(state, world.url))
+    backup_restore.restore_node(
+        backup_restore.verify_backup(file_format.read(path), password),
         store,
         encryption.read_key_file(state / "key"),
         state,

@@ -12,17 +12,25 @@ import pytest
 
 from mpc.dealing_messages import parse_hello
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
-from tests.signers.tampering import LAST, Answers, aborted, resigned, run_out, running, until_round
+from tests.signers.tampering import (
+    LAST,
+    Answers,
+    abort_code,
+    approved_keygen,
+    resigned_envelope,
+    sync_until_ceremony_ends,
+    sync_until_round,
+)
 from tests.signers.world import World, now_ms
 from wire.abort import Abort
-from wire.approval import REJECT, Approval
-from wire.ceremony_handshake import Notes, SetNote
+from wire.approval import REJECT, NodeApproval
+from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
 
 # round 0 notes
 
 
-def forged_hello(world: World, name: str, change: Callable[[Notes], Notes | bytes]) -> None:
+def forged_hello(world: World, name: str, change: Callable[[HandshakeNotes], HandshakeNotes | bytes]) -> None:
     """Let node `name` say something else in round 0, under its own signature, to everybody."""
 
     def forge(node_id: str, body: Answers) -> None:
@@ -33,17 +41,19 @@ def forged_hello(world: World, name: str, change: Callable[[Notes], Notes | byte
             if envelope.type == ROUND_MESSAGE and envelope.round == 0:
                 ceremony = world.mailbox.requests[0].ceremony
                 hello = parse_hello(ceremony.dealing, envelope.sender, envelope.body)
-                told = change(Notes.parse(hello.notes))
+                told = change(HandshakeNotes.parse(hello.notes))
                 notes = told if isinstance(told, bytes) else told.encode()
-                body["messages"][at] = resigned(world, name, item, body=replace(hello, notes=notes).encode())
+                body["messages"][at] = resigned_envelope(
+                    world, name, item, body=replace(hello, notes=notes).encode()
+                )
 
     world.mailbox.forge = forge
 
 
 def test_r13_a_reject_that_a_peer_knows_of_ends_the_ceremony(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     rejecter = world.nodes["c"].identity
-    reject = Approval(
+    reject = NodeApproval(
         digest=request.intent.digest(),
         decision=REJECT,
         node_id=rejecter.node_id,
@@ -51,36 +61,36 @@ def test_r13_a_reject_that_a_peer_knows_of_ends_the_ceremony(world: World) -> No
         reason="no",
     ).signed_by(rejecter.sign)
     forged_hello(world, "b", lambda notes: replace(notes, decisions=(reject,)))
-    run_out(world, request)
-    assert aborted(world) == "rejected"
+    sync_until_ceremony_ends(world, request)
+    assert abort_code(world) == "rejected"
     # Known now, and never forgotten.
     decisions = world.store("a").requests.decisions(request.digest)
     assert [each.decision for each in decisions if each.node_id == rejecter.node_id] == [REJECT]
 
 
 def test_r13_a_forged_reject_in_the_notes_is_no_reject(world: World) -> None:
-    request = running(world)
-    forged = Approval(
+    request = approved_keygen(world)
+    forged = NodeApproval(
         request.intent.digest(), REJECT, world.node_id("c"), request.intent.not_before, "", bytes(64)
     )
     forged_hello(world, "b", lambda notes: replace(notes, decisions=(forged,)))
-    until_round(world, "a", 1)
+    sync_until_round(world, "a", 1)
     assert all(each.decision != REJECT for each in world.store("a").requests.decisions(request.digest))
 
 
 def test_r26_a_peer_that_already_activated_the_group_ends_the_ceremony(world: World) -> None:
-    request = running(world)
-    held = SetNote("group-1", 1, 1, session_id=bytes(32), base=b"", state="activated")
+    request = approved_keygen(world)
+    held = ShareSetNote("group-1", 1, 1, session_id=bytes(32), base=b"", state="activated")
     forged_hello(world, "b", lambda notes: replace(notes, sets=(held,)))
-    run_out(world, request)
-    assert aborted(world) == "group_has_key"
+    sync_until_ceremony_ends(world, request)
+    assert abort_code(world) == "group_has_key"
 
 
 def test_notes_that_cannot_be_read_blame_their_author(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     forged_hello(world, "b", lambda notes: b"no notes")
-    run_out(world, request)
-    assert aborted(world) == "bad_notes"
+    sync_until_ceremony_ends(world, request)
+    assert abort_code(world) == "bad_notes"
     assert request.ceremony.said().blamed == 2
 
 
@@ -88,7 +98,7 @@ def test_notes_that_cannot_be_read_blame_their_author(world: World) -> None:
 
 
 def test_a_peers_abort_ends_the_session(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     world.sync()
     context = request.ceremony.context
     said = Envelope.seal(
@@ -110,7 +120,7 @@ def test_a_peers_abort_ends_the_session(world: World) -> None:
 
 
 def test_a_forged_abort_ends_nothing(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     world.sync("a")
     session_id = request.ceremony.session_id
     forged = Envelope.seal(
@@ -129,33 +139,33 @@ def test_a_forged_abort_ends_nothing(world: World) -> None:
 
     world.mailbox.tamper = tamper
     world.sync("a")
-    assert [record.state for record in world.store("a").sessions.listed()] == ["running"]
+    assert [record.state for record in world.store("a").sessions.not_closed()] == ["running"]
     assert "bad_abort" in [entry.code for entry in world.store("a").log_entries()]
 
 
 def test_r15_a_ceremony_ends_after_ten_minutes(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     world.sync()
     started_at = world.store("a").now() - 10 * 60 * 1000 - 1
     world.store("a").database.execute("UPDATE sessions SET started_at = ?", (started_at,))
     world.sync("a")
     assert request.ceremony.reason == "deadline"
-    assert aborted(world) == "deadline"
+    assert abort_code(world) == "deadline"
 
 
 def test_r15_expiry_is_checked_again_before_prepared(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     request = world.open_request(expires=now_ms() + 120_000)
     world.approve(request)
-    until_round(world, "a", 1)
+    sync_until_round(world, "a", 1)
     # The clock passes the expiry between the deal and `prepared`.
     monkeypatch.setattr(time, "time_ns", lambda: (request.intent.expires + 1) * 1_000_000)
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert request.ceremony.reason == "expired"
     assert not any(world.store(name).shares.of_group("group-1") for name in world.names)
 
 
 def test_r26_a_node_that_missed_the_end_adopts_the_certificate(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     while (ROUND_MESSAGE, LAST, 1, 0) not in request.ceremony.slots:
         world.sync("a")
         if (ROUND_MESSAGE, LAST, 1, 0) not in request.ceremony.slots:
@@ -176,8 +186,8 @@ def test_r26_a_node_that_missed_the_end_adopts_the_certificate(world: World) -> 
 def test_a_foreign_certificate_is_not_adopted(world: World, make_world: Any) -> None:
     elsewhere = make_world("a", "b", "c")
     foreign = elsewhere.keygen().ceremony.certificate
-    request = running(world)
-    until_round(world, "a", 2)
+    request = approved_keygen(world)
+    sync_until_round(world, "a", 2)
     assert [share.state for share in world.store("a").shares.of_group("group-1")] == ["prepared"]
     request.ceremony.slots.clear()
     request.ceremony.state, request.ceremony.certificate = SUCCEEDED, foreign

@@ -16,13 +16,13 @@ from tests.signers.tampering import (
     EVERY_ROUND,
     LAST,
     Answers,
-    aborted,
-    changed,
-    ends_with,
-    on_round,
-    resigned,
-    run_out,
-    running,
+    abort_code,
+    altered_envelope,
+    approved_keygen,
+    assert_fault_handled,
+    resigned_envelope,
+    sync_until_ceremony_ends,
+    tamper_with_round,
 )
 from tests.signers.world import World
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
@@ -32,19 +32,23 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_01_a_wrong_signature(world: World, round: int) -> None:
-    request = running(world)
-    happened = on_round(world, "a", round, lambda each: [changed(each[0], signature=bytes(64)), *each[1:]])
-    ends_with(world, request, round, "bad_signature")
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world, "a", round, lambda each: [altered_envelope(each[0], signature=bytes(64)), *each[1:]]
+    )
+    assert_fault_handled(world, request, round, "bad_signature")
     assert happened
 
 
 def test_02_a_signer_who_is_not_in_the_roster(world: World, make_world: Any) -> None:
     stranger = make_world("x")
-    request = running(world)
-    happened = on_round(world, "a", 0, lambda each: [resigned(stranger, "x", each[0]), *each[1:]])
-    run_out(world, request)
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world, "a", 0, lambda each: [resigned_envelope(stranger, "x", each[0]), *each[1:]]
+    )
+    sync_until_ceremony_ends(world, request)
     assert happened
-    assert aborted(world) == "bad_signature"
+    assert abort_code(world) == "bad_signature"
 
 
 @pytest.mark.parametrize(
@@ -62,26 +66,28 @@ def test_02_a_signer_who_is_not_in_the_roster(world: World, make_world: Any) -> 
     ],
 )
 def test_03_an_altered_header_field(world: World, fields: dict[str, Any], code: str) -> None:
-    request = running(world)
-    happened = on_round(world, "a", 0, lambda each: [changed(each[0], **fields), *each[1:]])
-    run_out(world, request)
+    request = approved_keygen(world)
+    happened = tamper_with_round(world, "a", 0, lambda each: [altered_envelope(each[0], **fields), *each[1:]])
+    sync_until_ceremony_ends(world, request)
     assert happened
-    assert aborted(world) == code
+    assert abort_code(world) == code
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_05_truncated_and_extended_envelopes(world: World, round: int) -> None:
-    request = running(world)
-    happened = on_round(world, "a", round, lambda each: [each[0][: len(each[0]) // 8 * 4], *each[1:]])
-    ends_with(world, request, round, "bad_envelope")
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world, "a", round, lambda each: [each[0][: len(each[0]) // 8 * 4], *each[1:]]
+    )
+    assert_fault_handled(world, request, round, "bad_envelope")
     assert happened
 
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_06_the_same_message_twice_counts_once(world: World, round: int) -> None:
-    request = running(world)
-    happened = on_round(world, "a", round, lambda each: [*each, *each])
+    request = approved_keygen(world)
+    happened = tamper_with_round(world, "a", round, lambda each: [*each, *each])
     world.finish(request)
     assert happened
     assert request.state == SUCCEEDED
@@ -89,7 +95,7 @@ def test_06_the_same_message_twice_counts_once(world: World, round: int) -> None
 
 def test_06_rounds_replayed_later_change_nothing(world: World) -> None:
     """Every old round is shown again with each answer."""
-    request = running(world)
+    request = approved_keygen(world)
     seen: list[Answers] = []
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -105,7 +111,7 @@ def test_06_rounds_replayed_later_change_nothing(world: World) -> None:
 
 
 def test_07_messages_of_another_attempt(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     world.sync()
     world.sync()
     first = request.ceremony
@@ -113,53 +119,56 @@ def test_07_messages_of_another_attempt(world: World) -> None:
     world.mailbox.attempt(request)
     replayed = [b64encode(each).decode() for each in first.round_for(1, 0) or []]
     assert len(replayed) == 2
-    happened = on_round(world, "a", 0, lambda each: replayed)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 0, lambda each: replayed)
+    sync_until_ceremony_ends(world, request)
     assert happened
     rows = world.store("a").database.rows("SELECT code FROM sessions WHERE attempt = 2")
     assert rows == [("wrong_session",)]
 
 
 def test_07_a_message_of_another_round(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
 
     def earlier(envelopes: list[str]) -> list[str]:
         old = request.ceremony.slots[(ROUND_MESSAGE, 0, 2, 0)]
         return [b64encode(old).decode(), *envelopes[1:]]
 
-    happened = on_round(world, "a", 1, earlier)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 1, earlier)
+    sync_until_ceremony_ends(world, request)
     assert happened
-    assert aborted(world) == "wrong_round"
+    assert abort_code(world) == "wrong_round"
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_08_a_reflected_own_message(world: World, round: int) -> None:
-    request = running(world)
+    request = approved_keygen(world)
 
     def reflect(envelopes: list[str]) -> list[str]:
         own = next(data for slot, data in request.ceremony.slots.items() if slot[1] == round and slot[2] == 1)
         return [*envelopes, b64encode(own).decode()]
 
-    happened = on_round(world, "a", round, reflect)
-    ends_with(world, request, round, "reflected_message")
+    happened = tamper_with_round(world, "a", round, reflect)
+    assert_fault_handled(world, request, round, "reflected_message")
     assert happened
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_10_two_messages_for_one_slot_are_evidence_against_their_sender(world: World, round: int) -> None:
-    request = running(world)
-    happened = on_round(
-        world, "a", round, lambda each: [*each, resigned(world, "b", each[0], body=b"something else")]
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world,
+        "a",
+        round,
+        lambda each: [*each, resigned_envelope(world, "b", each[0], body=b"something else")],
     )
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     world.sync("a")
     assert happened
     assert "equivocation" in [entry.code for entry in world.store("a").log_entries()]
     if round < LAST:
         # In the last round the two others may have finished with b's good message before node a's word
         # arrives.
-        assert aborted(world) == "equivocation"
+        assert abort_code(world) == "equivocation"
         assert request.ceremony.said().blamed == 2
     (evidence,) = world.store("a").evidence.of_session(request.ceremony.session_id)
     assert evidence.kind == "equivocation"
@@ -172,30 +181,30 @@ def test_10_two_messages_for_one_slot_are_evidence_against_their_sender(world: W
 
 
 def test_10_a_second_message_for_a_slot_of_an_earlier_round(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
 
     def tamper(node_id: str, answer: Answers) -> None:
         late = [entry for entry in answer["messages"] if entry["round"] == 2]
         if node_id == world.node_id("a") and late:
             old = request.ceremony.slots[(ROUND_MESSAGE, 1, 2, 0)]
-            other = resigned(world, "b", b64encode(old).decode(), body=b"second thoughts")
+            other = resigned_envelope(world, "b", b64encode(old).decode(), body=b"second thoughts")
             late[0].update(round=1, envelopes=[other])
 
     world.mailbox.tamper = tamper
-    run_out(world, request)
-    assert aborted(world) == "equivocation"
+    sync_until_ceremony_ends(world, request)
+    assert abort_code(world) == "equivocation"
 
 
 def test_11_reordered_messages_are_harmless(world: World) -> None:
-    request = running(world)
-    happened = [on_round(world, "a", 1, lambda each: each[::-1])]
+    request = approved_keygen(world)
+    happened = [tamper_with_round(world, "a", 1, lambda each: each[::-1])]
     world.finish(request)
     assert happened[0]
     assert request.state == SUCCEEDED
 
 
 def test_11_dropped_messages_are_waited_for(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     dropped: list[int] = []
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -210,7 +219,7 @@ def test_11_dropped_messages_are_waited_for(world: World) -> None:
 
 
 def test_11_rounds_that_come_too_early_are_not_taken(world: World) -> None:
-    request = running(world)
+    request = approved_keygen(world)
     happened: list[int] = []
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -228,7 +237,7 @@ def test_11_rounds_that_come_too_early_are_not_taken(world: World) -> None:
 @pytest.mark.parametrize("round", [0, 1, 2])
 def test_13_n02_two_nodes_shown_different_broadcasts_notice_it(world: World, round: int) -> None:
     """A corrupted b signs two valid messages for one round: node a gets one, node c the other."""
-    request = running(world)
+    request = approved_keygen(world)
     twin = world.folder / "twin"
     twin.mkdir()
     happened: list[str] = []
@@ -245,11 +254,13 @@ def test_13_n02_two_nodes_shown_different_broadcasts_notice_it(world: World, rou
                 # The nonce of round 0, the entropy of round 1, the signature of round 2 follow the 32-byte
                 # echo.
                 body[40] ^= 1
-                entry["envelopes"][at] = resigned(world, "b", entry["envelopes"][at], body=bytes(body))
+                entry["envelopes"][at] = resigned_envelope(
+                    world, "b", entry["envelopes"][at], body=bytes(body)
+                )
                 happened.append(node_id)
 
     world.mailbox.tamper = tamper
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert happened
     assert request.ceremony.state == FAILED
     assert not any(world.store(name).shares.final() for name in world.names)
@@ -283,21 +294,21 @@ def test_13_n02_nodes_given_different_rosters_never_meet(world: World) -> None:
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_14_an_oversize_message(world: World, round: int) -> None:
     """One body above the limit, as a hostile mailbox can serve it."""
-    request = running(world)
+    request = approved_keygen(world)
     huge = b64encode(bytes(3 << 20)).decode()
-    happened = on_round(world, "a", round, lambda each: [huge, *each])
-    ends_with(world, request, round, "bad_envelope")
+    happened = tamper_with_round(world, "a", round, lambda each: [huge, *each])
+    assert_fault_handled(world, request, round, "bad_envelope")
     assert happened
 
 
 def test_n06_an_answer_as_large_as_a_node_reads(world: World) -> None:
     """Whatever is larger is dropped by the HTTP client (test_transport)."""
-    request = running(world)
+    request = approved_keygen(world)
     huge = "A" * (12 << 20)
-    happened = on_round(world, "a", 1, lambda each: [huge, *each])
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 1, lambda each: [huge, *each])
+    sync_until_ceremony_ends(world, request)
     assert happened
-    assert aborted(world) == "bad_envelope"
+    assert abort_code(world) == "bad_envelope"
 
 
 @settings(
@@ -310,7 +321,7 @@ def test_n06_random_bytes_in_any_round(make_world: Callable[..., World], data: s
     """Signed garbage of a real member, or unsigned garbage: the node leaves the session and goes on
     living."""
     world = make_world("a", "b")
-    request = running(world)
+    request = approved_keygen(world)
     round = data.draw(st.integers(0, ROUNDS - 1), label="round")
     garbage = data.draw(st.binary(max_size=400), label="garbage")
     how = data.draw(st.sampled_from(["body", "envelope", "flip", "cut", "pad"]), label="how")
@@ -329,22 +340,22 @@ def test_n06_random_bytes_in_any_round(make_world: Callable[..., World], data: s
             body = body[:at]
         else:
             body = body + garbage + b"\0"
-        return [resigned(world, "b", envelopes[0], body=body)]
+        return [resigned_envelope(world, "b", envelopes[0], body=body)]
 
-    happened = on_round(world, "a", round, change)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", round, change)
+    sync_until_ceremony_ends(world, request)
     assert happened
     world.mailbox.tamper = None
     if round < BOUND or (round < LAST and how != "envelope"):
         assert request.ceremony.state == FAILED
-        assert world.store("a").sessions.listed() == [] or aborted(world)
+        assert world.store("a").sessions.not_closed() == [] or abort_code(world)
         assert not world.store("a").shares.final()
         # The node is not hurt: its next attempt runs.
         world.sync()
         world.mailbox.attempt(request)
         if world.store("b").shares.of_group("group-1"):
             # Node b may hold all prepared signatures, so no other attempt may run for this group (R26).
-            run_out(world, request)
+            sync_until_ceremony_ends(world, request)
             assert (request.state, request.ceremony.reason) in ((SUCCEEDED, ""), (OPEN, "group_has_key"))
             return
     world.finish(request)
@@ -356,11 +367,11 @@ def test_n06_random_bytes_in_any_round(make_world: Callable[..., World], data: s
 
 
 def test_r22_a_malformed_body_blames_its_signer(world: World) -> None:
-    request = running(world)
-    happened = on_round(
-        world, "a", 1, lambda each: [resigned(world, "b", each[0], body=b"no deal"), *each[1:]]
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world, "a", 1, lambda each: [resigned_envelope(world, "b", each[0], body=b"no deal"), *each[1:]]
     )
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert happened
     assert request.ceremony.said().blamed == 2
-    assert aborted(world) == "malformed_message"
+    assert abort_code(world) == "malformed_message"

@@ -6,10 +6,10 @@ from contextlib import closing
 
 import pytest
 
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.web import sessions
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.quorate.webhooks.receiver import Receiver, Reply
+from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_join import peers
 from tests.signers.test_transport import server
@@ -26,7 +26,7 @@ def browser(world: World) -> Iterator[Browser]:
 def test_r5_only_a_node_whose_words_were_shown_is_pinned(world: World, browser: Browser) -> None:
     token, store = browser.open(), world.store("a")
     before = len(store.pins.all())
-    dora, mallory = Identity.generate(), Identity.generate()
+    dora, mallory = NodeIdentity.generate(), NodeIdentity.generate()
     with server(peers(("Dora", dora))) as (url, _):
         store.set_setting("coordinator", url)
         _, shown = browser.get("/holders")
@@ -48,7 +48,7 @@ def test_r7_a_passkey_comes_by_a_link_and_is_taken_by_a_form(world: World, brows
     text = json.dumps(credential.to_json())
     link = f"/passkeys/add?credential={text}".replace(" ", "%20").replace('"', "%22")
     _, shown = browser.get(link, **{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"})
-    assert all(f"<li>{word}</li>" in shown for word in credential.words().split())
+    assert all(f"<li>{word}</li>" in shown for word in credential.fingerprint_words().split())
     assert "<b>blue" not in shown
     assert not store.card().credentials
     assert "approves for you now" in browser.post("/passkeys/add", token=token, credential=text)[1]
@@ -60,13 +60,13 @@ def test_r7_a_passkey_comes_by_a_link_and_is_taken_by_a_form(world: World, brows
 
 
 def test_r33_an_address_counts_once_its_trial_message_has_arrived(world: World, browser: Browser) -> None:
-    token, telling = browser.open(), world.nodes["a"].telling
+    token, telling = browser.open(), world.nodes["a"].notifier
     with closing(Receiver()) as phone:
         assert browser.post("/messages/arrived", token=token)[0].status == 500
-        phone.answer = lambda request: Reply(500)
+        phone.answer = lambda request: ReceiverReply(500)
         assert "not_sent" in browser.post("/messages", token=token, address=phone.url)[1]
         assert browser.post("/messages/arrived", token=token)[0].status == 500
-        phone.answer = lambda request: Reply()
+        phone.answer = lambda request: ReceiverReply()
         _, other_tab = browser.post("/messages", token=token, address=f"{phone.url}/other")
         _, asked = browser.post("/messages", token=token, address=phone.url)
         assert browser.post("/messages/arrived", **hidden_fields(other_tab))[0].status == 500

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from signers.store import share_set_rules
-from signers.store.share_set_rules import ACTIVATED, FINAL, HeldSet
+from signers.store.share_set_rules import ACTIVATED, FINAL, HeldShareSet
 from tests.signers.share_set_model import SIGNED_ACTIVATED, Model
 
 pytestmark = pytest.mark.slow
@@ -82,12 +82,12 @@ def _prepares_after_adoption(held: Any, group_id: str, epoch: int, void: Any) ->
     return True
 
 
-def _erases_once_activated(held: Any, group_id: str) -> HeldSet | None:
+def _erases_once_activated(held: Any, group_id: str) -> HeldShareSet | None:
     made = [each for each in held if each.state in (ACTIVATED, FINAL) and each.epoch == 2]
     return max(made, key=lambda each: each.number, default=None)
 
 
-def _keeps_what_it_prepared(held: Any, group_id: str, epoch: int) -> tuple[HeldSet, ...]:
+def _keeps_what_it_prepared(held: Any, group_id: str, epoch: int) -> tuple[HeldShareSet, ...]:
     return ()
 
 

@@ -9,11 +9,17 @@ import pytest
 from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
 from signers.store.undelivered import STATEMENT
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
-from tests.signers.tampering import Answers, on_round, resigned, run_out, until_round
+from tests.signers.tampering import (
+    Answers,
+    resigned_envelope,
+    sync_until_ceremony_ends,
+    sync_until_round,
+    tamper_with_round,
+)
 from tests.signers.world import GROUP, VAULT, World
 from wire.canonical_json import canonical_bytes
 from wire.envelope import Envelope
-from wire.share_set_statement import SetStatement
+from wire.share_set_statement import SignedSetStatement
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +30,7 @@ def world(keyed: World) -> World:
     return keyed
 
 
-def refreshing(world: World) -> Request:
+def approved_refresh(world: World) -> Request:
     """A Refresh of everybody's key that everybody approved; its ceremony waits in the mailbox."""
     request = world.ask.refresh()
     world.approve(request)
@@ -38,7 +44,7 @@ def states(world: World, name: str, epoch: int = 2) -> list[str]:
 
 
 def session_states(world: World, name: str) -> list[str]:
-    return [record.state for record in world.store(name).sessions.listed()]
+    return [record.state for record in world.store(name).sessions.not_closed()]
 
 
 def withhold(world: World, round: int, *names: str) -> None:
@@ -55,10 +61,10 @@ def withhold(world: World, round: int, *names: str) -> None:
 
 def all_activated(world: World) -> Request:
     """Everybody has activated a refreshed set, and nobody is shown the last round."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, 3, *world.names)
     for name in world.names:
-        until_round(world, name, 3)
+        sync_until_round(world, name, 3)
     world.sync()
     assert {state for name in world.names for state in states(world, name)} == {ACTIVATED}
     return request
@@ -70,11 +76,11 @@ def old_set_is_whole(world: World) -> bool:
 
 def test_39_n12_one_node_says_no_after_the_others_confirmed(world: World) -> None:
     """Node a is shown a broken message in round 2 and leaves; b and c hold all prepared signatures."""
-    request = refreshing(world)
-    happened = on_round(
-        world, "a", 2, lambda each: [resigned(world, "b", each[0], body=bytes(97)), *each[1:]]
+    request = approved_refresh(world)
+    happened = tamper_with_round(
+        world, "a", 2, lambda each: [resigned_envelope(world, "b", each[0], body=bytes(97)), *each[1:]]
     )
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     for _ in range(3):
         world.sync()
     assert happened
@@ -113,10 +119,10 @@ def test_r26_nobody_goes_on_from_a_set_that_everybody_activated(world: World) ->
 
 
 def test_r26_a_prepared_set_is_abandoned_before_another_attempt(world: World) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, 2, *world.names)
     for name in world.names:
-        until_round(world, name, 2)
+        sync_until_round(world, name, 2)
     assert states(world, "a") == [PREPARED]
     request.ceremony.state = FAILED
     world.mailbox.tamper = None
@@ -153,7 +159,7 @@ def test_r26_a_forged_statement_frees_nobody(world: World) -> None:
 
 
 def _unsigned(world: World, session_id: str) -> str:
-    statement = SetStatement(
+    statement = SignedSetStatement(
         "abandoned", VAULT, GROUP, 2, bytes.fromhex(session_id), world.node_id("a"), 1, bytes(64)
     )
     return canonical_bytes(statement.to_json()).decode()
@@ -161,9 +167,9 @@ def _unsigned(world: World, session_id: str) -> str:
 
 @pytest.mark.parametrize("round", [2, 3])
 def test_r26_a_bound_session_outlives_the_deadline(world: World, round: int) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, round, "a")
-    until_round(world, "a", round)
+    sync_until_round(world, "a", round)
     store = world.store("a")
     store.database.execute("UPDATE sessions SET started_at = started_at - ?", (11 * 60 * 1000,))
     world.sync("a")
@@ -179,9 +185,9 @@ def test_r26_a_bound_session_outlives_the_deadline(world: World, round: int) -> 
 
 @pytest.mark.parametrize("round", [2, 3])
 def test_r26_a_bound_session_outlives_a_restart_and_a_peers_abort(world: World, round: int) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, round, "a")
-    until_round(world, "a", round)
+    sync_until_round(world, "a", round)
     for _ in range(2):
         world.sync("b", "c")
     lie = {"session_id": request.ceremony.session_id, "state": "failed", "reason": "x", "certificate": None}
@@ -201,9 +207,9 @@ def test_r26_a_bound_session_outlives_a_restart_and_a_peers_abort(world: World, 
 
 
 def test_r13_rejecting_before_activated_abandons_the_set(world: World) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     withhold(world, 2, "a")
-    until_round(world, "a", 2)
+    sync_until_round(world, "a", 2)
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     world.nodes["a"].reject(record, "stop")
@@ -223,7 +229,7 @@ def test_r13_rejecting_after_activated_comes_too_late(world: World) -> None:
     assert record is not None
     world.nodes["a"].reject(record, "stop")
     assert states(world, "a") == [ACTIVATED]
-    assert world.store("a").unsent.of(STATEMENT) == []
+    assert world.store("a").unsent.of_kind(STATEMENT) == []
     world.mailbox.tamper = None
     for _ in range(4):
         world.sync()
@@ -236,7 +242,7 @@ def test_r26_an_activated_key_gen_is_never_tried_again(make_world: Callable[...,
     world.approve(request)
     withhold(world, 3, *world.names)
     for name in world.names:
-        until_round(world, name, 3)
+        sync_until_round(world, name, 3)
     world.mailbox.attempt(request)
     world.sync()
     world.sync()
@@ -246,7 +252,7 @@ def test_r26_an_activated_key_gen_is_never_tried_again(make_world: Callable[...,
 
 def test_n11_a_reshare_that_would_change_the_key_ends_and_the_old_shares_stay(world: World) -> None:
     """A dealer deals something else than its share: it cannot open what it committed to."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     keys = world.nodes["a"].keys()
 
     def change(envelopes: list[str]) -> list[str]:
@@ -254,10 +260,10 @@ def test_n11_a_reshare_that_would_change_the_key_ends_and_the_old_shares_stay(wo
         # The sign of the first commitment's point: still a point, of another key.
         at = next(i for i in range(64, 90) if body[i] in (2, 3))
         body[at] ^= 1
-        return [resigned(world, "b", envelopes[0], body=bytes(body)), *envelopes[1:]]
+        return [resigned_envelope(world, "b", envelopes[0], body=bytes(body)), *envelopes[1:]]
 
-    happened = on_round(world, "a", 1, change)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 1, change)
+    sync_until_ceremony_ends(world, request)
     assert happened
     assert request.ceremony.state == FAILED
     assert request.ceremony.said().blamed == 2
@@ -272,7 +278,7 @@ def test_n22_one_ceremony_at_a_time_for_a_vault(keyed: World) -> None:
     keyed.sync()
     keyed.sync()
     for name in keyed.names:
-        running = [each for each in keyed.store(name).sessions.listed() if each.state == "running"]
+        running = [each for each in keyed.store(name).sessions.not_closed() if each.state == "running"]
         assert [each.digest for each in running] == [first.digest]
     assert {code for code, _ in second.refusals.values()} == {"vault_busy"}
     for _ in range(6):
@@ -293,14 +299,14 @@ def test_n22_ceremonies_of_two_vaults_run_side_by_side(make_world: Callable[...,
     seen: set[Any] = set()
     for _ in range(8):
         world.sync()
-        running = world.store("a").sessions.listed()
+        running = world.store("a").sessions.not_closed()
         seen.add(len([each for each in running if each.state == "running"]))
     assert 2 in seen
     assert [request.state for request in requests] == [SUCCEEDED, SUCCEEDED]
     assert len(world.nodes["a"].keys()) == 2
 
 
-def hide(world: World, request: Request, round: int, *names: str) -> None:
+def hide_round(world: World, request: Request, round: int, *names: str) -> None:
     """These nodes are never shown this round of the request's ceremony, and the others not its last."""
     session_id = request.ceremony.session_id
     ids = [world.node_id(name) for name in names]
@@ -322,10 +328,10 @@ def undecided_group(world: World, round: int) -> None:
     world.keygen("ab")
     request = world.ask.share_to("signing-1", ["x", "y"])
     world.approve(request)
-    hide(world, request, round, "x", "y")
+    hide_round(world, request, round, "x", "y")
     for _ in range(8):
         world.sync()
-    assert [world.store(name).sessions.listed()[0].round for name in "ab"] == [3, 3]
+    assert [world.store(name).sessions.not_closed()[0].round for name in "ab"] == [3, 3]
     # Whatever it came to, the coordinator denies it.
     world.mailbox.groups.pop("signing-1", None)
     world.mailbox.certificates = world.mailbox.certificates[:1]
@@ -341,7 +347,7 @@ def test_r26_whoever_only_deals_is_bound_by_its_activated_too(make_world: Callab
     undecided_group(world, 3)
     second = world.ask.share_to("signing-1", ["z", "w"])
     world.approve(second)
-    run_out(world, second)
+    sync_until_ceremony_ends(world, second)
     assert (second.state, second.ceremony.reason) == ("open", "set_undecided")
     assert world.epochs("signing-1") == {}
 

@@ -18,34 +18,34 @@ from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
 from signers.workflow import outbox
-from signers.workflow.request_description import ShownRequest, describe
-from signers.workflow.request_status import in_words
-from signers.workflow.signing_sessions import Signing, _Session
+from signers.workflow.request_description import ShownRequest, describe_request
+from signers.workflow.request_status import full_description
+from signers.workflow.signing_sessions import SigningSessions, _SigningSession
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import World, now_ms
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.intent import Intent
-from wire.payloads import completed
-from wire.sign_batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
+from wire.payloads import complete_new_batch
+from wire.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
 
 pytestmark = pytest.mark.paired
 
 ITEMS = (BatchItem(b"pay 1", (0, 7)), BatchItem(b"pay 2"))
-TEXT = Batch("ed25519", "none", ITEMS)
-COBO = Batch("ed25519-cobo", "none", ITEMS)
-HASHED = Batch("bip340", "sha256", ITEMS)
-ECDSA = Batch("ecdsa", "sha256", ITEMS)
-DIGEST = Batch("bip340", "none", (BatchItem(bytes(32)),))
+TEXT = SignBatch("ed25519", "none", ITEMS)
+COBO = SignBatch("ed25519-cobo", "none", ITEMS)
+HASHED = SignBatch("bip340", "sha256", ITEMS)
+ECDSA = SignBatch("ecdsa", "sha256", ITEMS)
+DIGEST = SignBatch("bip340", "none", (BatchItem(bytes(32)),))
 
 
 def sign(world: World, request: Request, *names: str, limit: int = 10) -> None:
     """These approve, and all exchange until the ceremony is over."""
     world.approve(request, *names)
-    settle(world, request, limit)
+    sync_until_ended(world, request, limit)
 
 
-def settle(world: World, request: Request, limit: int = 10) -> None:
+def sync_until_ended(world: World, request: Request, limit: int = 10) -> None:
     for _ in range(limit):
         world.sync()
         if request.ceremonies and request.ceremony.state != OPEN:
@@ -60,7 +60,7 @@ def refusal(world: World, request: Request, name: str = "a") -> str:
     return record.code
 
 
-def signed(request: Request) -> list[dict[str, Any]]:
+def signatures_json(request: Request) -> list[dict[str, Any]]:
     return [
         {"signature": each.signature.hex(), "public_key": each.public_key.hex()}
         for each in request.ceremony.signatures
@@ -69,16 +69,16 @@ def signed(request: Request) -> list[dict[str, Any]]:
 
 @pytest.mark.many
 @pytest.mark.parametrize("batch", [TEXT, COBO, HASHED, ECDSA], ids=lambda batch: batch.scheme)
-def test_two_of_three_sign_what_they_approved(keyed: World, batch: Batch) -> None:
+def test_two_of_three_sign_what_they_approved(keyed: World, batch: SignBatch) -> None:
     request = keyed.ask.sign(batch)
     sign(keyed, request, "a", "c")
     assert request.state == SUCCEEDED
     assert [each.index for each in request.ceremony.context.participants] == [1, 3]
     root = next(key for key in request.intent.expected if key.curve == batch.curve)
-    for item, made in zip(batch.items, signed(request), strict=True):
+    for item, made in zip(batch.items, signatures_json(request), strict=True):
         verify(batch.scheme, item.message, made)
         # What the approvers saw.
-        assert root.child(item.path, batch.rule).hex().endswith(made["public_key"])
+        assert root.child_key(item.path, batch.derivation_rule).hex().endswith(made["public_key"])
 
 
 def test_r24_a_node_signs_in_several_sessions_at_once(keyed: World) -> None:
@@ -88,25 +88,25 @@ def test_r24_a_node_signs_in_several_sessions_at_once(keyed: World) -> None:
     keyed.sync("a", "b")
     assert len(keyed.nodes["a"].signing.rounds()) == 3
     for request in requests:
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
     assert [request.state for request in requests] == [SUCCEEDED] * 3
 
 
 def test_what_does_not_fit_into_a_call_is_in_the_next(keyed: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """ECDSA of three signers: 33 requests at once have 66 messages a round."""
-    monkeypatch.setitem(outbox.MAX_ITEMS, "messages", 1)
+    monkeypatch.setitem(outbox.MAX_SYNC_ITEMS, "messages", 1)
     requests = [keyed.ask.sign(TEXT) for _ in range(3)]
     for request in requests:
         keyed.approve(request, "a", "b")
     keyed.sync("a", "b")
     node, carried = keyed.nodes["a"], []
-    while "messages" in (call := outbox.Outbox.collect(node.store, node.signing)).lists:
+    while "messages" in (call := outbox.SyncOutbox.collect(node.store, node.signing)).lists:
         carried.append((len(call.lists["messages"]), call.more))
         node.sync_once(0)
     assert carried[0] == (1, True)
     assert {size for size, _ in carried} == {1}
     for request in requests:
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
     assert [request.state for request in requests] == [SUCCEEDED] * 3
 
 
@@ -116,18 +116,18 @@ def test_r34_a_psbt_is_read_by_each_node_and_signed_for_the_network(
 ) -> None:
     root = keyed.ask.sign(HASHED).intent.expected[0].extended()
     psbt = payment(root, [Coin(10**8, kind)], [(10**7, PAYEE), Coin(10**7 * 9 - 500, kind, "1/0")])
-    asked = completed(Batch(scheme, "", (), (Payload("psbt", psbt.serialize()),)), root)
+    asked = complete_new_batch(SignBatch(scheme, "", (), (SignPayload("psbt", psbt.serialize()),)), root)
     request = keyed.ask.sign(asked)
     assert refusal(keyed, request) == ""
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
-    shown = in_words(keyed.store("a"), record)
+    shown = full_description(keyed.store("a"), record)
     assert shown.startswith("Sign: Pay 0.1 BTC to bc1q")
     assert "fee at most 0.000005 BTC" in " ".join(shown.split())
     assert "WARNING" not in shown
 
     sign(keyed, request, "a", "b")
-    (reading,) = request.intent.readings
+    (reading,) = request.intent.decoded_payloads
     sent = Transaction.parse(bytes.fromhex(reading.signed(request.ceremony.signatures)["transaction"]))
     witness, digest = sent.vin[0].witness.items, psbt.sighash(0, int(kind == "p2wpkh"))
     if kind == "p2tr":
@@ -151,11 +151,11 @@ def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all
     there, _ = ExtendedPublicKey(root.curve, root.root_key, root.chain_code).child_tweak(0)
     back = SECP256K1.encode_int(-int.from_bytes(there, "big"))
     item = BatchItem(b"pay 1", (0,), (Tweak(back, x_only=False),))
-    request = keyed.ask.sign(Batch("bip340", "sha256", (item,)))
+    request = keyed.ask.sign(SignBatch("bip340", "sha256", (item,)))
     assert refusal(keyed, request) == ""
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
-    shown = describe(ShownRequest.of(record.documents(), {}, keyed.node_id("a")))
+    shown = describe_request(ShownRequest.from_documents(record.documents(), {}, keyed.node_id("a")))
     assert f"WARNING: THE KEY THAT SIGNS IS {root.root_key.hex()}" in shown
     path = keyed.state("b") / "policy.toml"
     path.write_text(path.read_text() + 'paths = ["m/0"]\n')
@@ -165,11 +165,11 @@ def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all
 def test_a_tweak_that_leads_nowhere_is_shown_as_that(keyed: World) -> None:
     """Whoever shows it must not end the operator's page."""
     item = BatchItem(b"pay 1", (), (Tweak(b"\xff" * 32, x_only=True),))
-    request = keyed.ask.sign(Batch("bip340", "sha256", (item,)))
+    request = keyed.ask.sign(SignBatch("bip340", "sha256", (item,)))
     keyed.sync("a")
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
-    assert "cannot be read: tweaks: must be" in in_words(keyed.store("a"), record)
+    assert "cannot be read: tweaks: must be" in full_description(keyed.store("a"), record)
 
 
 def altered_after_approval(world: World, item: BatchItem) -> None:
@@ -183,7 +183,7 @@ def altered_after_approval(world: World, item: BatchItem) -> None:
             start["documents"]["intent"] = other.encode().decode()
 
     world.mailbox.tamper = show_other
-    settle(world, request, limit=3)
+    sync_until_ended(world, request, limit=3)
     assert not request.ceremony.slots
     for name in "ab":
         record = world.store(name).requests.get(other.digest().hex())
@@ -201,7 +201,7 @@ def test_n19_the_session_follows_from_the_messages(keyed: World) -> None:
             start["session_id"] = "ab" * 32
 
     keyed.mailbox.tamper = rename
-    settle(keyed, request, limit=3)
+    sync_until_ended(keyed, request, limit=3)
     assert {code for code, _ in request.refusals.values()} == {"session_id_mismatch"}
     assert not request.ceremony.slots
 
@@ -218,7 +218,7 @@ def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
     for name in "ab":
         (keyed.state(name) / "policy.toml").write_text("version = 1\n" + rule)
     inside = keyed.ask.sign(replace(TEXT, items=ITEMS[:1]))
-    settle(keyed, inside)
+    sync_until_ended(keyed, inside)
     assert inside.state == SUCCEEDED
     assert refusal(keyed, keyed.ask.sign(TEXT)) == "no_rule"  # its second item is the root key's
 
@@ -253,7 +253,7 @@ def test_r27_a_set_that_was_superseded_signs_nothing(keyed: World) -> None:
     late = request.ceremonies.pop()
     keyed.run(keyed.ask.refresh())
     request.ceremonies.append(late)
-    settle(keyed, request, limit=3)
+    sync_until_ended(keyed, request, limit=3)
     assert {code for code, _ in request.refusals.values()} == {"source_superseded"}
     assert not late.slots
 
@@ -264,7 +264,7 @@ def test_r27_r30_a_restored_backup_signs_nothing(keyed: World) -> None:
     keyed.restore("a", backup)
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
-    settle(keyed, request, limit=3)
+    sync_until_ended(keyed, request, limit=3)
     assert request.refusals[keyed.node_id("a")][0] == "quarantined"
     assert not request.ceremony.spoke(1, 0)
 
@@ -282,7 +282,7 @@ def test_r23_a_restart_ends_the_session_and_another_attempt_has_new_nonces(keyed
     assert request.refusals[keyed.node_id("a")][0] == "stale_attempt"
     assert first.state == FAILED
     second = keyed.mailbox.attempt(request)
-    settle(keyed, request)
+    sync_until_ended(keyed, request)
     assert second.state == SUCCEEDED
     again = second.slots[ROUND_MESSAGE, 0, 1, 0]
     assert Envelope.parse(again).body != nonces
@@ -294,7 +294,7 @@ def test_76_r20_an_attempt_is_entered_once_and_a_success_is_final(keyed: World) 
     keyed.sync()  # they hear that it has succeeded
     request.state = OPEN
     again = keyed.mailbox.attempt(request)
-    settle(keyed, request, limit=3)
+    sync_until_ended(keyed, request, limit=3)
     assert request.refusals[keyed.node_id("a")][0] == "already_succeeded"
     assert not again.slots
 
@@ -307,7 +307,7 @@ def test_r13_an_approval_that_is_taken_back_ends_the_session(keyed: World) -> No
     record = node.store.requests.get(request.digest)
     assert record is not None
     node.withdraw(record, "changed my mind")
-    settle(keyed, request)
+    sync_until_ended(keyed, request)
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "withdrawn")
     assert not request.ceremony.spoke(1, 1)
 
@@ -337,8 +337,8 @@ def test_n16_an_expired_request_is_not_signed(keyed: World) -> None:
 def test_a_cheat_in_round_0_is_named_by_its_peer(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b", "c")
-    keyed.mailbox.forge = spoil(keyed, "b", 0)
-    settle(keyed, request)
+    keyed.mailbox.forge = corrupting_forger(keyed, "b", 0)
+    sync_until_ended(keyed, request)
     assert request.ceremony.said().blamed == 2
     signed_without(keyed, request, "b")
 
@@ -346,9 +346,9 @@ def test_a_cheat_in_round_0_is_named_by_its_peer(keyed: World) -> None:
 def test_a_cheat_in_the_last_round_is_proved_by_its_message(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b", "c")
-    keyed.mailbox.forge = spoil(keyed, "b", 1)
+    keyed.mailbox.forge = corrupting_forger(keyed, "b", 1)
     with pytest.raises(FaultyParticipant) as caught:
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
     assert caught.value.index == 2
     request.ceremony.state = FAILED
     signed_without(keyed, request, "b")
@@ -358,11 +358,11 @@ def signed_without(world: World, request: Request, name: str) -> None:
     """The peers are still usable, for the same request."""
     world.mailbox.forge = None
     assert world.node_id(name) not in world.mailbox.attempt(request, without=(world.node_id(name),)).dealers
-    settle(world, request)
+    sync_until_ended(world, request)
     assert request.ceremony.state == SUCCEEDED
 
 
-def spoil(world: World, name: str, number: int) -> Any:
+def corrupting_forger(world: World, name: str, number: int) -> Any:
     identity = world.nodes[name].identity
 
     def forge(node_id: str, body: dict[str, Any]) -> None:
@@ -379,7 +379,7 @@ def spoil(world: World, name: str, number: int) -> Any:
 
 
 def test_an_intent_with_a_batch_of_the_largest_size_reaches_the_nodes(keyed: World) -> None:
-    big = Batch(
+    big = SignBatch(
         "ed25519", "none", tuple(BatchItem(bytes(MAX_MESSAGE_BYTES // 64), (number,)) for number in range(64))
     )
     request = keyed.ask.sign(big)
@@ -396,11 +396,11 @@ def test_77_r31_who_cheats_in_ecdsa_is_named_and_banned_until_a_refresh(
         cheat(patch, keyed.nodes["b"].signing, number)
         request = keyed.ask.sign(ECDSA)
         keyed.approve(request, "a", "b", "c")
-        settle(keyed, request)
+        sync_until_ended(keyed, request)
     assert request.ceremony.said().blamed == 2
     signed_without(keyed, request, "b")
     assert request.intent.source is not None
-    assert keyed.store("a").bans.of(request.intent.source.certificate_hash) == {2}
+    assert keyed.store("a").bans.banned_indices(request.intent.source.certificate_hash) == {2}
 
     # Not even after a restart, and though b is honest now.
     keyed.restart("a")
@@ -418,11 +418,11 @@ def test_77_r31_who_cheats_in_ecdsa_is_named_and_banned_until_a_refresh(
     assert fresh.state == SUCCEEDED
 
 
-def cheat(patch: pytest.MonkeyPatch, signing: Signing, number: int) -> None:
+def cheat(patch: pytest.MonkeyPatch, signing: SigningSessions, number: int) -> None:
     """The node's messages of a round lie in their last byte; they are sealed and signed all the same."""
-    queue = _Session.queue
+    queue = _SigningSession.queue
 
-    def lie(session: _Session, step: SigningStep) -> None:
+    def lie(session: _SigningSession, step: SigningStep) -> None:
         own = session in signing._sessions.values()
         outgoing = tuple(
             replace(each, body=each.body[:-1] + bytes([each.body[-1] ^ 1])) if each.round == number else each
@@ -430,7 +430,7 @@ def cheat(patch: pytest.MonkeyPatch, signing: Signing, number: int) -> None:
         )
         queue(session, replace(step, outgoing=outgoing) if own else step)
 
-    patch.setattr(_Session, "queue", lie)
+    patch.setattr(_SigningSession, "queue", lie)
 
 
 def test_r30_a_restored_node_needs_a_refresh_for_ecdsa(keyed: World) -> None:

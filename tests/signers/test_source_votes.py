@@ -9,55 +9,58 @@ from pathlib import Path
 import pytest
 
 from mpc.signing import EARLY
-from signers.coordinator.responses import Start
+from signers.coordinator.responses import StartOrder
 from signers.store.requests import PEER, RULE
 from signers.store.shares import Quarantine
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
-from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
+from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
 pytestmark = pytest.mark.slow
 
 
-def approved(vault: Lineage) -> Proposal:
+def approved_recovery(vault: VaultHistory) -> Proposal:
     """A Recovery of c's place for x, approved by two Recovery holders and everybody who will receive."""
     return vault.decide(vault.recover({"c": "x"}), *"fgabx")
 
 
-def without(vault: Lineage, proposal: Proposal, name: str) -> Proposal:
+def without_decisions(vault: VaultHistory, proposal: Proposal, name: str) -> Proposal:
     kept = tuple(each for each in proposal.decisions if each.node_id != vault.id(name))
     return replace(proposal, decisions=kept)
 
 
-def test_an_approved_request_starts_at_every_participant(vault: Lineage) -> None:
+def test_an_approved_request_starts_at_every_participant(vault: VaultHistory) -> None:
     for name in "fgabx":
-        assert vault.start(name, approved(vault), "fg").voter
+        assert vault.start(name, approved_recovery(vault), "fg").voter
 
 
-def test_r20_a_signature_may_begin_before_its_first_attempt(vault: Lineage) -> None:
+def test_r20_a_signature_may_begin_before_its_first_attempt(vault: VaultHistory) -> None:
     """With what travelled with the approvals; nothing else may."""
     signing = vault.decide(vault.sign(), *"ab")
     assert vault.start("a", signing, "ab", attempt=EARLY).voter
-    assert refusal(lambda: vault.start("a", approved(vault), "fg", attempt=EARLY)) == "too_many_attempts"
+    assert (
+        refusal(lambda: vault.start("a", approved_recovery(vault), "fg", attempt=EARLY))
+        == "too_many_attempts"
+    )
 
 
 # approvals
 
 
 @pytest.mark.parametrize("name", ["f", "b", "x"])
-def test_p10_every_vote_must_be_won(vault: Lineage, name: str) -> None:
-    proposal = without(vault, approved(vault), name)
+def test_p10_every_vote_must_be_won(vault: VaultHistory, name: str) -> None:
+    proposal = without_decisions(vault, approved_recovery(vault), name)
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_p10_any_t_source_holders_are_enough(vault: Lineage) -> None:
+def test_p10_any_t_source_holders_are_enough(vault: VaultHistory) -> None:
     other = vault.decide(vault.recover({"c": "x"}), *"ghabx")
     assert vault.start("a", other, "gh").voter
     assert vault.start("a", other, "gh", attempt=5).voter
 
 
-def test_p10_a_forged_approval_of_a_source_holder(vault: Lineage) -> None:
-    proposal = without(vault, approved(vault), "f")
-    forged = Approval(
+def test_p10_a_forged_approval_of_a_source_holder(vault: VaultHistory) -> None:
+    proposal = without_decisions(vault, approved_recovery(vault), "f")
+    forged = NodeApproval(
         digest=proposal.intent.digest(),
         decision=APPROVE,
         node_id=vault.id("f"),
@@ -67,26 +70,26 @@ def test_p10_a_forged_approval_of_a_source_holder(vault: Lineage) -> None:
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "forged_approval"
 
 
-def test_p10_an_approval_of_the_request_before(vault: Lineage) -> None:
+def test_p10_an_approval_of_the_request_before(vault: VaultHistory) -> None:
     earlier = vault.decide(vault.recover({"c": "x"}), "f").decisions
-    proposal = without(vault, approved(vault), "f")
+    proposal = without_decisions(vault, approved_recovery(vault), "f")
     proposal = replace(proposal, decisions=(*proposal.decisions, *earlier))
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "approval_of_other_request"
 
 
-def test_p08_an_approval_of_somebody_without_a_vote(vault: Lineage) -> None:
+def test_p08_an_approval_of_somebody_without_a_vote(vault: VaultHistory) -> None:
     for name in "dy":
-        judge = partial(vault.start, "a", vault.decide(approved(vault), name), "fg")
+        judge = partial(vault.start, "a", vault.decide(approved_recovery(vault), name), "fg")
         assert refusal(judge) == "unknown_approver"
 
 
-def test_p08_a_former_member_has_no_vote(vault: Lineage) -> None:
+def test_p08_a_former_member_has_no_vote(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
     proposal = vault.decide(vault.refresh(), *"abxc")
     assert refusal(lambda: vault.start("a", proposal, "ab")) == "unknown_approver"
 
 
-def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: Lineage) -> None:
+def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHistory) -> None:
     """Node d, in both groups, was replaced in Main: its old share of the signing group decides nothing."""
     vault.run(vault.reshare("abd", 2), "ab")
     vault.run(vault.recover({"d": "x"}), "fg")
@@ -95,13 +98,13 @@ def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: Lin
     assert refusal(lambda: vault.start("e", proposal, "de")) == "missing_approval"
 
 
-def test_p03_one_holder_is_one_vote(vault: Lineage) -> None:
+def test_p03_one_holder_is_one_vote(vault: VaultHistory) -> None:
     """Approving twice, and once for each of two groups."""
-    twice = vault.decide(without(vault, approved(vault), "g"), "f")
+    twice = vault.decide(without_decisions(vault, approved_recovery(vault), "g"), "f")
     assert refusal(lambda: vault.start("a", twice, "fg")) == "missing_approval"
 
 
-def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: Lineage) -> None:
+def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.share_to("signing-2", "ax", 2), *"ax")
     assert refusal(lambda: vault.start("x", proposal, "ab")) == "missing_approval"
     proposal = vault.decide(proposal, "b")
@@ -109,11 +112,11 @@ def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: Lineage) -> None:
 
 
 @pytest.mark.parametrize("offset", [-60_000, 48 * 3600 * 1000])
-def test_p10_an_approval_outside_the_requests_life(vault: Lineage, offset: int) -> None:
-    whole = approved(vault)
+def test_p10_an_approval_outside_the_requests_life(vault: VaultHistory, offset: int) -> None:
+    whole = approved_recovery(vault)
 
-    def dated(name: str, decision: str) -> Approval:
-        return Approval(
+    def dated(name: str, decision: str) -> NodeApproval:
+        return NodeApproval(
             digest=whole.intent.digest(),
             decision=decision,
             node_id=vault.id(name),
@@ -123,7 +126,7 @@ def test_p10_an_approval_outside_the_requests_life(vault: Lineage, offset: int) 
     # Whoever takes an approval back may do so at any time.
     proposal = replace(whole, decisions=(*whole.decisions, dated("h", WITHDRAW)))
     assert vault.start("a", proposal, "fg").voter
-    proposal = without(vault, whole, "f")
+    proposal = without_decisions(vault, whole, "f")
     proposal = replace(proposal, decisions=(*proposal.decisions, dated("f", APPROVE)))
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "approval_out_of_time"
 
@@ -131,17 +134,17 @@ def test_p10_an_approval_outside_the_requests_life(vault: Lineage, offset: int) 
 # rejections and withdrawals
 
 
-def test_r13_a_source_holders_rejection_binds(vault: Lineage) -> None:
-    rejected = vault.decide(approved(vault), "h", decision=REJECT)
+def test_r13_a_source_holders_rejection_binds(vault: VaultHistory) -> None:
+    rejected = vault.decide(approved_recovery(vault), "h", decision=REJECT)
     assert refusal(lambda: vault.start("a", rejected, "fg")) == "rejected"
     # It is remembered, whatever the coordinator shows later.
     intent_of_it = replace(rejected, decisions=rejected.decisions[:-1])
     assert refusal(lambda: vault.start("a", intent_of_it, "fg")) == "rejected"
 
 
-def test_p15_a_withdrawn_approval_does_not_count(vault: Lineage) -> None:
-    proposal = approved(vault)
-    withdrawn = vault.decide(without(vault, proposal, "f"), "f", decision=WITHDRAW)
+def test_p15_a_withdrawn_approval_does_not_count(vault: VaultHistory) -> None:
+    proposal = approved_recovery(vault)
+    withdrawn = vault.decide(without_decisions(vault, proposal, "f"), "f", decision=WITHDRAW)
     assert refusal(lambda: vault.start("a", withdrawn, "fg")) == "missing_approval"
     # Nor does showing the old approval again bring it back.
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
@@ -151,43 +154,43 @@ def test_p15_a_withdrawn_approval_does_not_count(vault: Lineage) -> None:
     assert vault.start("a", third, "gh").voter
 
 
-def test_p15_a_withdrawn_consent_cannot_be_replaced(vault: Lineage) -> None:
-    proposal = vault.decide(approved(vault), "b", decision=WITHDRAW)
+def test_p15_a_withdrawn_consent_cannot_be_replaced(vault: VaultHistory) -> None:
+    proposal = vault.decide(approved_recovery(vault), "b", decision=WITHDRAW)
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_p15_the_own_withdrawal_binds_for_ever(vault: Lineage) -> None:
-    proposal = approved(vault)
-    withdrawn = vault.decide(without(vault, proposal, "a"), "a", decision=WITHDRAW)
+def test_p15_the_own_withdrawal_binds_for_ever(vault: VaultHistory) -> None:
+    proposal = approved_recovery(vault)
+    withdrawn = vault.decide(without_decisions(vault, proposal, "a"), "a", decision=WITHDRAW)
     assert refusal(lambda: vault.start("a", withdrawn, "fg")) == "withdrawn"
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "withdrawn"
 
 
-def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: Lineage) -> None:
-    proposal = approved(vault)
+def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: VaultHistory) -> None:
+    proposal = approved_recovery(vault)
     checks, digest = vault.members["a"].checks, proposal.intent.digest()
     rosters = proposal.manifest, proposal.source_manifest
     news = vault.decide(proposal, "g", decision=WITHDRAW).decisions
-    assert checks.keep_rejections(*rosters, digest, proposal.decisions) is False
-    assert checks.keep_rejections(*rosters, digest, (*news, *proposal.decisions, *news)) is True
-    assert checks.keep_rejections(*rosters, digest, news) is False
+    assert checks.record_vetoes(*rosters, digest, proposal.decisions) is False
+    assert checks.record_vetoes(*rosters, digest, (*news, *proposal.decisions, *news)) is True
+    assert checks.record_vetoes(*rosters, digest, news) is False
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_r13_what_no_holder_has_said_of_this_request_binds_nobody(vault: Lineage) -> None:
+def test_r13_what_no_holder_has_said_of_this_request_binds_nobody(vault: VaultHistory) -> None:
     """Round 0 shows decisions that a lying peer may have written."""
-    proposal, other = approved(vault), vault.recover({"c": "x"})
+    proposal, other = approved_recovery(vault), vault.recover({"c": "x"})
     checks, digest = vault.members["a"].checks, proposal.intent.digest()
     (stranger,) = vault.decide(replace(proposal, decisions=()), "y", decision=REJECT).decisions
     (elsewhere,) = vault.decide(other, "g", decision=WITHDRAW).decisions
     said = (stranger, replace(stranger, node_id=vault.id("g")), elsewhere)
-    assert checks.keep_rejections(proposal.manifest, proposal.source_manifest, digest, said) is False
+    assert checks.record_vetoes(proposal.manifest, proposal.source_manifest, digest, said) is False
     kept = vault.members["a"].store.requests.decisions
     assert [*kept(digest.hex()), *kept(other.intent.digest().hex())] == []
     assert vault.start("a", proposal, "fg").voter
 
 
-def test_r13_decisions_only_grow_stronger(vault: Lineage) -> None:
+def test_r13_decisions_only_grow_stronger(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     requests = vault.members["a"].store.requests
     approve, withdraw, reject = (
@@ -210,24 +213,24 @@ def test_r13_decisions_only_grow_stronger(vault: Lineage) -> None:
     ["", "f", "fgh", "ff", "fh", "ab", "fx"],
     ids=["none", "too few", "too many", "twice", "not approved", "of another group", "a receiver"],
 )
-def test_r21_exactly_t_eligible_holders_who_approved_deal(vault: Lineage, dealers: str) -> None:
-    assert refusal(lambda: vault.start("a", approved(vault), dealers)) == "bad_dealers"
+def test_r21_exactly_t_eligible_holders_who_approved_deal(vault: VaultHistory, dealers: str) -> None:
+    assert refusal(lambda: vault.start("a", approved_recovery(vault), dealers)) == "bad_dealers"
 
 
-def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: Lineage) -> None:
+def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"}).but(eligible=vault.ids("fg"))
     proposal = vault.decide(proposal, *"fghabx")
     assert refusal(lambda: vault.start("a", proposal, "gh")) == "bad_dealers"
 
 
-def test_r6_a_node_that_was_replaced_deals_no_more(vault: Lineage) -> None:
-    proposal = vault.decide(approved(vault), "h")
+def test_r6_a_node_that_was_replaced_deals_no_more(vault: VaultHistory) -> None:
+    proposal = vault.decide(approved_recovery(vault), "h")
     vault.members["a"].store.anchors.revoke("vault-1", vault.id("f"))
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
     assert vault.start("a", proposal, "gh").voter
 
 
-def test_n06_a_session_that_cannot_be_is_refused(vault: Lineage) -> None:
+def test_n06_a_session_that_cannot_be_is_refused(vault: VaultHistory) -> None:
     """Who deals or signs is the coordinator's word."""
     checks = vault.members["a"].checks
     for proposal, make, cases in (
@@ -236,20 +239,20 @@ def test_n06_a_session_that_cannot_be_is_refused(vault: Lineage) -> None:
     ):
         checked, documents = vault.judge("a", proposal), vault.documents(proposal)
         for dealers in cases:
-            start = Start("00" * 32, 1, vault.ids(dealers), documents)
+            start = StartOrder("00" * 32, 1, vault.ids(dealers), documents)
             assert refusal(partial(make, checked, start)) == "bad_session", dealers
-    others = Start("00" * 32, 1, vault.ids("bc"), documents)
+    others = StartOrder("00" * 32, 1, vault.ids("bc"), documents)
     assert refusal(lambda: checks.signing_context(checked, others)) == "not_a_participant"
 
 
-def test_37_the_dealers_of_a_refresh_are_members(vault: Lineage) -> None:
+def test_37_the_dealers_of_a_refresh_are_members(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.refresh(), *"abc")
     assert vault.start("c", proposal, "ab").voter
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
 
 
 def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
-    other = Lineage(tmp_path / "other", "abc")
+    other = VaultHistory(tmp_path / "other", "abc")
     try:
         proposal = other.decide(other.key_gen("abc"), *"abc")
         assert refusal(lambda: other.start("a", proposal, "ab")) == "bad_dealers"
@@ -258,31 +261,31 @@ def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
         other.close()
 
 
-def test_a_decree_runs_no_ceremony(vault: Lineage) -> None:
+def test_a_decree_runs_no_ceremony(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     assert refusal(lambda: vault.start("a", proposal, "ab")) == "no_ceremony"
 
 
-def test_who_neither_deals_nor_receives_stays_out(vault: Lineage) -> None:
-    proposal = vault.decide(approved(vault), "h")
+def test_who_neither_deals_nor_receives_stays_out(vault: VaultHistory) -> None:
+    proposal = vault.decide(approved_recovery(vault), "h")
     assert refusal(lambda: vault.start("h", proposal, "fg")) == "not_a_participant"
 
 
-def test_r13_a_node_that_was_only_told_takes_no_part(vault: Lineage) -> None:
-    proposal = vault.decide(approved(vault), "c")
+def test_r13_a_node_that_was_only_told_takes_no_part(vault: VaultHistory) -> None:
+    proposal = vault.decide(approved_recovery(vault), "c")
     assert refusal(lambda: vault.start("c", proposal, "fg")) == "not_approved_here"
 
 
-def test_47_a_set_superseded_between_approval_and_start(vault: Lineage) -> None:
-    proposal = approved(vault)
+def test_47_a_set_superseded_between_approval_and_start(vault: VaultHistory) -> None:
+    proposal = approved_recovery(vault)
     vault.run(vault.refresh(SPARE), "fg")
     assert refusal(lambda: vault.start("f", proposal, "fg")) == "source_superseded"
     vault.run(vault.refresh(MAIN), "ab")
     assert refusal(lambda: vault.start("a", proposal, "fg")) == "target_superseded"
 
 
-def test_12_a_start_with_other_documents(vault: Lineage) -> None:
-    proposal = approved(vault)
+def test_12_a_start_with_other_documents(vault: VaultHistory) -> None:
+    proposal = approved_recovery(vault)
     lowered = replace(proposal.manifest, threshold=3).encode().decode()
     assert refusal(lambda: vault.start("a", proposal, "fg", manifest=lowered)) == "manifest_hash_mismatch"
     other = vault.sets[SIGNING].manifest.encode().decode()
@@ -294,27 +297,27 @@ def test_12_a_start_with_other_documents(vault: Lineage) -> None:
 # R30
 
 
-def quarantined(vault: Lineage, name: str) -> None:
+def quarantine_node(vault: VaultHistory, name: str) -> None:
     missing = Quarantine("vault-1", "main", 2, "rolled_back", "ask for a Refresh", 1)
     vault.members[name].store.shares.set_quarantine(missing)
 
 
-def test_r30_a_quarantined_node_deals_no_more(vault: Lineage) -> None:
-    quarantined(vault, "a")
+def test_r30_a_quarantined_node_deals_no_more(vault: VaultHistory) -> None:
+    quarantine_node(vault, "a")
     refresh = vault.decide(vault.refresh(), *"abc")
     assert refusal(lambda: vault.start("a", refresh, "ab")) == "quarantined"
     # In which it only receives, a person may let it take part.
     assert vault.start("a", refresh, "bc").voter
 
 
-def test_r30_a_quarantined_node_has_no_say_where_it_only_deals(vault: Lineage) -> None:
-    quarantined(vault, "a")
+def test_r30_a_quarantined_node_has_no_say_where_it_only_deals(vault: VaultHistory) -> None:
+    quarantine_node(vault, "a")
     assert refusal(lambda: vault.judge("a", vault.share_to("signing-2", "xy", 2))) == "quarantined"
 
 
-def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: Lineage) -> None:
+def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: VaultHistory) -> None:
     refresh = vault.decide(vault.refresh(), *"abc")
     approval = next(each for each in refresh.decisions if each.node_id == vault.id("a"))
     vault.members["a"].store.requests.add_decision(approval, RULE)
-    quarantined(vault, "a")
+    quarantine_node(vault, "a")
     assert refusal(lambda: vault.start("a", refresh, "bc")) == "quarantined"

@@ -10,8 +10,15 @@ import pytest
 from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW, EvidencePair
 from signers.store.share_set_rules import FINAL
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
-from tests.signers.tampering import EVERY_ROUND, LAST, on_round, resigned, run_out, running
-from tests.signers.test_share_sets import old_set_is_whole, refreshing
+from tests.signers.tampering import (
+    EVERY_ROUND,
+    LAST,
+    approved_keygen,
+    resigned_envelope,
+    sync_until_ceremony_ends,
+    tamper_with_round,
+)
+from tests.signers.test_share_sets import approved_refresh, old_set_is_whole
 from tests.signers.world import World
 from wire.envelope import ROUND_MESSAGE, Envelope
 
@@ -33,32 +40,32 @@ def is_signed(world: World, request: Request, data: bytes) -> bool:
     return any(envelope.verify(each.verify_key) for each in request.ceremony.context.participants)
 
 
-def twin(world: World, envelope: str) -> str:
+def conflicting_envelope(world: World, envelope: str) -> str:
     """Another message that b signs for the same slot."""
     body = bytearray(Envelope.parse(b64decode(envelope)).body)
     # The nonce of round 0, the salt of round 1, the signatures of 2 and 3 follow the 32-byte echo.
     body[40] ^= 1
-    return resigned(world, "b", envelope, body=bytes(body))
+    return resigned_envelope(world, "b", envelope, body=bytes(body))
 
 
-def from_b(envelopes: list[str]) -> int:
+def index_of_envelope_from_b(envelopes: list[str]) -> int:
     return next(at for at, each in enumerate(envelopes) if Envelope.parse(b64decode(each)).sender == 2)
 
 
-def tell_a_something_else(world: World, round: int) -> list[int]:
+def equivocate_to_a(world: World, round: int) -> list[int]:
     def change(envelopes: list[str]) -> list[str]:
-        at = from_b(envelopes)
-        return [*envelopes[:at], twin(world, envelopes[at]), *envelopes[at + 1 :]]
+        at = index_of_envelope_from_b(envelopes)
+        return [*envelopes[:at], conflicting_envelope(world, envelopes[at]), *envelopes[at + 1 :]]
 
-    return on_round(world, "a", round, change)
+    return tamper_with_round(world, "a", round, change)
 
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_n03_an_equivocating_broadcast_in_each_round(world: World, round: int) -> None:
     """b tells a one thing and c another, each under its signature."""
-    request = refreshing(world)
-    happened = tell_a_something_else(world, round)
+    request = approved_refresh(world)
+    happened = equivocate_to_a(world, round)
     for _ in range(10):
         world.sync()
     assert happened
@@ -84,8 +91,13 @@ def test_n03_an_equivocating_broadcast_in_each_round(world: World, round: int) -
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_n03_both_messages_of_a_slot_are_kept_and_handed_in(make_world: Any, round: int) -> None:
     world: World = make_world()
-    request = running(world)
-    on_round(world, "a", round, lambda each: [*each, twin(world, each[from_b(each)])])
+    request = approved_keygen(world)
+    tamper_with_round(
+        world,
+        "a",
+        round,
+        lambda each: [*each, conflicting_envelope(world, each[index_of_envelope_from_b(each)])],
+    )
     for _ in range(10):
         world.sync()
     (pair,) = evidence(world, "a", request)
@@ -107,15 +119,15 @@ def test_n02_a_message_for_another_view_of_the_attempt_is_evidence(
     world: World, round: int, field: str
 ) -> None:
     """b was shown another roster or digest: what it signs names another session."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     other = {"session_id": bytes(range(32)), "protocol": "keygen/1"}[field]
 
     def change(envelopes: list[str]) -> list[str]:
-        at = from_b(envelopes)
-        foreign = resigned(world, "b", envelopes[at], **{field: other})
+        at = index_of_envelope_from_b(envelopes)
+        foreign = resigned_envelope(world, "b", envelopes[at], **{field: other})
         return [*envelopes[:at], foreign, *envelopes[at + 1 :]]
 
-    happened = on_round(world, "a", round, change)
+    happened = tamper_with_round(world, "a", round, change)
     for _ in range(10):
         world.sync()
     assert happened
@@ -134,7 +146,7 @@ def test_n02_a_message_for_another_view_of_the_attempt_is_evidence(
 
 
 def test_n05_a_message_of_an_earlier_attempt_is_no_evidence(world: World) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     world.sync()
     world.sync()
     first = request.ceremony
@@ -142,8 +154,8 @@ def test_n05_a_message_of_an_earlier_attempt_is_no_evidence(world: World) -> Non
     world.mailbox.attempt(request)
     replayed = [b64encode(each).decode() for each in first.round_for(1, 0) or []]
     assert len(replayed) == 2
-    happened = on_round(world, "a", 0, lambda each: replayed)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 0, lambda each: replayed)
+    sync_until_ceremony_ends(world, request)
     assert happened
     assert world.store("a").evidence.all() == []
     assert old_set_is_whole(world)
@@ -156,9 +168,14 @@ def test_n05_a_message_of_another_vault_is_dropped(make_world: Any) -> None:
     world.sync()
     world.sync()
     foreign = b64encode(other.ceremony.slots[(ROUND_MESSAGE, 0, 2, 0)]).decode()
-    request = running(world)
-    happened = on_round(
-        world, "a", 0, lambda each: [foreign if at == from_b(each) else one for at, one in enumerate(each)]
+    request = approved_keygen(world)
+    happened = tamper_with_round(
+        world,
+        "a",
+        0,
+        lambda each: [
+            foreign if at == index_of_envelope_from_b(each) else one for at, one in enumerate(each)
+        ],
     )
     for _ in range(10):
         world.sync()
@@ -168,14 +185,14 @@ def test_n05_a_message_of_another_vault_is_dropped(make_world: Any) -> None:
 
 def test_n04_a_message_that_names_another_sender_than_its_signer_is_dropped(world: World) -> None:
     """c signs a message in the name of b."""
-    request = refreshing(world)
+    request = approved_refresh(world)
 
     def change(envelopes: list[str]) -> list[str]:
-        at = from_b(envelopes)
-        return [*envelopes[:at], resigned(world, "c", envelopes[at]), *envelopes[at + 1 :]]
+        at = index_of_envelope_from_b(envelopes)
+        return [*envelopes[:at], resigned_envelope(world, "c", envelopes[at]), *envelopes[at + 1 :]]
 
-    happened = on_round(world, "a", 0, change)
-    run_out(world, request)
+    happened = tamper_with_round(world, "a", 0, change)
+    sync_until_ceremony_ends(world, request)
     assert happened
     assert request.ceremony.reason == "bad_signature"
     assert request.ceremony.said().blamed == 0
@@ -184,8 +201,8 @@ def test_n04_a_message_that_names_another_sender_than_its_signer_is_dropped(worl
 
 def test_no_evidence_holds_a_secret(world: World) -> None:
     """What is kept are bodies that were broadcast anyway."""
-    request = refreshing(world)
-    tell_a_something_else(world, 0)
+    request = approved_refresh(world)
+    equivocate_to_a(world, 0)
     for _ in range(8):
         world.sync()
     broadcast = set(request.ceremony.slots.values())

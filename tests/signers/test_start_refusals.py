@@ -9,17 +9,19 @@ from typing import Any
 import pytest
 
 from signers.errors import NodeError
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import DAY, World, now_ms
-from wire.approval import APPROVE, REJECT, Approval
+from wire.approval import APPROVE, REJECT, NodeApproval
 from wire.canonical_json import canonical_bytes
 from wire.intent import intent_digest
 
 Answers = dict[str, Any]
 
 
-def started(world: World, change: Callable[[Request], None] | None = None) -> tuple[Request, str]:
+def start_after_tampering(
+    world: World, change: Callable[[Request], None] | None = None
+) -> tuple[Request, str]:
     """Let everybody approve, change the coordinator's data, start, and return node a's refusal."""
     request = world.open_request()
     world.approve(request)
@@ -28,18 +30,18 @@ def started(world: World, change: Callable[[Request], None] | None = None) -> tu
         change(request)
     world.sync("a")
     world.sync("a")
-    assert not world.store("a").sessions.listed(), "the node joined"
+    assert not world.store("a").sessions.not_closed(), "the node joined"
     return request, request.refusals[world.node_id("a")][0]
 
 
 def test_p10_a_forged_approval_row(world: World) -> None:
     def forge(request: Request) -> None:
         mine = world.nodes["c"].identity
-        request.decisions[world.node_id("b")] = Approval(
+        request.decisions[world.node_id("b")] = NodeApproval(
             digest=bytes.fromhex(request.digest), decision=APPROVE, node_id=world.node_id("b"), time=now_ms()
         ).signed_by(mine.sign)
 
-    request, code = started(world, forge)
+    request, code = start_after_tampering(world, forge)
     assert code == "forged_approval"
     assert request.ceremony.state == FAILED
 
@@ -48,7 +50,7 @@ def test_p10_a_missing_approval(world: World) -> None:
     def drop(request: Request) -> None:
         del request.decisions[world.node_id("b")]
 
-    assert started(world, drop)[1] == "missing_approval"
+    assert start_after_tampering(world, drop)[1] == "missing_approval"
 
 
 def test_p10_an_approval_of_another_request(world: World) -> None:
@@ -56,36 +58,36 @@ def test_p10_an_approval_of_another_request(world: World) -> None:
 
     def transplant(request: Request) -> None:
         identity = world.nodes["b"].identity
-        request.decisions[identity.node_id] = Approval(
+        request.decisions[identity.node_id] = NodeApproval(
             digest=other.intent.digest(), decision=APPROVE, node_id=identity.node_id, time=now_ms()
         ).signed_by(identity.sign)
 
-    assert started(world, transplant)[1] == "approval_of_other_request"
+    assert start_after_tampering(world, transplant)[1] == "approval_of_other_request"
 
 
 def test_p10_an_approval_by_a_stranger(world: World, make_world: Any) -> None:
     stranger = make_world("x").nodes["x"].identity
 
     def add(request: Request) -> None:
-        request.decisions[stranger.node_id] = Approval(
+        request.decisions[stranger.node_id] = NodeApproval(
             digest=request.intent.digest(), decision=APPROVE, node_id=stranger.node_id, time=now_ms()
         ).signed_by(stranger.sign)
 
-    assert started(world, add)[1] == "unknown_approver"
+    assert start_after_tampering(world, add)[1] == "unknown_approver"
 
 
 @pytest.mark.parametrize("offset", [-3_600_000, 2 * DAY])
 def test_p10_an_approval_outside_the_requests_life(world: World, offset: int) -> None:
     def redate(request: Request) -> None:
         identity = world.nodes["b"].identity
-        request.decisions[identity.node_id] = Approval(
+        request.decisions[identity.node_id] = NodeApproval(
             digest=request.intent.digest(),
             decision=APPROVE,
             node_id=identity.node_id,
             time=request.intent.not_before + offset,
         ).signed_by(identity.sign)
 
-    assert started(world, redate)[1] == "approval_out_of_time"
+    assert start_after_tampering(world, redate)[1] == "approval_out_of_time"
 
 
 def test_a_malformed_decision(world: World) -> None:
@@ -106,15 +108,15 @@ def test_a_malformed_decision(world: World) -> None:
 def test_r13_a_known_reject_wins_over_an_approval(world: World) -> None:
     def reject(request: Request) -> None:
         identity = world.nodes["b"].identity
-        request.decisions[identity.node_id] = Approval(
+        request.decisions[identity.node_id] = NodeApproval(
             digest=request.intent.digest(), decision=REJECT, node_id=identity.node_id, time=now_ms()
         ).signed_by(identity.sign)
 
-    request, code = started(world, reject)
+    request, code = start_after_tampering(world, reject)
     assert code == "rejected"
     # It binds for ever: the coordinator cannot take it back.
     identity = world.nodes["b"].identity
-    request.decisions[identity.node_id] = Approval(
+    request.decisions[identity.node_id] = NodeApproval(
         digest=request.intent.digest(), decision=APPROVE, node_id=identity.node_id, time=now_ms()
     ).signed_by(identity.sign)
     world.restart("a")
@@ -146,7 +148,7 @@ def test_r13_a_start_out_of_the_blue(world: World) -> None:
 def test_r13_own_rejection_binds_at_once_and_for_ever(world: World) -> None:
     request = world.open_request()
     world.approve(request)
-    node: Node = world.nodes["a"]
+    node: SignerNode = world.nodes["a"]
     record = node.store.requests.get(request.digest)
     assert record is not None
     node.reject(record, "changed my mind")
@@ -170,9 +172,9 @@ def test_r13_what_the_operator_takes_back_ends_the_running_ceremony(world: World
     world.sync("a")
     node = world.nodes["a"]
     (record,) = node.store.requests.all()
-    assert len(node.store.sessions.going_on()) == 1
+    assert len(node.store.sessions.active()) == 1
     getattr(node, act)(record, "changed my mind")
-    assert node.store.sessions.going_on() == []
+    assert node.store.sessions.active() == []
     assert [each.verdict for each in node.store.requests.all()] == ["refused"]
     with pytest.raises(NodeError) as caught:
         node.withdraw(record, "again")
@@ -201,16 +203,16 @@ def test_r20_attempts_rise_to_five_and_a_success_is_final(world: World) -> None:
     request.ceremony.state = FAILED
     world.sync("a")
     for number in (6, 0):
-        number_start(world, request, number)
+        start_attempt(world, request, number)
         assert request.refusals[world.node_id("a")][0] == "too_many_attempts"
     world.mailbox.attempt(request, 2)
     world.finish(request)
     assert request.state == SUCCEEDED
-    number_start(world, request, 3)
+    start_attempt(world, request, 3)
     assert request.refusals[world.node_id("a")][0] == "already_succeeded"
 
 
-def number_start(world: World, request: Request, attempt: int) -> None:
+def start_attempt(world: World, request: Request, attempt: int) -> None:
     """The coordinator asks node a for an attempt of its choice."""
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -229,7 +231,7 @@ def test_r20_the_same_attempt_is_not_entered_twice(world: World) -> None:
     world.sync("a")
     request.ceremony.state = FAILED
     world.sync("a")
-    number_start(world, request, 1)
+    start_attempt(world, request, 1)
     assert request.refusals[world.node_id("a")][0] == "stale_attempt"
 
 
@@ -239,7 +241,7 @@ def test_r24_one_ceremony_of_a_vault_at_a_time(world: World) -> None:
     world.approve(first)
     world.approve(second)
     world.sync("a")
-    running = world.store("a").sessions.listed()
+    running = world.store("a").sessions.not_closed()
     assert len(running) == 1
     world.sync("a")
     refused = [request for request in (first, second) if request.refusals]
@@ -255,7 +257,7 @@ def test_r24_a_later_attempt_takes_the_place_of_one_that_still_runs(world: World
     second = world.mailbox.attempt(request)
     world.mailbox.tamper = lambda node_id, answer: answer.update(ended=[])
     world.sync("a")
-    running = [each for each in world.store("a").sessions.listed() if each.state == "running"]
+    running = [each for each in world.store("a").sessions.not_closed() if each.state == "running"]
     assert [each.session_id for each in running] == [second.session_id]
 
 
@@ -315,4 +317,4 @@ def test_r13_an_own_approval_that_was_written_into_the_database_is_none(world: W
             "UPDATE decisions SET approval = ? WHERE node_id = ?", (text, mine.node_id)
         )
 
-    assert started(world, forge)[1] == "forged_approval"
+    assert start_after_tampering(world, forge)[1] == "forged_approval"

@@ -11,8 +11,8 @@ import pytest
 from signers.errors import NodeError
 from signers.store.share_set_rules import ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
-from tests.signers.tampering import run_out, until_round
-from tests.signers.test_share_sets import old_set_is_whole, refreshing, session_states, states
+from tests.signers.tampering import sync_until_ceremony_ends, sync_until_round
+from tests.signers.test_share_sets import approved_refresh, old_set_is_whole, session_states, states
 from tests.signers.world import World
 from wire.envelope import ROUND_MESSAGE
 
@@ -46,15 +46,15 @@ def free_the_disk(world: World, name: str) -> None:
 
 
 def test_n14_a_full_disk_at_the_share_write(world: World) -> None:
-    request = refreshing(world)
-    until_round(world, "a", 1)
+    request = approved_refresh(world)
+    sync_until_round(world, "a", 1)
     for _ in range(2):
         world.sync("b", "c")
     fill_the_disk(world, "a")
     world.sync("a")
     # No set, and no word that there is one; what the session held makes room to say so.
     assert states(world, "a") == []
-    assert [record.code for record in world.store("a").sessions.listed()] == ["storage_failed"]
+    assert [record.code for record in world.store("a").sessions.not_closed()] == ["storage_failed"]
     world.sync("a")
     assert (ROUND_MESSAGE, 2, 1, 0) not in request.ceremony.slots
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "storage_failed")
@@ -90,10 +90,10 @@ class FailingDisk:
 
 
 def test_n14_an_io_error_at_the_share_write_fails_the_ceremony_cleanly(world: World) -> None:
-    request = refreshing(world)
+    request = approved_refresh(world)
     disk = FailingDisk(world.store("a").database)
     world.store("a").database = disk
-    run_out(world, request)
+    sync_until_ceremony_ends(world, request)
     assert disk.failures == 1
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "storage_failed")
     assert request.ceremony.said().blamed == 0
@@ -110,7 +110,7 @@ def test_n14_an_io_error_at_the_share_write_fails_the_ceremony_cleanly(world: Wo
 @pytest.mark.parametrize("state", [ACTIVATED, FINAL])
 def test_n14_a_disk_that_fails_later_is_tried_again(world: World, state: str) -> None:
     """What the node is bound by is on disk: it neither abandons the set nor says what it has not stored."""
-    request = refreshing(world)
+    request = approved_refresh(world)
     disk = FailingDisk(world.store("a").database, state)
     world.store("a").database = disk
     for _ in range(10):

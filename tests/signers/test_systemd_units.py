@@ -20,7 +20,7 @@ from click.testing import CliRunner, Result
 from signers import systemd_units
 from signers.backups import backup_restore, file_format
 from signers.cli import main
-from signers.store.encryption import read_password_file, write_private
+from signers.store.encryption import read_password_file, write_private_text
 from signers.workflow.node import open_store
 from tests.services.systemd import check_units
 from tests.signers.test_cli import as_key_file, wait_for
@@ -62,10 +62,10 @@ def test_systemd_accepts_the_units(folder: Path, user: str) -> None:
     program = ("/bin/true", "--state", str(folder))
     file = folder / "environment %"
     file.write_text("")
-    plan = systemd_units.Plan("quorate-node", program, program, user, (folder,), file, page=program)
+    plan = systemd_units.NodeUnits("quorate-node", program, program, user, (folder,), file, page=program)
     to = folder.parent / "units"
     to.mkdir()
-    for name, text in plan.units().items():
+    for name, text in plan.render().items():
         (to / name).write_text(text)
     check_units(to, folder, "--system" if user else "--user")
 
@@ -94,7 +94,9 @@ def test_the_lines_of_the_units_run_and_back_up_a_node(folder: Path) -> None:
             assert node.wait(30) == 0
         (made,) = Path(f"{folder}.backups").iterdir()
         assert file_format.read(made).label.node_id == store.card().node_id
-        backup_restore.check(file_format.read(made), read_password_file(Path(f"{folder}.backup-password")))
+        backup_restore.verify_backup(
+            file_format.read(made), read_password_file(Path(f"{folder}.backup-password"))
+        )
         store.close()
 
 
@@ -145,11 +147,11 @@ def test_a_system_that_cannot_start_units_says_so(folder: Path, monkeypatch: pyt
 
 @pytest.fixture
 def password(tmp_path: Path) -> Path:
-    write_private(tmp_path / "password", "correct horse battery staple")
+    write_private_text(tmp_path / "password", "correct horse battery staple")
     return tmp_path / "password"
 
 
-def aside(backup: Path) -> Path:
+def rename_backup(backup: Path) -> Path:
     """Rename the backup, because names have a resolution of one second. A node id may contain a T too."""
     return backup.rename(backup.with_name("T0".join(backup.name.rsplit("T", 1))))
 
@@ -170,7 +172,7 @@ def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: P
     assert keep().startswith("still good: ")
     (first,) = kept.iterdir()
     world.keygen()
-    first = aside(first)
+    first = rename_backup(first)
     assert keep().startswith("wrote ")
     (second,) = set(kept.iterdir()) - {first}
     assert len(file_format.read(second).label.sets) == 1
@@ -179,7 +181,7 @@ def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: P
     assert list(kept.iterdir()) == [second]
     # A backup that is damaged, or that its password does not open any more, is none.
     second.write_bytes(second.read_bytes()[:-9])
-    second = aside(second)
+    second = rename_backup(second)
     output = keep("--days", "0")
     assert output.startswith("wrote ")
     assert f"{second.name} is not what was written" in output

@@ -14,36 +14,39 @@ from embit.script import Script
 from mpc.message_hash import hash_message
 from signers.checks.intent_checks import parse_intent
 from signers.checks.local_policy import parse_policy
-from signers.checks.spending_limits import Wanted
-from signers.errors import Refusal
+from signers.checks.spending_limits import RuleInput
+from signers.errors import RefusalError
 from signers.store.requests import ASK, REFUSED
-from signers.workflow.request_status import in_words
-from tests.chains.eip712_builders import OWNER_TEXT, data, permit, safe, safe_message
-from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, call, transaction
+from signers.workflow.request_status import full_description
+from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_message, safe_transaction
+from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, abi_call, transaction
 from tests.chains.psbt_builders import PAYEE as PAYROLL
 from tests.chains.psbt_builders import Coin, payment
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
 from tests.wire.builders import EXPECTED, intent
-from wire.address_book import Payee
-from wire.payloads import completed, derived
-from wire.sign_batch import Batch, BatchItem, Payload
+from wire.address_book import NamedRecipient
+from wire.payloads import complete_new_batch, derive_items
+from wire.sign_batch import BatchItem, SignBatch, SignPayload
 
 PATH = (44, 60, 0, 0, 0)
 THIEF = "0x" + "66" * 20
-TRANSFER = call("transfer(address,uint256)", int.from_bytes(PAYEE), 5)
+TRANSFER = abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 5)
 # What the site shows, and what it wants: the owners of a Safe sign both.
-SHOWN, THEFT = safe(USDC_TEXT, TRANSFER), safe(THIEF, b"\xde\xad\xbe\xef", operation=1)
+SHOWN, THEFT = (
+    safe_transaction(USDC_TEXT, TRANSFER),
+    safe_transaction(THIEF, b"\xde\xad\xbe\xef", operation=1),
+)
 
 
-def typed(document: dict[str, Any]) -> Batch:
+def typed_data_batch(document: dict[str, Any]) -> SignBatch:
     """Return the batch that an honest coordinator builds for the typed data."""
-    payload = Payload("evm-typed", data(document), PATH)
-    return completed(Batch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
+    payload = SignPayload("evm-typed", encode_document(document), PATH)
+    return complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
 
 
-def ask(world: World, batch: Batch) -> Request:
+def request_signature(world: World, batch: SignBatch) -> Request:
     request = world.ask.sign(batch, description="Pay 5 to payroll, as every month")
     world.sync()
     return request
@@ -55,9 +58,9 @@ def verdicts(world: World, request: Request) -> set[tuple[str, str, str]]:
     return {(each.verdict, each.code, each.message) for each in records if each is not None}
 
 
-def refusal(world: World, batch: Batch) -> tuple[str, str]:
+def refusal(world: World, batch: SignBatch) -> tuple[str, str]:
     """Code and message, the same from every node and told to the site."""
-    request = ask(world, batch)
+    request = request_signature(world, batch)
     ((verdict, code, message),) = verdicts(world, request)
     assert verdict == REFUSED
     world.sync()
@@ -70,14 +73,14 @@ def refusal(world: World, batch: Batch) -> tuple[str, str]:
     [
         (THEFT, f"DELEGATECALL: code of {THIEF} may take Safe {OWNER_TEXT}"),
         (
-            safe(OWNER_TEXT, call("enableModule(address)", int(THIEF, 16))),
+            safe_transaction(OWNER_TEXT, abi_call("enableModule(address)", int(THIEF, 16))),
             f"module {THIEF} may take Safe {OWNER_TEXT}",
         ),
     ],
     ids=["foreign code", "a module"],
 )
 def test_a_safe_is_not_given_away(keyed: World, theft: dict[str, Any], why: str) -> None:
-    code, message = refusal(keyed, typed(theft))
+    code, message = refusal(keyed, typed_data_batch(theft))
     assert code == "gives_account_away"
     assert f"{why} and all that it has" in message
 
@@ -85,77 +88,80 @@ def test_a_safe_is_not_given_away(keyed: World, theft: dict[str, Any], why: str)
 def test_nor_by_a_transaction_that_hands_it_in(keyed: World) -> None:
     fields = (0, b"\xde\xad\xbe\xef", 1, 0, 0, 0, 0, 0, b"signatures")
     execute = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
-    message = transaction(bytes.fromhex(OWNER_TEXT[2:]), call(execute, int(THIEF, 16), *fields))
+    message = transaction(bytes.fromhex(OWNER_TEXT[2:]), abi_call(execute, int(THIEF, 16), *fields))
     item = BatchItem(message, PATH)
-    assert refusal(keyed, Batch("ecdsa", "keccak256", (item,)))[0] == "gives_account_away"
+    assert refusal(keyed, SignBatch("ecdsa", "keccak256", (item,)))[0] == "gives_account_away"
 
 
 def test_only_a_rule_for_what_nobody_can_judge_signs_it() -> None:
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask", "bare_digests": True}
     rules = parse_policy({"version": 2, "rule": [rule]}, "https://quorate.example")
-    assert rules.rule_for(Wanted(intent("Sign", sign=typed(THEFT)))).bare_digests
+    assert rules.rule_for(RuleInput(intent("Sign", sign=typed_data_batch(THEFT)))).bare_digests
 
 
 def test_what_is_shown_is_what_is_signed(keyed: World) -> None:
     """The harmless one beside the digest of the other."""
-    shown = typed(SHOWN)
-    code, message = refusal(keyed, replace(shown, items=typed(THEFT).items))
+    shown = typed_data_batch(SHOWN)
+    code, message = refusal(keyed, replace(shown, items=typed_data_batch(THEFT).items))
     assert (code, message) == ("bad_intent", "intent.sign.items: are not what the payloads give")
 
 
 @pytest.mark.parametrize("hash", ["keccak256", "none"])
 def test_a_hidden_digest_is_no_payment(keyed: World, hash: str) -> None:
-    (item,) = typed(THEFT).items
+    (item,) = typed_data_batch(THEFT).items
     hidden = item if hash == "keccak256" else replace(item, message=hash_message("keccak256", item.message))
-    code, message = refusal(keyed, Batch("ecdsa", hash, (hidden,)))
+    code, message = refusal(keyed, SignBatch("ecdsa", hash, (hidden,)))
     assert code == "bare_digest"
     assert "nobody here sees what it stands for" in message
 
 
 def test_nor_one_in_the_name_of_a_safe(keyed: World) -> None:
     """What a contract signs as its own (ERC-1271) is the digest of something else."""
-    code, message = refusal(keyed, typed(safe_message(b"d" * 32)))
+    code, message = refusal(keyed, typed_data_batch(safe_message(b"d" * 32)))
     assert code == "gives_account_away"
     assert f"typed data (SafeMessage) for {OWNER_TEXT} on Ethereum: 32 bytes, as a digest has" in message
-    assert {verdict for verdict, *_ in verdicts(keyed, ask(keyed, typed(safe_message(b"hello"))))} == {ASK}
+    assert {
+        verdict
+        for verdict, *_ in verdicts(keyed, request_signature(keyed, typed_data_batch(safe_message(b"hello"))))
+    } == {ASK}
 
 
 def test_bitcoins_go_to_whom_people_see_and_have_no_false_amount(keyed: World) -> None:
-    request = keyed.ask.sign(typed(SHOWN))
+    request = keyed.ask.sign(typed_data_batch(SHOWN))
     root = request.intent.expected[0].extended()
 
     def psbt(payee: Script = PAYROLL) -> PSBT:
         return payment(root, [Coin(10**8)], [(10**7, payee)])
 
-    thief = Payload("psbt", psbt(Script(b"\0\x14" + b"\x66" * 20)).serialize())
-    theft = completed(Batch("ecdsa", "", (), (thief,)), root)
-    shown = replace(theft, payloads=(Payload("psbt", psbt().serialize()),))
+    thief = SignPayload("psbt", psbt(Script(b"\0\x14" + b"\x66" * 20)).serialize())
+    theft = complete_new_batch(SignBatch("ecdsa", "", (), (thief,)), root)
+    shown = replace(theft, payloads=(SignPayload("psbt", psbt().serialize()),))
     assert refusal(keyed, shown) == ("bad_intent", "intent.sign.items: are not what the payloads give")
 
     # With a smaller coin the rest, which is the fee, looks small.
     cheap = psbt()
     cheap.inputs[0].witness_utxo = None
     cheap.inputs[0].non_witness_utxo.vout[1].value = 10**7 + 500
-    lying = replace(theft, payloads=(Payload("psbt", cheap.serialize()),))
-    with pytest.raises(Refusal, match="another transaction than the one that it spends"):
+    lying = replace(theft, payloads=(SignPayload("psbt", cheap.serialize()),))
+    with pytest.raises(RefusalError, match="another transaction than the one that it spends"):
         parse_intent(replace(request.intent, sign=lying).encode().decode())
 
 
 def test_no_node_signs_a_psbt_that_mixes_test_and_main_paths(keyed: World) -> None:
-    root = keyed.ask.sign(typed(SHOWN)).intent.expected[0].extended()
+    root = keyed.ask.sign(typed_data_batch(SHOWN)).intent.expected[0].extended()
     psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
-    batch = derived(Batch("ecdsa", "", (), (Payload("psbt", psbt.serialize()),)), root)
+    batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
     assert refusal(keyed, batch)[0] == "mixed_networks"
 
 
-NEW_OWNER = call("addOwnerWithThreshold(address,uint256)", int(THIEF, 16), 1)
+NEW_OWNER = abi_call("addOwnerWithThreshold(address,uint256)", int(THIEF, 16), 1)
 
 
 def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:
-    request = ask(keyed, typed(safe(OWNER_TEXT, NEW_OWNER)))
+    request = request_signature(keyed, typed_data_batch(safe_transaction(OWNER_TEXT, NEW_OWNER)))
     assert {verdict for verdict, *_ in verdicts(keyed, request)} == {ASK}
     store = keyed.store(keyed.names[0])
-    shown = " ".join(in_words(store, store.requests.get(request.digest)).split())
+    shown = " ".join(full_description(store, store.requests.get(request.digest)).split())
     assert f"add owner {THIEF} and set the threshold to 1" in shown
     assert "THIS CHANGES WHO CONTROLS A SAFE" in shown
 
@@ -164,8 +170,10 @@ def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:
 def test_no_automatic_rule_changes_the_owners_of_a_safe(version: int) -> None:
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "auto", "bare_digests": True}
     rules = parse_policy({"version": version, "rule": [rule]}, "https://quorate.example")
-    with pytest.raises(Refusal, match="no automatic rule changes who controls a Safe"):
-        rules.rule_for(Wanted(intent("Sign", sign=typed(safe(OWNER_TEXT, NEW_OWNER)))))
+    with pytest.raises(RefusalError, match="no automatic rule changes who controls a Safe"):
+        rules.rule_for(
+            RuleInput(intent("Sign", sign=typed_data_batch(safe_transaction(OWNER_TEXT, NEW_OWNER))))
+        )
 
 
 STRANGERS = {
@@ -174,7 +182,7 @@ STRANGERS = {
         f"Let {THIEF} take any amount of token {USDC_TEXT}",
     ),
     "a changed payee": (
-        safe(USDC_TEXT, call("transfer(address,uint256)", int(THIEF, 16), 5)),
+        safe_transaction(USDC_TEXT, abi_call("transfer(address,uint256)", int(THIEF, 16), 5)),
         f"Pay 5 base units of token {USDC_TEXT} to {THIEF}",
     ),
 }
@@ -184,12 +192,12 @@ STRANGERS = {
 def test_a_stranger_is_named_whatever_the_site_says(
     keyed: World, document: dict[str, Any], said: str
 ) -> None:
-    request = ask(keyed, typed(document))
+    request = request_signature(keyed, typed_data_batch(document))
     assert {verdict for verdict, *_ in verdicts(keyed, request)} == {ASK}
     for name in keyed.names:
         record = keyed.store(name).requests.get(request.digest)
         assert record is not None
-        assert said in " ".join(in_words(keyed.store(name), record).split())
+        assert said in " ".join(full_description(keyed.store(name), record).split())
 
 
 @pytest.mark.parametrize("document", [document for document, _ in STRANGERS.values()], ids=STRANGERS)
@@ -199,10 +207,10 @@ def test_a_rule_that_asks_nobody_lets_no_stranger_take_anything(
     rule = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\n'
     for name in keyed.names:
         (keyed.state(name) / "policy.toml").write_text(f"version = 1\n{rule}")
-    assert refusal(keyed, typed(document))[0] == "no_rule"
+    assert refusal(keyed, typed_data_batch(document))[0] == "no_rule"
 
 
-WITH_SAFE = replace(BOOK, payees=(*BOOK.payees, Payee("our Safe", "chain 1", OWNER_TEXT)))
+WITH_SAFE = replace(BOOK, payees=(*BOOK.payees, NamedRecipient("our Safe", "chain 1", OWNER_TEXT)))
 TO_PAYROLL = """
 version = 2
 [[rule]]
@@ -221,7 +229,7 @@ def test_a_rule_pays_payroll_and_nobody_else(world: World) -> None:
     world.run(world.open_request(policy=world.ask.policy))
     for name in world.names:
         (world.state(name) / "policy.toml").write_text(TO_PAYROLL)
-    honest = ask(world, typed(SHOWN))
+    honest = request_signature(world, typed_data_batch(SHOWN))
     world.sync()
     assert honest.approved == sorted(map(world.node_id, world.names))
     for document, why in (
@@ -229,4 +237,4 @@ def test_a_rule_pays_payroll_and_nobody_else(world: World) -> None:
         (STRANGERS["a changed payee"][0], f"no rule in policy.toml allows payments to {THIEF}"),
         (THEFT, f"DELEGATECALL: code of {THIEF}"),
     ):
-        assert why in refusal(world, typed(document))[1]
+        assert why in refusal(world, typed_data_batch(document))[1]

@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 import trustme
 
-from signers.coordinator.connection_pool import Connections
-from signers.coordinator.responses import Answer
+from signers.coordinator.connection_pool import HttpConnectionPool
+from signers.coordinator.responses import NodeSyncResponse
 from signers.coordinator.transport import (
-    MAX_ANSWER_BYTES,
+    MAX_RESPONSE_BYTES,
     BackOff,
     HttpTransport,
     JsonClient,
@@ -24,8 +24,8 @@ from signers.coordinator.transport import (
     check_url,
 )
 from signers.errors import NodeError
-from signers.store.identity import Identity
-from signers.threads import start
+from signers.store.identity import NodeIdentity
+from signers.threads import start_thread
 from wire.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
 
 EMPTY: dict[str, Any] = {
@@ -95,11 +95,11 @@ def reply(value: Any, status: int = 200) -> Handler:
 
 
 @pytest.fixture
-def identity() -> Identity:
-    return Identity.generate()
+def identity() -> NodeIdentity:
+    return NodeIdentity.generate()
 
 
-def test_calls_are_signed_over_their_exact_body(identity: Identity) -> None:
+def test_calls_are_signed_over_their_exact_body(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, seen):
         HttpTransport(url, identity.node_id, identity.sign).sync({"known": []}, 0)
     path, headers, body = seen[0]
@@ -117,14 +117,14 @@ def test_calls_are_signed_over_their_exact_body(identity: Identity) -> None:
     )
 
 
-def test_a_certificate_that_is_not_trusted_is_told_with_the_reason(identity: Identity) -> None:
+def test_a_certificate_that_is_not_trusted_is_told_with_the_reason(identity: NodeIdentity) -> None:
     with server(reply(EMPTY), trustme.CA().issue_cert("127.0.0.1")) as (url, seen):
         with pytest.raises(TransportError, match="certificate verify failed: "):
             HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
         assert seen == []
 
 
-def test_one_connection_serves_many_calls(identity: Identity) -> None:
+def test_one_connection_serves_many_calls(identity: NodeIdentity) -> None:
     ports: set[int] = set()
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -157,13 +157,13 @@ def test_one_connection_serves_many_calls(identity: Identity) -> None:
         (b"<html>", 502, "bad_answer"),
     ],
 )
-def test_answers_that_are_none(identity: Identity, answer: Any, status: int, code: str) -> None:
+def test_answers_that_are_none(identity: NodeIdentity, answer: Any, status: int, code: str) -> None:
     with server(reply(answer, status)) as (url, _), pytest.raises(TransportError) as caught:
         HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
     assert caught.value.code == code
 
 
-def test_n06_a_flood_is_not_read_to_its_end(identity: Identity) -> None:
+def test_n06_a_flood_is_not_read_to_its_end(identity: NodeIdentity) -> None:
     sent: list[int] = []
 
     def flood(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -184,10 +184,10 @@ def test_n06_a_flood_is_not_read_to_its_end(identity: Identity) -> None:
             transport.sync({}, 0)
     assert caught.value.code == "answer_too_large"
     # what the node read, and what the sockets of both sides held
-    assert sum(sent) < MAX_ANSWER_BYTES + (20 << 20)
+    assert sum(sent) < MAX_RESPONSE_BYTES + (20 << 20)
 
 
-def test_a_coordinator_that_is_away(identity: Identity) -> None:
+def test_a_coordinator_that_is_away(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, _):
         pass
     with pytest.raises(TransportError) as caught:
@@ -195,7 +195,7 @@ def test_a_coordinator_that_is_away(identity: Identity) -> None:
     assert caught.value.code == "unreachable"
 
 
-def raw(*parts: bytes) -> Handler:
+def raw_response(*parts: bytes) -> Handler:
     """Return a handler that writes these raw bytes and then closes the connection."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -224,9 +224,11 @@ WHOLE = json.dumps(EMPTY).encode()
     ],
     ids=["in parts", "until its end", "after a hint", "with short lines"],
 )
-def test_answers_as_proxies_pass_them_on(identity: Identity, parts: tuple[bytes, ...]) -> None:
-    with server(raw(*parts)) as (url, _):
-        assert HttpTransport(url, identity.node_id, identity.sign).sync({}, 0) == Answer.from_json(EMPTY)
+def test_answers_as_proxies_pass_them_on(identity: NodeIdentity, parts: tuple[bytes, ...]) -> None:
+    with server(raw_response(*parts)) as (url, _):
+        assert HttpTransport(url, identity.node_id, identity.sign).sync({}, 0) == NodeSyncResponse.from_json(
+            EMPTY
+        )
 
 
 @pytest.mark.parametrize(
@@ -242,14 +244,14 @@ def test_answers_as_proxies_pass_them_on(identity: Identity, parts: tuple[bytes,
     ],
     ids=["none", "other", "short", "size", "cut", "headers", "header"],
 )
-def test_answers_that_are_cut_short_or_no_http(identity: Identity, answer: bytes) -> None:
-    with server(raw(answer)) as (url, _), pytest.raises(TransportError) as caught:
+def test_answers_that_are_cut_short_or_no_http(identity: NodeIdentity, answer: bytes) -> None:
+    with server(raw_response(answer)) as (url, _), pytest.raises(TransportError) as caught:
         HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
     assert caught.value.code == "unreachable"
     assert caught.value.sent
 
 
-def test_a_connection_that_the_other_side_closed_is_not_used_again(identity: Identity) -> None:
+def test_a_connection_that_the_other_side_closed_is_not_used_again(identity: NodeIdentity) -> None:
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         reply(EMPTY)(request, body)
         request.close_connection = True
@@ -264,14 +266,14 @@ def test_a_connection_that_the_other_side_closed_is_not_used_again(identity: Ide
 
 def test_who_answers_before_it_was_asked_is_asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """A connection whose end speaks first is no stale one, in whose place others would be opened for ever."""
-    heard, spoken, connect = [], threading.Event(), Connections._connect
+    heard, spoken, connect = [], threading.Event(), HttpConnectionPool._connect
 
-    def connected(connections: Connections) -> socket.socket:
+    def connected(connections: HttpConnectionPool) -> socket.socket:
         made = connect(connections)
         assert spoken.wait(10)
         return made
 
-    monkeypatch.setattr(Connections, "_connect", connected)
+    monkeypatch.setattr(HttpConnectionPool, "_connect", connected)
 
     def answer(listening: socket.socket) -> None:
         with listening.accept()[0] as connection:
@@ -280,7 +282,7 @@ def test_who_answers_before_it_was_asked_is_asked_once(monkeypatch: pytest.Monke
             heard.append(connection.recv(1 << 16))
 
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        answering = start(lambda: answer(listening))
+        answering = start_thread(lambda: answer(listening))
         client = JsonClient(f"http://127.0.0.1:{listening.getsockname()[1]}")
         assert client.post("/relay", b"{}", {}) == EMPTY
         answering.result(10)
@@ -303,13 +305,13 @@ def test_an_address_of_ipv6() -> None:
     assert seen[0][1]["Host"] == url.removeprefix("http://")
 
 
-def test_a_header_is_one_line(identity: Identity) -> None:
+def test_a_header_is_one_line(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, seen), pytest.raises(ValueError, match="Invalid header"):
         JsonClient(url).post("/relay", b"", {"Authorization": "Bearer x\r\nX-Other: y"})
     assert seen == []
 
 
-def test_a_redirect_is_not_followed(identity: Identity) -> None:
+def test_a_redirect_is_not_followed(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (other, seen):
 
         def redirect(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -350,7 +352,7 @@ def test_addresses_that_are_fine(url: str) -> None:
     assert check_url(url) == url.rstrip("/")
 
 
-def test_a_certificate_that_nobody_vouches_for_is_refused(identity: Identity) -> None:
+def test_a_certificate_that_nobody_vouches_for_is_refused(identity: NodeIdentity) -> None:
     """Plain HTTP where TLS is expected: the handshake fails, nothing is sent."""
     with server(reply(EMPTY)) as (url, seen):
         transport = HttpTransport(url.replace("http://", "https://"), identity.node_id, identity.sign)

@@ -11,18 +11,18 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from signers.errors import NodeError, Refusal
-from signers.rooms.key_store import Keys
+from signers.errors import NodeError, RefusalError
+from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import Database, PerThread, open_database
+from signers.store.database import NodeDatabase, PerThreadDatabase, open_database
 from signers.store.encryption import DataKey
-from signers.store.schema import bring_forward
-from signers.wallets.authorization import admit
-from signers.wallets.device import Device, Wish
-from signers.wallets.records import Book
+from signers.store.schema import migrate
+from signers.wallets.authorization import authorize_ceremony
+from signers.wallets.device import DeviceParams, WalletDevice
+from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules
-from signers.wallets.sync_messages import Call
-from wire.wallet_order import DOMAIN, Invitation, Operation, WalletOrder
+from signers.wallets.sync_messages import WalletCeremonyRequest
+from wire.wallet_order import DOMAIN, RoomInvitation, WalletOperation, WalletOrder
 
 ENVIRONMENT, WALLET, SET = str(uuid4()), str(uuid4()), "ab" * 32
 NOW = int(time.time())
@@ -55,7 +55,7 @@ def token(key: Ed25519PrivateKey = KEY, **changes: Any) -> str:
     return jwt.encode(claims | changes, key, algorithm="EdDSA")
 
 
-def order(operation: Operation = Operation.REFRESH, **changes: Any) -> WalletOrder:
+def order(operation: WalletOperation = WalletOperation.REFRESH, **changes: Any) -> WalletOrder:
     made = {"threshold": 2, "client_ids": ("phone",), "server_shares": 1} if operation.makes_shares else {}
     fields: dict[str, Any] = {
         "operation": operation,
@@ -63,13 +63,13 @@ def order(operation: Operation = Operation.REFRESH, **changes: Any) -> WalletOrd
         "wallet_id": WALLET,
         "room_id": str(uuid4()),
         "chain": "EVM",
-        "share_set": "" if operation is Operation.CREATE else SET,
+        "share_set": "" if operation is WalletOperation.CREATE else SET,
     }
     return WalletOrder(**(fields | made | changes))
 
 
 def sign_order(message: str, **changes: Any) -> WalletOrder:
-    return order(Operation.SIGN, message_hash=sha256(message.encode()).hexdigest(), **changes)
+    return order(WalletOperation.SIGN, message_hash=sha256(message.encode()).hexdigest(), **changes)
 
 
 class Signer:
@@ -79,15 +79,17 @@ class Signer:
         self.rules_path = folder / "wallets.toml"
         self.rules_path.write_text(rules_text("create", "refresh", "sign"))
         database = open_database(folder)
-        bring_forward(database)
-        self.book = Book(database)
-        self.ask(order(Operation.CREATE), token())
+        migrate(database)
+        self.book = WalletRecords(database)
+        self.ask(order(WalletOperation.CREATE), token())
 
     def ask(self, wanted: WalletOrder, text: str, message: str = "") -> None:
-        admit(Call("1", wanted, message, text), load_rules(self.rules_path), self.book, NOW)
+        authorize_ceremony(
+            WalletCeremonyRequest("1", wanted, message, text), load_rules(self.rules_path), self.book, NOW
+        )
 
     def refusal(self, wanted: WalletOrder, text: str, message: str = "") -> str:
-        with pytest.raises(Refusal) as refused:
+        with pytest.raises(RefusalError) as refused:
             self.ask(wanted, text, message)
         return refused.value.code
 
@@ -132,9 +134,9 @@ def test_R32_a_used_token_asks_for_nothing_else_in_its_room(signer: Signer) -> N
 
 
 def test_R32_a_wallet_keeps_its_user(signer: Signer) -> None:
-    assert signer.refusal(order(Operation.CREATE), token(sub="mallory")) == "wallet_unknown"
+    assert signer.refusal(order(WalletOperation.CREATE), token(sub="mallory")) == "wallet_unknown"
     signer.book.set_share_set(WALLET, SET)
-    assert signer.refusal(order(Operation.CREATE), token()) == "wallet_exists"
+    assert signer.refusal(order(WalletOperation.CREATE), token()) == "wallet_exists"
 
 
 def test_R18_what_is_signed_is_what_the_user_gave(signer: Signer) -> None:
@@ -172,38 +174,43 @@ def test_rules_that_are_none_are_named(tmp_path: Path, before: str, after: str) 
     assert refused.value.code == "bad_policy"
 
 
-class Site(HttpRelay):
+class LyingCoordinator(HttpRelay):
     """A coordinator that reports any chosen purpose for a room."""
 
     def __init__(self) -> None:
         super().__init__("http://127.0.0.1:1")
         self.says = ""
 
-    def purpose(self, room_id: str) -> str:
+    def fetch_purpose(self, room_id: str) -> str:
         return self.says
 
 
 @pytest.fixture
-def told() -> list[str]:
+def messages_shown() -> list[str]:
     return []
 
 
 @pytest.fixture
-def phone(tmp_path: Path, told: list[str]) -> tuple[Site, Device]:
-    def connect() -> Database:
+def phone(tmp_path: Path, messages_shown: list[str]) -> tuple[LyingCoordinator, WalletDevice]:
+    def connect() -> NodeDatabase:
         return open_database(tmp_path)
 
-    site = Site()
-    database = PerThread(connect)
-    bring_forward(database)
-    keys = Keys(database, DataKey(bytes(32)), domain=DOMAIN, holder="phone")
-    return site, Device(keys, site, 1, told.append)
+    site = LyingCoordinator()
+    database = PerThreadDatabase(connect)
+    migrate(database)
+    keys = RoomKeyStore(database, DataKey(bytes(32)), domain=DOMAIN, holder="phone")
+    return site, WalletDevice(keys, site, 1, messages_shown.append)
 
 
-def refused(phone: tuple[Site, Device], wanted: WalletOrder | str, wish: Wish, *server_ids: str) -> str:
+def refusal_code(
+    phone: tuple[LyingCoordinator, WalletDevice],
+    wanted: WalletOrder | str,
+    wish: DeviceParams,
+    *server_ids: str,
+) -> str:
     site, device = phone
     site.says = (
-        Invitation(wanted, server_ids).encode().decode() if isinstance(wanted, WalletOrder) else wanted
+        RoomInvitation(wanted, server_ids).encode().decode() if isinstance(wanted, WalletOrder) else wanted
     )
     room = wanted.room_id if isinstance(wanted, WalletOrder) else "room"
     with pytest.raises(NodeError) as found:
@@ -211,41 +218,46 @@ def refused(phone: tuple[Site, Device], wanted: WalletOrder | str, wish: Wish, *
     return found.value.code
 
 
-def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[Site, Device]) -> None:
-    assert refused(phone, sign_order("all my money"), Wish()) == "message_missing"
-    assert refused(phone, sign_order("all my money"), Wish("hello")) == "other_message"
-    assert refused(phone, sign_order("ab" * 32, formatted=True), Wish("ab" * 32)) == "other_message"
-    assert refused(phone, order(), Wish("hello")) == "other_purpose"
-    assert refused(phone, "", Wish()) == "no_invitation"
-    assert refused(phone, "{}", Wish()) == "bad_invitation"
+def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
+    assert refusal_code(phone, sign_order("all my money"), DeviceParams()) == "message_missing"
+    assert refusal_code(phone, sign_order("all my money"), DeviceParams("hello")) == "other_message"
+    assert (
+        refusal_code(phone, sign_order("ab" * 32, formatted=True), DeviceParams("ab" * 32)) == "other_message"
+    )
+    assert refusal_code(phone, order(), DeviceParams("hello")) == "other_purpose"
+    assert refusal_code(phone, "", DeviceParams()) == "no_invitation"
+    assert refusal_code(phone, "{}", DeviceParams()) == "bad_invitation"
 
 
-def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[Site, Device]) -> None:
+def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
     """A site that names itself as the user's other devices, or as more of the server's parties."""
     _, device = phone
-    (own,) = device.new_parties(1)
-    crowd = order(Operation.CREATE, client_ids=(own, "site 1"), server_shares=1)
-    assert refused(phone, crowd, Wish(), "site 2") == "too_many_others"
-    crowd = order(Operation.CREATE, client_ids=(own,), server_shares=1)
-    assert refused(phone, crowd, Wish(), "site 1", "site 2") == "too_many_others"
+    (own,) = device.create_parties(1)
+    crowd = order(WalletOperation.CREATE, client_ids=(own, "site 1"), server_shares=1)
+    assert refusal_code(phone, crowd, DeviceParams(), "site 2") == "too_many_others"
+    crowd = order(WalletOperation.CREATE, client_ids=(own,), server_shares=1)
+    assert refusal_code(phone, crowd, DeviceParams(), "site 1", "site 2") == "too_many_others"
     # With the user's word for the other device it goes on, and finds no relay here.
-    mine = order(Operation.CREATE, client_ids=(own, "laptop"), server_shares=1)
-    assert refused(phone, mine, Wish(own=("laptop",)), "server") == "timed_out"
-    assert refused(phone, order(Operation.CREATE, client_ids=("site 1",)), Wish(), "site 2") == "not_invited"
+    mine = order(WalletOperation.CREATE, client_ids=(own, "laptop"), server_shares=1)
+    assert refusal_code(phone, mine, DeviceParams(own=("laptop",)), "server") == "timed_out"
+    assert (
+        refusal_code(phone, order(WalletOperation.CREATE, client_ids=("site 1",)), DeviceParams(), "site 2")
+        == "not_invited"
+    )
 
 
 def test_the_device_shows_the_address_before_a_key_comes_in(
-    phone: tuple[Site, Device], told: list[str]
+    phone: tuple[LyingCoordinator, WalletDevice], messages_shown: list[str]
 ) -> None:
-    wanted = order(Operation.IMPORT, share_set="")
-    wish = Wish(
+    wanted = order(WalletOperation.IMPORT, share_set="")
+    wish = DeviceParams(
         private_key="xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8"
     )
-    assert (refused(phone, wanted, wish), told) == ("bad_private_key", [])
-    assert refused(phone, wanted, Wish(private_key=f"{1:064x}")) == "not_invited"
-    assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in told[0]
+    assert (refusal_code(phone, wanted, wish), messages_shown) == ("bad_private_key", [])
+    assert refusal_code(phone, wanted, DeviceParams(private_key=f"{1:064x}")) == "not_invited"
+    assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in messages_shown[0]
 
 
-def test_an_export_is_for_this_device_and_asked_for(phone: tuple[Site, Device]) -> None:
-    wanted = order(Operation.EXPORT, recipient="site")
-    assert refused(phone, wanted, Wish(export=True)) == "no_share"
+def test_an_export_is_for_this_device_and_asked_for(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
+    wanted = order(WalletOperation.EXPORT, recipient="site")
+    assert refusal_code(phone, wanted, DeviceParams(export=True)) == "no_share"

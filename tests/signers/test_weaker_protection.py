@@ -10,18 +10,18 @@ import pytest
 from signers.backups import rotation
 from signers.checks.delay import DELAYED
 from signers.coordinator.transport import TransportError
-from signers.errors import Refusal
+from signers.errors import RefusalError
 from signers.workflow import request_status
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import Request
-from tests.signers.notifications import Phone
-from tests.signers.test_backup import PASSWORD, back_up, contents, start_from
-from tests.signers.test_notifier import give, text_to_sign
-from tests.signers.test_passkeys import kept, own, vote
+from tests.signers.notifications import NotificationInbox
+from tests.signers.test_backup import PASSWORD, back_up, contents, restore_from
+from tests.signers.test_notifier import submit_code, text_to_sign
+from tests.signers.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.world import ASK_POLICY, DAY, VAULT, World, now_ms
 from wire.intent import EXPORT, SIGN
-from wire.summaries.changes import changes
+from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 
 ALARM = "LESS STANDS IN THE WAY"
@@ -47,17 +47,17 @@ def change_policy(world: World, **changes) -> Request:
     return request
 
 
-def later(world: World, request: Request, not_before: int) -> Request:
+def with_not_before(world: World, request: Request, not_before: int) -> Request:
     request.intent = replace(request.intent, not_before=not_before, expires=not_before + DAY)
     return request
 
 
 def renderings(world: World, request: Request, name: str = "a") -> list[str]:
     world.sync(name)
-    store, record = world.store(name), kept(world, request, name)
+    store, record = world.store(name), stored_record(world, request, name)
     return [
         " ".join(render(store, record).split())
-        for render in (request_status.in_words, request_status.in_short)
+        for render in (request_status.full_description, request_status.short_description)
     ]
 
 
@@ -68,7 +68,7 @@ def freeze(world: World, name: str = "a") -> None:
 
 def alarms(request: Request, old, new) -> list[str]:
     documents = ParsedDocuments(request.intent, request.manifest, request.manifest, old, new)
-    return [each.what for each in changes(documents) if each.alarm]
+    return [each.what for each in list_changes(documents) if each.alarm]
 
 
 @pytest.mark.parametrize("case", PAIRS)
@@ -96,7 +96,7 @@ def test_removing_exports_raises_an_alarm_if_policy_changes_need_fewer_approvals
 def test_r33_only_the_node_approves_less_protection(
     keyed: World, monkeypatch, way, changes, text, needs_node
 ):
-    node, device, phone = keyed.nodes["a"], Authenticator(), Phone(keyed, monkeypatch)
+    node, device, phone = keyed.nodes["a"], Authenticator(), NotificationInbox(keyed, monkeypatch)
     node.add_passkey(device.credential("blue key"))
     if way == "passkey alone":
         node.set_method("passkey")
@@ -111,8 +111,8 @@ def test_r33_only_the_node_approves_less_protection(
     keyed.mailbox.vote(request, vote(keyed, request, device))
     keyed.sync("a")
     if way == "code":
-        give(keyed, request, node.telling.code(request.intent.digest()))
-    assert (own(keyed, request) is None) == needs_node
+        submit_code(keyed, request, node.notifier.confirmation_code(request.intent.digest()))
+    assert (stored_decision(keyed, request) is None) == needs_node
 
 
 @pytest.mark.slow
@@ -125,22 +125,22 @@ def test_r33_a_recovery_to_a_lower_threshold_raises_an_alarm(make_world) -> None
     for name, before in (("g", "3 of 3"), ("x", "unknown here, and may be more")):
         for text in renderings(world, request, name):
             assert f"{ALARM}: Holders needed to use the key: {before} -> 2 of 2" in text
-        assert not world.nodes[name].check(kept(world, request, name)).by_code
+        assert not world.nodes[name].check(stored_record(world, request, name)).by_code
 
 
 def test_r33_a_stricter_change_that_lifts_a_known_freeze_needs_the_node(keyed: World) -> None:
     freeze(keyed)
-    (standing_freeze,) = keyed.store("a").freezes.standing(VAULT)
-    request = later(keyed, change_policy(keyed, required_approvals=3), standing_freeze.time + 1)
+    (standing_freeze,) = keyed.store("a").freezes.active(VAULT)
+    request = with_not_before(keyed, change_policy(keyed, required_approvals=3), standing_freeze.time + 1)
     while now_ms() <= request.intent.not_before:
         pass
     assert all(
         f"{ALARM}: Freeze of the vault: frozen -> lifted" in text for text in renderings(keyed, request)
     )
-    assert not keyed.nodes["a"].check(kept(keyed, request)).by_code
+    assert not keyed.nodes["a"].check(stored_record(keyed, request)).by_code
     keyed.approve(request, "a", "b")
     keyed.announce("a")
-    assert keyed.store("a").freezes.standing(VAULT) == []
+    assert keyed.store("a").freezes.active(VAULT) == []
 
 
 def test_a_change_that_was_approved_before_a_freeze_does_not_lift_it(keyed: World) -> None:
@@ -149,14 +149,14 @@ def test_a_change_that_was_approved_before_a_freeze_does_not_lift_it(keyed: Worl
     freeze(keyed, "c")
     keyed.announce("c")
     assert keyed.nodes["c"].anchor(VAULT).policy_hash == request.new_policy.hash()
-    assert keyed.store("c").freezes.standing(VAULT)
+    assert keyed.store("c").freezes.active(VAULT)
 
 
 def test_a_change_cannot_be_dated_ahead_to_lift_a_later_freeze(keyed: World) -> None:
-    request = later(keyed, change_policy(keyed), now_ms() + 59_000)
+    request = with_not_before(keyed, change_policy(keyed), now_ms() + 59_000)
     keyed.sync("a")
-    with pytest.raises(Refusal) as caught:
-        keyed.nodes["a"].approve(kept(keyed, request))
+    with pytest.raises(RefusalError) as caught:
+        keyed.nodes["a"].approve(stored_record(keyed, request))
     assert caught.value.code == DELAYED
 
 
@@ -165,13 +165,13 @@ def test_a_freeze_survives_backup_and_restore(keyed: World, tmp_path) -> None:
     assert "freezes" not in contents(back_up(keyed, "b")).tables
     folder = tmp_path / "backups"
     folder.mkdir()
-    first = rotation.keep(keyed.nodes["a"], folder, PASSWORD, 7).newest
+    first = rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7).newest
     first.rename(first.with_name(first.name.replace("Z.", "Z-first.")))
-    assert not rotation.keep(keyed.nodes["a"], folder, PASSWORD, 7).made
+    assert not rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7).created
     freeze(keyed)
-    second = rotation.keep(keyed.nodes["a"], folder, PASSWORD, 7)
-    assert second.made
-    start_from(keyed, "a", second.newest)
+    second = rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7)
+    assert second.created
+    restore_from(keyed, "a", second.newest)
     request = text_to_sign(keyed)
     keyed.sync("a")
-    assert kept(keyed, request).code == "frozen"
+    assert stored_record(keyed, request).code == "frozen"

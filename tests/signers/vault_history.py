@@ -18,21 +18,21 @@ import pytest
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
-from signers.checks import CheckedRequest, Checks
-from signers.checks.local_policy import Policy, parse_policy
-from signers.coordinator.responses import DecreeDocuments, Documents, Start
-from signers.errors import Refusal
+from signers.checks import CheckedRequest, RequestChecks
+from signers.checks.local_policy import LocalPolicy, parse_policy
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
+from signers.errors import RefusalError
 from signers.store.database import open_database
-from signers.store.encryption import DataKey, KdfCost, Keyring, Secret
+from signers.store.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.held_keys import expected_keys
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.pins import Pin
 from signers.store.requests import ASK, OPERATOR, RequestRecord
-from signers.store.store import Store
+from signers.store.store import NodeStore
 from signers.workflow import key_import_export
-from signers.workflow.node import Node
-from wire.approval import APPROVE, Approval
-from wire.ceremony_context import protocols_of, session_context
+from signers.workflow.node import SignerNode
+from wire.approval import APPROVE, NodeApproval
+from wire.ceremony_context import allowed_protocols, session_context
 from wire.holder_card import HolderCard
 from wire.intent import (
     CURVES,
@@ -44,33 +44,34 @@ from wire.intent import (
     POLICY_CHANGE,
     RECOVERY,
     REFRESH,
+    REQUEST_TYPES,
     RESHARE,
     ROLE_CHANGE,
     SIGN,
-    TYPES,
     ExpectedKey,
     GroupReference,
     Intent,
-    Replacement,
-    Requester,
+    IntentRequester,
+    NodeReplacement,
     RetiredSets,
 )
 from wire.key_import_export import Importer
 from wire.manifest import Manifest
-from wire.sign_batch import Batch, BatchItem
-from wire.trust_anchor import Anchor
+from wire.sign_batch import BatchItem, SignBatch
+from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import CREATORS, VaultPolicy
 
 ORGANISATION, VAULT = "org-1", "vault-1"
 MAIN, SIGNING, SPARE = "main-1", "signing-1", "recovery-1"
 DAY = 24 * 3600 * 1000
-SECRET = Secret("password", b"correct horse battery")
+SECRET = UnlockSecret("password", b"correct horse battery")
 RULES = parse_policy(
-    {"version": 1, "rule": [{"types": list(TYPES), "vaults": ["*"], "action": "ask"}]}, "https://example.com"
+    {"version": 1, "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}]},
+    "https://example.com",
 )
 POLICY = VaultPolicy(
     vault_id=VAULT,
-    creators=dict.fromkeys(TYPES, CREATORS),
+    creators=dict.fromkeys(REQUEST_TYPES, CREATORS),
     request_lifetime=DAY,
     required_approvals=2,
     erase_grace=DAY,
@@ -87,11 +88,11 @@ def now_ms() -> int:
 class Member:
     """A node with its unlocked store and its checks."""
 
-    store: Store
+    store: NodeStore
     data_key: DataKey
-    identity: Identity
+    identity: NodeIdentity
     card: HolderCard
-    checks: Checks
+    checks: RequestChecks
 
     @property
     def node_id(self) -> str:
@@ -99,8 +100,8 @@ class Member:
 
     def copied(self, folder: Path) -> "Member":
         """Return the same node with the copy of its store that is in `folder`."""
-        store = Store(open_database(folder))
-        return replace(self, store=store, checks=Checks(store, self.data_key))
+        store = NodeStore(open_database(folder))
+        return replace(self, store=store, checks=RequestChecks(store, self.data_key))
 
 
 @dataclass(frozen=True)
@@ -137,7 +138,7 @@ class Proposal:
     source_manifest: Manifest | None
     policy: VaultPolicy
     new_policy: VaultPolicy | None = None
-    decisions: tuple[Approval, ...] = ()
+    decisions: tuple[NodeApproval, ...] = ()
 
     def but(self, **changes: Any) -> "Proposal":
         """Return a copy with changed intent fields."""
@@ -156,7 +157,7 @@ class Proposal:
         return replace(self, manifest=manifest).but(target=target)
 
 
-class Lineage:
+class VaultHistory:
     """A vault's nodes by name, and its groups' share sets by group id."""
 
     def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
@@ -166,7 +167,7 @@ class Lineage:
             self.pin(name, *names)
         self.sets: dict[str, HeldSet] = {}
         self.certificates: list[Certificate] = []
-        self.decrees: list[DecreeDocuments] = []
+        self.decrees: list[HistoryDocuments] = []
         self.policy = POLICY
         self._asked_at = 0
 
@@ -174,7 +175,7 @@ class Lineage:
         for member in self.members.values():
             member.store.close()
 
-    def copied(self, folder: Path) -> "Lineage":
+    def copied(self, folder: Path) -> "VaultHistory":
         """Return a copy of this history in another folder. The original must be closed."""
         shutil.copytree(self._folder, folder)
         other = copy.copy(self)
@@ -198,7 +199,7 @@ class Lineage:
                 pin = Pin(card.node_id, *keys, card.kind, other, "test", "tester", now_ms())
                 member.store.pins.add(pin, member.data_key)
 
-    def anchor(self, name: str) -> Anchor:
+    def anchor(self, name: str) -> TrustAnchor:
         record = self.members[name].store.anchors.get(VAULT, self.members[name].data_key)
         assert record is not None
         return record.anchor
@@ -266,9 +267,9 @@ class Lineage:
         return replace(proposal, new_policy=new)
 
     def sign(self, group: str = MAIN) -> Proposal:
-        batch = Batch("ecdsa", "sha256", (BatchItem(b"pay 1"),))
+        batch = SignBatch("ecdsa", "sha256", (BatchItem(b"pay 1"),))
         proposal = self._propose(SIGN, self.sets[group].manifest, group, sign=batch)
-        return proposal.but(protocol=protocols_of(SIGN, batch)[0])
+        return proposal.but(protocol=allowed_protocols(SIGN, batch)[0])
 
     def erase(self, group: str, source: str = MAIN) -> Proposal:
         held = self.sets[group]
@@ -276,7 +277,7 @@ class Lineage:
 
     def export(self, to: str, group: str = MAIN) -> Proposal:
         """Propose an Export to node `to`, which first creates and stores a recipient key."""
-        recipient = key_import_export.offer(self.node(to), VAULT)
+        recipient = key_import_export.create_export_recipient(self.node(to), VAULT)
         return self._propose(EXPORT, self.sets[group].manifest, group, export=recipient)
 
     def bring(self, names: Sequence[str], by: str, keys: tuple[ExpectedKey, ...]) -> Proposal:
@@ -286,17 +287,17 @@ class Lineage:
         )
         return proposal.but(expected=keys, curves=tuple(key.curve for key in keys))
 
-    def node(self, name: str) -> Node:
-        """Return the `Node` object that the operator's commands use."""
+    def node(self, name: str) -> SignerNode:
+        """Return the `SignerNode` object that the operator's commands use."""
         member = self.members[name]
-        return Node(member.store, member.data_key, self.folder(name))
+        return SignerNode(member.store, member.data_key, self.folder(name))
 
     def folder(self, name: str) -> Path:
         """Return the node's state folder, for `--state`."""
         return self._folder / name
 
-    def replaced(self, replaces: dict[str, str]) -> tuple[Replacement, ...]:
-        return tuple(Replacement(self.id(old), self.id(new)) for old, new in replaces.items())
+    def replaced(self, replaces: dict[str, str]) -> tuple[NodeReplacement, ...]:
+        return tuple(NodeReplacement(self.id(old), self.id(new)) for old, new in replaces.items())
 
     def _propose(self, type: str, manifest: Manifest, source: str = "", **fields: Any) -> Proposal:
         dealing = self.sets[source] if source else None
@@ -318,10 +319,10 @@ class Lineage:
                 held.certificate.hash() if held else b"",
             ),
             curves=CURVES,
-            protocol=protocols_of(type)[0],
+            protocol=allowed_protocols(type)[0],
             min_software="0.1.0",
             policy_hash=self.policy.hash(),
-            requester=Requester("robot", "robot-1", "ab" * 32),
+            requester=IntentRequester("robot", "robot-1", "ab" * 32),
             not_before=not_before,
             expires=not_before + self.policy.request_lifetime,
             nonce=secrets.token_bytes(32),
@@ -339,17 +340,17 @@ class Lineage:
     def decide(self, proposal: Proposal, *names: str, decision: str = APPROVE) -> Proposal:
         """Return a copy of the proposal with signed decisions by these holders."""
         decisions = tuple(
-            Approval(
+            NodeApproval(
                 digest=proposal.intent.digest(), decision=decision, node_id=self.id(name), time=now_ms()
             ).signed_by(self.members[name].identity.sign)
             for name in names
         )
         return replace(proposal, decisions=(*proposal.decisions, *decisions))
 
-    def documents(self, proposal: Proposal, **changes: Any) -> Documents:
+    def documents(self, proposal: Proposal, **changes: Any) -> RequestDocuments:
         """Return the documents that an honest coordinator sends for the proposal."""
         new_policy = proposal.new_policy
-        documents = Documents(
+        documents = RequestDocuments(
             intent=proposal.intent.encode().decode(),
             manifest=proposal.manifest.encode().decode(),
             source_manifest=proposal.source_manifest.encode().decode() if proposal.source_manifest else "",
@@ -361,9 +362,9 @@ class Lineage:
         )
         return replace(documents, **changes)
 
-    def decree(self, proposal: Proposal, certificate: bytes = b"") -> DecreeDocuments:
+    def decree(self, proposal: Proposal, certificate: bytes = b"") -> HistoryDocuments:
         shown = self.documents(proposal)
-        return DecreeDocuments(
+        return HistoryDocuments(
             shown.intent,
             shown.manifest,
             shown.source_manifest,
@@ -373,14 +374,16 @@ class Lineage:
             certificate,
         )
 
-    def judge(self, name: str, proposal: Proposal, rules: Policy = RULES, **changes: Any) -> CheckedRequest:
-        """Run the checks that node `name` makes before it decides. Raise `Refusal` if one fails."""
-        return self.members[name].checks.request(self.documents(proposal, **changes), rules)
+    def judge(
+        self, name: str, proposal: Proposal, rules: LocalPolicy = RULES, **changes: Any
+    ) -> CheckedRequest:
+        """Run the checks that node `name` makes before it decides. Raise `RefusalError` if one fails."""
+        return self.members[name].checks.check_request(self.documents(proposal, **changes), rules)
 
     def start(
         self, name: str, proposal: Proposal, dealers: Sequence[str] = (), attempt: int = 1, **changes: Any
     ) -> CheckedRequest:
-        """Run the start checks of node `name`, whose decision is in the proposal. Raise `Refusal` if one
+        """Run the start checks of node `name`, whose decision is in the proposal. Raise `RefusalError` if one
         fails.
         """
         member = self.members[name]
@@ -392,8 +395,8 @@ class Lineage:
         for decision in proposal.decisions:
             if decision.node_id == member.node_id:
                 member.store.requests.add_decision(decision, OPERATOR)
-        start = Start("00" * 32, attempt, self.ids(dealers), documents)
-        checked = member.checks.start(record, start, RULES)
+        start = StartOrder("00" * 32, attempt, self.ids(dealers), documents)
+        checked = member.checks.check_start(record, start, RULES)
         context_for = member.checks.signing_context if proposal.intent.sign else member.checks.session_context
         context_for(checked, start)
         return checked
@@ -432,18 +435,18 @@ class Lineage:
                 certificate = step.certificate or certificate
         for name, member in names.values():
             if name not in unseen:
-                member.store.anchors.adopted(intent, certificate, member.data_key, now_ms())
+                member.store.anchors.apply_final_certificate(intent, certificate, member.data_key, now_ms())
         self.certificates.append(certificate)
         self.sets[manifest.group_id] = HeldSet(manifest, certificate, shares)
         return self.sets[manifest.group_id]
 
 
-def standing_vault(folder: Path) -> Lineage:
+def build_three_group_vault(folder: Path) -> VaultHistory:
     """Build a vault with a Main group (a, b, c), a Signing group (d, e) and a Recovery group (f, g, h).
 
     Each threshold is 2. Nodes x and y have only the anchor.
     """
-    vault = Lineage(folder, "abcdefghxy")
+    vault = VaultHistory(folder, "abcdefghxy")
     vault.run(vault.key_gen("abc"))
     vault.give_anchor("a", *"defghxy")
     vault.run(vault.share_to(SIGNING, "de", 2), "ab")
@@ -452,16 +455,16 @@ def standing_vault(folder: Path) -> Lineage:
 
 
 def refusal(judge: Callable[[], object]) -> str:
-    """Call `judge`, and return the code of the `Refusal` that it must raise."""
-    with pytest.raises(Refusal) as caught:
+    """Call `judge`, and return the code of the `RefusalError` that it must raise."""
+    with pytest.raises(RefusalError) as caught:
         judge()
     return caught.value.code
 
 
 def _member(folder: Path, kind: str) -> Member:
-    store, identity = Store(open_database(folder)), Identity.generate()
+    store, identity = NodeStore(open_database(folder)), NodeIdentity.generate()
     keyring = Keyring.create(SECRET, cost=KdfCost(operations=1, memory=8192))
     data_key = keyring.unlock(SECRET)
     card = identity.card(kind)
     store.create_identity(card, identity.sealed(data_key), keyring)
-    return Member(store, data_key, identity, card, Checks(store, data_key))
+    return Member(store, data_key, identity, card, RequestChecks(store, data_key))

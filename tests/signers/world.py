@@ -11,15 +11,24 @@ from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
 from signers.store.database import open_database
-from signers.store.encryption import KdfCost, Secret
+from signers.store.encryption import KdfCost, UnlockSecret
 from signers.store.pins import Pin
 from signers.store.requests import REFUSED
-from signers.store.store import Store
-from signers.workflow.node import Node, create_node, open_store
-from tests.signers.builders import DAY, GROUP, ORGANISATION, VAULT, Builders, key_gen, now_ms, vault_policy
+from signers.store.store import NodeStore
+from signers.workflow.node import SignerNode, create_node, open_store
+from tests.signers.builders import (
+    DAY,
+    GROUP,
+    ORGANISATION,
+    VAULT,
+    RequestBuilder,
+    key_gen,
+    now_ms,
+    vault_policy,
+)
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
 from wire.holder_card import HolderCard
-from wire.intent import TYPES
+from wire.intent import REQUEST_TYPES
 from wire.manifest import Manifest
 from wire.vault_policy import VaultPolicy
 
@@ -27,12 +36,12 @@ __all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
 
 # The lowest cost that libsodium allows, because these tests are not about password strength.
 CHEAP = KdfCost(operations=1, memory=8192)
-SECRET = Secret("password", b"correct horse battery")
+SECRET = UnlockSecret("password", b"correct horse battery")
 
 ASK_POLICY = f"""
 version = 1
 [[rule]]
-types = {list(TYPES)}
+types = {list(REQUEST_TYPES)}
 vaults = ["*"]
 action = "ask"
 """
@@ -45,9 +54,9 @@ class World:
     def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
         self.folder = folder
         self.mailbox = Mailbox()
-        self.ask = Builders(self)
+        self.ask = RequestBuilder(self)
         self.names = list(names)
-        self.nodes: dict[str, Node] = {}
+        self.nodes: dict[str, SignerNode] = {}
         for name in names:
             store = open_store(self.state(name))
             create_node(store, SECRET, (kinds or {}).get(name, "api"), CHEAP)
@@ -69,7 +78,7 @@ class World:
     def node_id(self, name: str) -> str:
         return self.nodes[name].identity.node_id
 
-    def store(self, name: str) -> Store:
+    def store(self, name: str) -> NodeStore:
         return self.nodes[name].store
 
     def pin(self, name: str, card: HolderCard, label: str) -> None:
@@ -78,17 +87,17 @@ class World:
         pin = Pin(card.node_id, *keys, card.kind, label, "test", "tester", now_ms())
         node.store.pins.add(pin, node.data_key)
 
-    def _open(self, name: str, store: Store) -> Node:
+    def _open(self, name: str, store: NodeStore) -> SignerNode:
         identity_id, _ = store.sealed_identity()
-        return Node.unlock(store, SECRET, self.state(name), MailboxTransport(self.mailbox, identity_id))
+        return SignerNode.unlock(store, SECRET, self.state(name), MailboxTransport(self.mailbox, identity_id))
 
-    def restart(self, name: str) -> Node:
+    def restart(self, name: str) -> SignerNode:
         """Simulate a kill and a restart of the node, which keeps only what is on disk."""
         self.nodes[name].store.close()
         return self.reopen(name)
 
-    def reopen(self, name: str) -> Node:
-        self.nodes[name] = self._open(name, Store(open_database(self.state(name))))
+    def reopen(self, name: str) -> SignerNode:
+        self.nodes[name] = self._open(name, NodeStore(open_database(self.state(name))))
         return self.nodes[name]
 
     def copied(self, folder: Path) -> "World":
@@ -96,7 +105,7 @@ class World:
         shutil.copytree(self.folder, folder)
         other = copy.copy(self)
         other.folder, other.mailbox, other.nodes = folder, self.mailbox.copied(), {}
-        other.ask = Builders(other)
+        other.ask = RequestBuilder(other)
         for name in self.names:
             other.reopen(name)
         return other
@@ -169,7 +178,7 @@ class World:
         """Sync until the ceremony has ended and every node has closed its session."""
         for _ in range(limit):
             self.sync()
-            done = all(not self.store(name).sessions.listed() for name in self.names)
+            done = all(not self.store(name).sessions.not_closed() for name in self.names)
             if request.ceremonies and request.ceremony.state != OPEN and done:
                 return
         raise AssertionError(f"not over after {limit} exchanges: {request.state}")
@@ -218,7 +227,7 @@ class World:
         self.reopen(name)
         return copy
 
-    def restore(self, name: str, copy: Path) -> Node:
+    def restore(self, name: str, copy: Path) -> SignerNode:
         """Replace the node's state folder with the copy, and reopen the node."""
         self.nodes[name].store.close()
         shutil.rmtree(self.state(name))

@@ -17,13 +17,13 @@ from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.session import SessionContext
 from signers.store.held_keys import open_share
 from signers.store.requests import AUTO, SUCCEEDED, RequestRecord
-from signers.store.shares import ERASED, FINAL, ShareRecord, share_place
-from signers.workflow.node import Node
+from signers.store.shares import ERASED, FINAL, ShareRecord, share_associated_data
+from signers.workflow.node import SignerNode
 from tests.signers.world import now_ms
-from tests.tss.real_nodes import NAMES, RealSite
-from tests.tss.simulation import drive, fresh, run_job, submit_decision
+from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.simulation import drive_ceremony, reload_request, run_job, submit_decision
 from tss.ceremonies import certificates
-from tss.documents import context_of, session_context
+from tss.documents import build_dealing_context, get_dealing_context
 from tss.jobs import JobKind
 from tss.models import (
     Approval,
@@ -40,11 +40,11 @@ from tss.models import (
 from tss.sync import proof_cache
 from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
-from wire.approval import Approval as SignedApproval
+from wire.approval import NodeApproval as SignedApproval
 from wire.canonical_json import canonical_bytes
 from wire.intent import Intent, RetiredSets
 from wire.manifest import Manifest
-from wire.share_set_statement import SetStatement as SignedStatement
+from wire.share_set_statement import SignedSetStatement as SignedStatement
 from wire.vault_policy import VaultPolicy
 
 
@@ -52,30 +52,30 @@ def main_group() -> Group:
     return Group.objects.get(type="MainGroup")
 
 
-def refresh_quickly(site: RealSite) -> None:
+def refresh_quickly(site: CoordinatorWithRealNodes) -> None:
     """Complete a Refresh with real requests, votes and rows, but without dealing new shares."""
     request, ceremony = _started(site, site.ask("Refresh", main_group()))
-    certificate = _certify(site, _newest(), context_of(ceremony))
-    with patch.object(certificates, "of_messages", return_value=certificate):
-        drive(ceremony)
-    assert fresh(request).state == State.SUCCEEDED
+    certificate = _certify(site, _active_certificate(), get_dealing_context(ceremony))
+    with patch.object(certificates, "build_certificate", return_value=certificate):
+        drive_ceremony(ceremony)
+    assert reload_request(request).state == State.SUCCEEDED
     for name in NAMES:
-        _note(site.nodes[name], request, certificate)
+        _store_share_set(site.nodes[name], request, certificate)
 
 
-def change_policy_quickly(site: RealSite, **policy: Any) -> None:
+def change_policy_quickly(site: CoordinatorWithRealNodes, **policy: Any) -> None:
     """Complete a PolicyChange and write it into the nodes' stores, without any sync request."""
     request = site.ask("PolicyChange", policy=policy)
     _started(site, request)
-    assert fresh(request).state == State.SUCCEEDED
+    assert reload_request(request).state == State.SUCCEEDED
     for name in NAMES:
         node = site.nodes[name]
         with node.store.database.transaction():
-            _known(node, request)
+            _mark_request_known(node, request)
             node.store.anchors.change_policy(Intent.parse(request.intent.encode()), node.data_key)
 
 
-def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
+def add_history(site: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
     """Add `refreshes` Refreshes with `changes` policy changes among them.
 
     They are newly signed copies of the latest results of `refresh_quickly` and `change_policy_quickly`,
@@ -84,9 +84,9 @@ def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
     group, vault = main_group(), Vault.objects.get(pk=site.vault.pk)
     refresh = TssRequest.objects.filter(type="Refresh").latest("created_at")
     change = TssRequest.objects.filter(type="PolicyChange").latest("created_at")
-    certificate, roster = _newest(), Manifest.parse(group.manifest.encode())
+    certificate, roster = _active_certificate(), Manifest.parse(group.manifest.encode())
     policy = VaultPolicy.parse(vault.policy.encode())
-    rows = _Rows()
+    rows = _HistoryRows()
     for number in range(refreshes):
         context = certificate.statement.context
         held = {
@@ -117,7 +117,7 @@ def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
         )
         texts = {"manifest": after, "source_manifest": roster, "policy": policy}
         made = rows.copy(site, refresh, intent, texts)
-        certificate = _certify(site, certificate, context_of(rows.ceremonies[-1]))
+        certificate = _certify(site, certificate, get_dealing_context(rows.ceremonies[-1]))
         rows.share_set(site, made, certificate)
         roster = after
         for name in NAMES:
@@ -130,29 +130,29 @@ def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
     )
     Vault.objects.filter(pk=vault.pk).update(policy=_text(policy))
     for name, notes in rows.notes.items():
-        _remember(site.nodes[name], notes)
+        _store_history(site.nodes[name], notes)
 
 
-def _remember(node: Node, notes: list[tuple[TssRequest, Certificate | None]]) -> None:
+def _store_history(node: SignerNode, notes: list[tuple[TssRequest, Certificate | None]]) -> None:
     """Store what the node would know had it taken part. The last note must have a certificate."""
     store, key = node.store, node.data_key
     with store.database.transaction():
         for request, certificate in notes[:-1]:
-            _keep(node, request)
+            _store_request(node, request)
             intent = Intent.parse(request.intent.encode())
             if certificate is None:
                 store.anchors.change_policy(intent, key)
                 continue
             context = certificate.statement.context
-            record = ShareRecord.made_in(context, intent.vault_id, intent.target.group_id, ERASED)
+            record = ShareRecord.for_ceremony(context, intent.vault_id, intent.target.group_id, ERASED)
             store.shares.add(replace(record, certificate=certificate.encode(), erase_at=1))
-            store.anchors.adopted(intent, certificate, key, now_ms())
+            store.anchors.apply_final_certificate(intent, certificate, key, now_ms())
         request, certificate = notes[-1]
         assert certificate is not None
-        _note(node, request, certificate)
+        _store_share_set(node, request, certificate)
 
 
-def _certify(site: RealSite, before: Certificate, context: SessionContext) -> Certificate:
+def _certify(site: CoordinatorWithRealNodes, before: Certificate, context: SessionContext) -> Certificate:
     """Return a certificate that presents the same shares as the result of this ceremony."""
     statement = replace(before.statement, context=context, ssid=secrets.token_bytes(32))
     members = [site.nodes[name].identity for name in NAMES]
@@ -161,54 +161,56 @@ def _certify(site: RealSite, before: Certificate, context: SessionContext) -> Ce
     return Certificate(statement, prepared, activated)
 
 
-def _started(site: RealSite, request: TssRequest) -> tuple[TssRequest, Any]:
+def _started(site: CoordinatorWithRealNodes, request: TssRequest) -> tuple[TssRequest, Any]:
     """Let all holders approve the request, and start it."""
     for name in NAMES:
-        if fresh(request).state == State.AWAITING_APPROVAL:
+        if reload_request(request).state == State.AWAITING_APPROVAL:
             node = site.nodes[name]
             submit_decision(node=_row(node), value=_approval(node, request).to_json())
     run_job(JobKind.START_CEREMONY, request.id)
     return request, Ceremony.objects.select_related("request").filter(request=request).first()
 
 
-def _newest() -> Certificate:
+def _active_certificate() -> Certificate:
     """Return the certificate of the Main group's active share set."""
     return Certificate.parse(bytes(ShareSet.objects.get(group=main_group(), active=True).certificate))
 
 
-def _note(node: Node, request: TssRequest, certificate: Certificate) -> None:
+def _store_share_set(node: SignerNode, request: TssRequest, certificate: Certificate) -> None:
     """Store a completed share set and erase the previous one, as the ceremony runner does."""
     store, own_id, key = node.store, node.identity.node_id, node.data_key
-    [before] = store.shares.final_of(str(main_group().id))
+    [before] = store.shares.final_of_group(str(main_group().id))
     share = replace(open_share(before, own_id, key), statement=certificate.statement)
     context = certificate.statement.context
-    record = ShareRecord.made_in(context, before.vault_id, before.group_id, FINAL)
-    sealed = key.seal(share_place(record, own_id), share.encode())
-    pairs = node.signing.pairing.open(before)
+    record = ShareRecord.for_ceremony(context, before.vault_id, before.group_id, FINAL)
+    sealed = key.seal(share_associated_data(record, own_id), share.encode())
+    pairs = node.signing.pairwise_setup.open(before)
     assert pairs is not None
-    paired = key.seal(share_place(record, own_id, "pairs"), pairs.encode())
+    paired = key.seal(share_associated_data(record, own_id, "pairs"), pairs.encode())
     with store.database.transaction():
-        _known(node, request)
+        _mark_request_known(node, request)
         store.shares.add(replace(record, sealed=sealed, certificate=certificate.encode()))
         store.shares.add_pending_pairs(record.session_id, b"")
         store.shares.finish_pairs(record.session_id, paired)
         store.shares.retire([before], now_ms())
         store.shares.erase(before.session_id)
-        store.anchors.adopted(Intent.parse(request.intent.encode()), certificate, key, now_ms())
+        store.anchors.apply_final_certificate(
+            Intent.parse(request.intent.encode()), certificate, key, now_ms()
+        )
 
 
-def _row(node: Node) -> NodeRow:
+def _row(node: SignerNode) -> NodeRow:
     return NodeRow.objects.get(pk=node.identity.node_id)
 
 
-def _known(node: Node, request: TssRequest) -> None:
+def _mark_request_known(node: SignerNode, request: TssRequest) -> None:
     """Store the request on the node, and record at the coordinator that the node has verified it."""
-    _keep(node, request)
+    _store_request(node, request)
     Voter.objects.filter(request=request, node=node.identity.node_id).update(proofs=Proofs.SOME)
-    proof_cache.take(_row(node), [request.digest])
+    proof_cache.confirm_sent_proofs(_row(node), [request.digest])
 
 
-def _keep(node: Node, request: TssRequest) -> None:
+def _store_request(node: SignerNode, request: TssRequest) -> None:
     """Store the request on the node as verified and succeeded."""
     node.store.requests.save(
         RequestRecord(
@@ -237,7 +239,7 @@ def _text(signed: Any) -> str:
     return canonical_bytes(signed.to_json()).decode()
 
 
-class _Rows:
+class _HistoryRows:
     """Rows of succeeded requests, saved in bulk. `notes` holds what each node must store."""
 
     def __init__(self) -> None:
@@ -246,7 +248,9 @@ class _Rows:
         self.others: dict[type[Model], list[Any]] = defaultdict(list)
         self.notes: dict[str, list[tuple[TssRequest, Certificate | None]]] = defaultdict(list)
 
-    def copy(self, site: RealSite, of: TssRequest, intent: Intent, texts: dict[str, Any]) -> TssRequest:
+    def copy(
+        self, site: CoordinatorWithRealNodes, of: TssRequest, intent: Intent, texts: dict[str, Any]
+    ) -> TssRequest:
         """Copy the request `of` with a new intent, and sign its approvals again."""
         number = f"{of.id[:14]}{secrets.randbelow(10**18):018}"
         intent = replace(intent, request_id=number, nonce=secrets.token_bytes(32))
@@ -268,7 +272,7 @@ class _Rows:
             signed = _approval(node, made).to_json()
             self.others[Approval] += [_copy(each, id=None, request_id=number, signed=signed)]
         for ceremony in of.ceremonies.all():
-            context = session_context(made, 1, tuple(ceremony.dealers))
+            context = build_dealing_context(made, 1, tuple(ceremony.dealers))
             session_id = context.session_id().hex()
             copied = _copy(ceremony, session_id=session_id, request_id=number)
             copied.request = made
@@ -278,7 +282,9 @@ class _Rows:
             ]
         return made
 
-    def share_set(self, site: RealSite, request: TssRequest, certificate: Certificate) -> None:
+    def share_set(
+        self, site: CoordinatorWithRealNodes, request: TssRequest, certificate: Certificate
+    ) -> None:
         """Add a share set, and the holders' statements that they erased the previous one."""
         context = certificate.statement.context
         for before in self.others[ShareSet][-1:]:
@@ -321,7 +327,7 @@ def _copy(row: Any, **changes: Any) -> Any:
     return type(row)(**values | changes)
 
 
-def _approval(node: Node, request: TssRequest) -> SignedApproval:
+def _approval(node: SignerNode, request: TssRequest) -> SignedApproval:
     approval = SignedApproval(
         digest=bytes.fromhex(request.digest),
         decision="approve",

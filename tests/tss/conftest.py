@@ -7,38 +7,40 @@ import pytest
 
 from quorate.audit import throttle
 from quorate.runtime import pubsub
-from tests.fixture_cache import standing
-from tests.tss.push_network import Post, batch
-from tests.tss.real_nodes import RealSite
-from tests.tss.simulation import Site
-from tests.vaults.conftest import documented_parameters, other, service_node, tenant
+from tests.fixture_cache import cached_setup
+from tests.tss.push_network import PushNetwork, text_batch
+from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.simulation import SimulatedCoordinator
+from tests.vaults.conftest import documented_parameters, other_tenant, service_node, tenant
 from vaults.models import Group
 
-__all__ = ["documented_parameters", "other", "service_node", "tenant"]
+__all__ = ["documented_parameters", "other_tenant", "service_node", "tenant"]
 
 
 @pytest.fixture(autouse=True)
-def _no_rationing() -> None:
+def _reset_throttle() -> None:
     """Reset audit throttling, which is per process and would outlive a test."""
-    throttle.forget()
+    throttle.reset()
 
 
 @pytest.fixture
-def site(db: None, request: pytest.FixtureRequest) -> Site:
+def coordinator(db: None, request: pytest.FixtureRequest) -> SimulatedCoordinator:
     """A coordinator with a 2-of-3 group."""
-    return site_for(request)
+    return coordinator_for(request)
 
 
-def site_for(request: pytest.FixtureRequest) -> Site:
+def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
     """Return a cached coordinator that already has the key and groups of the test's other fixtures."""
     groups = [name for name in _SHARED if name in request.fixturenames]
     if groups:
-        return standing(_with_groups, *groups)
-    return standing(Site.with_key if "keyed" in request.fixturenames else Site.make)
+        return cached_setup(_with_groups, *groups)
+    return cached_setup(
+        SimulatedCoordinator.with_key if "keyed" in request.fixturenames else SimulatedCoordinator.make
+    )
 
 
-def _with_groups(*names: str) -> Site:
-    site = Site.with_key()
+def _with_groups(*names: str) -> SimulatedCoordinator:
+    site = SimulatedCoordinator.with_key()
     for name in names:
         type, joining, holder = _SHARED[name]
         group = site.new_group(type=type, signers=[*site.join(*joining), site.signers[holder]])
@@ -54,29 +56,31 @@ _SHARED = {
 
 
 @pytest.fixture
-def keyed(site: Site) -> Site:
+def keyed(coordinator: SimulatedCoordinator) -> SimulatedCoordinator:
     """A coordinator whose 2-of-3 group has generated its key."""
-    return site
+    return coordinator
 
 
 @pytest.fixture
-def recovery_group(keyed: Site) -> Group:
+def recovery_group(keyed: SimulatedCoordinator) -> Group:
     """2 of 3: Erin, Frida and Holder C of the Main group, with shares."""
     return Group.objects.get(type="RecoveryGroup")
 
 
 @pytest.fixture
-def signing_group(keyed: Site) -> Group:
+def signing_group(keyed: SimulatedCoordinator) -> Group:
     """2 of 2: Dora and Holder A of the Main group, with shares."""
     return Group.objects.get(type="SigningGroup")
 
 
 @pytest.fixture
-def post(db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Post]:
+def push_network(
+    db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[PushNetwork]:
     """The pushed events of a coordinator whose real nodes are up to date and no longer poll."""
-    site = RealSite.keyed(template, tmp_path / "nodes")
-    site.succeed("Sign", batch=batch("first"))
-    post = Post(site)
-    monkeypatch.setattr(pubsub, "send", post.take)
+    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    site.succeed("Sign", batch=text_batch("first"))
+    post = PushNetwork(site)
+    monkeypatch.setattr(pubsub, "publish", post.take)
     yield post
     site.close()

@@ -3,16 +3,16 @@
 from quorate.audit import services as audit
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
-from tests.tss.simulation import fresh
+from tests.tss.simulation import reload_request
 from tss.models import RequestEvent, TssRequest
 
 
-def check_books(request: TssRequest, *, chain: bool = True) -> None:
+def assert_records_agree(request: TssRequest, *, chain: bool = True) -> None:
     """Assert that all four records have one entry per version, without gaps and in the same order.
 
     With `chain`, also verify the audit log's hash chain, which takes time in proportion to its length.
     """
-    stored = fresh(request)
+    stored = reload_request(request)
     events = list(RequestEvent.objects.filter(request=request).order_by("version"))
     assert [event.version for event in events] == list(range(stored.version + 1))
     assert events[-1].state == stored.state

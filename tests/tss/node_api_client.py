@@ -8,14 +8,16 @@ from typing import Any
 
 from django.test import AsyncClient
 
-from tests.tss.simulation import Signer
+from tests.tss.simulation import SimulatedSigner
 from wire.canonical_json import canonical_bytes
 from wire.node_request_signature import sign_request
 
 SYNC, ENROL, PEERS = "/node/v1/sync", "/node/v1/enrol", "/node/v1/peers"
 
 
-async def call(signer: Signer, url: str, content: bytes, **signed: Any) -> tuple[int, dict[str, Any]]:
+async def post_as_node(
+    signer: SimulatedSigner, url: str, content: bytes, **signed: Any
+) -> tuple[int, dict[str, Any]]:
     """POST as the signer, and return the status and the body. `signed` overrides the signed fields."""
     fields: dict[str, Any] = {
         "node_id": signer.node_id,
@@ -29,7 +31,7 @@ async def call(signer: Signer, url: str, content: bytes, **signed: Any) -> tuple
     return response.status_code, json.loads(response.content or "null")
 
 
-def body(**changes: Any) -> bytes:
+def sync_body(**changes: Any) -> bytes:
     names = ("decisions", "refusals", "messages", "statements", "evidence", "cards", "known")
     lists: dict[str, Any] = {name: [] for name in names}
     return canonical_bytes(
@@ -47,14 +49,14 @@ def body(**changes: Any) -> bytes:
     )
 
 
-def sync(signer: Signer, **changes: Any) -> dict[str, Any]:
+def sync(signer: SimulatedSigner, **changes: Any) -> dict[str, Any]:
     """Send a sync request that must succeed, and return the response."""
-    status, answer = asyncio.run(call(signer, SYNC, body(**changes)))
+    status, answer = asyncio.run(post_as_node(signer, SYNC, sync_body(**changes)))
     assert status == 200, answer
     return answer
 
 
-def lists(answer: dict[str, Any]) -> dict[str, Any]:
+def non_empty_fields(answer: dict[str, Any]) -> dict[str, Any]:
     """Return the non-empty fields of a response, without `server_time`."""
     return {name: value for name, value in answer.items() if value and name != "server_time"}
 

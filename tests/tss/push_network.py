@@ -3,20 +3,20 @@
 from collections import defaultdict
 
 from benchmarks.sign_throughput import hash_of
-from signers.coordinator.responses import News
-from signers.workflow.node import Node
-from tests.tss.real_nodes import RealSite
+from signers.coordinator.responses import StreamEvent
+from signers.workflow.node import SignerNode
+from tests.tss.real_nodes import CoordinatorWithRealNodes
 from wire.canonical_json import parse_json
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 
-class Post:
+class PushNetwork:
     """The pushed events in transit. `old` holds those that were delivered."""
 
-    def __init__(self, site: RealSite) -> None:
+    def __init__(self, site: CoordinatorWithRealNodes) -> None:
         self.site = site
         self.waiting: defaultdict[str, list[str]] = defaultdict(list)
-        self.old: list[tuple[Node, str]] = []
+        self.old: list[tuple[SignerNode, str]] = []
 
     def take(self, letters: dict[str, str]) -> None:
         for node_id in letters.keys() & {node.identity.node_id for node in self.site.nodes.values()}:
@@ -28,12 +28,16 @@ class Post:
             for node in self.site.nodes.values():
                 letters = self.waiting.pop(node.identity.node_id, [])
                 self.old += [(node, each) for each in letters]
-                node.hear([news(each) for each in letters])
+                node.handle_events([parse_pushed_event(each) for each in letters])
 
 
-def news(letter: str) -> News:
-    return News.from_json(parse_json(letter.encode(), max_bytes=1 << 22)) if letter else News(look=True)
+def parse_pushed_event(letter: str) -> StreamEvent:
+    return (
+        StreamEvent.from_json(parse_json(letter.encode(), max_bytes=1 << 22))
+        if letter
+        else StreamEvent(look=True)
+    )
 
 
-def batch(text: str, scheme: str = "ed25519") -> Batch:
-    return Batch(scheme, hash_of(scheme), (BatchItem(text.encode(), (0, 1)),))
+def text_batch(text: str, scheme: str = "ed25519") -> SignBatch:
+    return SignBatch(scheme, hash_of(scheme), (BatchItem(text.encode(), (0, 1)),))

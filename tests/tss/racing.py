@@ -31,14 +31,16 @@ FEWER_ROUNDS = [
 _PAUSE_S = 0.004
 _PATIENCE_S = 60
 
-Call = Callable[[], Any]
+RacingCall = Callable[[], Any]
 
 
 class Racers:
     """Threads that keep their connections over all rounds of a test."""
 
     def __init__(self, count: int) -> None:
-        self._inboxes: list[queue.SimpleQueue[Call | None]] = [queue.SimpleQueue() for _ in range(count)]
+        self._inboxes: list[queue.SimpleQueue[RacingCall | None]] = [
+            queue.SimpleQueue() for _ in range(count)
+        ]
         self._outbox: queue.SimpleQueue[tuple[int, Any]] = queue.SimpleQueue()
         self._threads = [threading.Thread(target=self._run, args=(place,)) for place in range(count)]
         self._round = 0
@@ -55,7 +57,7 @@ class Racers:
             thread.join(timeout=_PATIENCE_S)
             assert not thread.is_alive()
 
-    def race(self, *calls: Call, first: int | None = None) -> list[Any]:
+    def race(self, *calls: RacingCall, first: int | None = None) -> list[Any]:
         """Run the calls concurrently, and return the result or the refusal of each.
 
         `first` is the index of a call that finishes before the others begin, an order that is too rare by
@@ -83,7 +85,7 @@ class Racers:
         finally:
             connection.close()
 
-    def _outcome(self, place: int, call: Call) -> Any:
+    def _outcome(self, place: int, call: RacingCall) -> Any:
         draw = random.Random(f"{SEED}:{self._round}:{place}")
         time.sleep(draw.random() * _PAUSE_S)
 

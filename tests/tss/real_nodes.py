@@ -9,29 +9,29 @@ from typing import Any
 
 from product import VERSION
 from signers.coordinator.responses import (
-    Answer,
-    DecreeDocuments,
-    News,
-    PolicyNews,
-    read_introductions,
-    read_lacking,
+    HistoryDocuments,
+    NodeSyncResponse,
+    PolicySyncResponse,
+    StreamEvent,
+    parse_introductions,
+    parse_missing_digests,
 )
 from signers.coordinator.transport import (
     HISTORY_PATH,
     INTRODUCTIONS_PATH,
     ITEMS_PATH,
-    MAX_ANSWER_BYTES,
+    MAX_RESPONSE_BYTES,
     POLICIES_PATH,
     SYNC_PATH,
 )
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.pins import Pin
-from signers.workflow.node import Node, create_node, open_store
+from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
 from tests.tss.simulation import SYSTEM
 from tss import jobs
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
 from tss.nodes import handlers, history, introductions, policies
@@ -41,69 +41,76 @@ from vaults.actors import Actor
 from vaults.models import Group, Organisation, Vault
 from vaults.services import HolderChoice
 from wire.canonical_json import Json, canonical_bytes, parse_json
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.node_request_signature import sign_request
-from wire.policy_statement import PolicyStatement
+from wire.policy_statement import SignedPolicyStatement
 
 NAMES = ("Alice", "Bob", "Carol")
 
 
-class Direct:
+class InProcessTransport:
     """A node transport that passes the same signed bytes as HTTP directly to the handlers.
 
     `refused` holds the errors for uploaded past requests. `carried` counts the bytes of `sync` requests and
     responses, and `answer` is the latest response. `handed_in` holds the items of each submission.
     """
 
-    def __init__(self, identity: Identity) -> None:
+    def __init__(self, identity: NodeIdentity) -> None:
         self._identity = identity
         self.refused: list[Any] = []
         self.carried = 0
-        self.answer = Answer()
+        self.answer = NodeSyncResponse()
         self.handed_in: list[dict[str, Any]] = []
 
-    def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
+    def sync(self, body: dict[str, Json], wait_ms: int) -> NodeSyncResponse:
         call = self._call(SYNC_PATH, {**body, "wait_ms": wait_ms})
-        done = handlers.sync(call)
-        answer = {**done.news.answer(), "audit": done.audit, "errors": done.errors, "server_time": call.time}
+        done = handlers.handle_sync(call)
+        answer = {
+            **done.response.to_json(),
+            "audit": done.audit,
+            "errors": done.errors,
+            "server_time": call.time,
+        }
         encoded = json.dumps(answer).encode()
         self.carried += len(call.body) + len(encoded)
-        self.answer = Answer.from_json(parse_json(encoded, max_bytes=MAX_ANSWER_BYTES))
+        self.answer = NodeSyncResponse.from_json(parse_json(encoded, max_bytes=MAX_RESPONSE_BYTES))
         return self.answer
 
-    def history(self, digests: Sequence[str], requests: Sequence[DecreeDocuments]) -> tuple[str, ...]:
+    def history(self, digests: Sequence[str], requests: Sequence[HistoryDocuments]) -> tuple[str, ...]:
         body = {"digests": list(digests), "requests": [each.to_json() for each in requests]}
-        answer = history.compare(self._call(HISTORY_PATH, body))
+        answer = history.handle_history(self._call(HISTORY_PATH, body))
         self.refused += answer["errors"]
-        return read_lacking(answer)
+        return parse_missing_digests(answer)
 
-    def hand_in(self, items: dict[str, Json]) -> Answer:
+    def submit(self, items: dict[str, Json]) -> NodeSyncResponse:
         self.handed_in.append(items)
-        [taken] = handlers.hand_in([self._call(ITEMS_PATH, items)])
+        [taken] = handlers.handle_submissions([self._call(ITEMS_PATH, items)])
         if isinstance(taken, Exception):
             raise taken
-        return News.from_json(taken)
+        return StreamEvent.from_json(taken)
 
-    def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
+    def introduce(
+        self, words: Sequence[SignedIntroduction], digests: Sequence[str]
+    ) -> tuple[SignedIntroduction, ...]:
         body = {"introductions": [each.to_json() for each in words], "digests": list(digests)}
-        return read_introductions(introductions.exchange(self._call(INTRODUCTIONS_PATH, body)))
+        return parse_introductions(introductions.handle_introductions(self._call(INTRODUCTIONS_PATH, body)))
 
-    def policies(self, statement: PolicyStatement) -> PolicyNews:
+    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
-        return PolicyNews.from_json(policies.exchange(call))
+        return PolicySyncResponse.from_json(policies.handle_policies(call))
 
-    def _call(self, path: str, body: dict[str, Json]) -> handlers.Call:
+    def _call(self, path: str, body: dict[str, Json]) -> handlers.NodeRequest:
         identity, now = self._identity, time.time_ns() // 1_000_000
         content = canonical_bytes(body)
         headers = sign_request(
             identity.sign, node_id=identity.node_id, method="POST", path=path, time=now, body=content
         )
-        return handlers.Call(
+        return handlers.NodeRequest(
             identity.node_id, path, now, bytes.fromhex(headers["X-Quorate-Signature"]), content
         )
 
 
-class RealSite:
+class CoordinatorWithRealNodes:
     """An organisation with a vault whose holders are real nodes that approve automatically."""
 
     def __init__(self, folder: Path) -> None:
@@ -112,15 +119,15 @@ class RealSite:
         self.vault: Vault = vaults.create_vault(
             actor=SYSTEM, organisation=self.organisation, name="Treasury", type="Org-Controlled"
         )
-        self.nodes: dict[str, Node] = {}
+        self.nodes: dict[str, SignerNode] = {}
 
     @classmethod
-    def keyed(cls, template: Path, folder: Path) -> "RealSite":
+    def keyed(cls, template: Path, folder: Path) -> "CoordinatorWithRealNodes":
         """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, built once per process in
         `template`.
         """
         template = template.with_suffix(".paired" if fixture_cache.PAIRED else "")
-        site = fixture_cache.standing(_make_keyed, template)
+        site = fixture_cache.cached_setup(_make_keyed, template)
         shutil.copytree(template, folder)
         site.folder = folder
         for name in NAMES:
@@ -148,10 +155,10 @@ class RealSite:
         keys = card.signing_key, card.encryption_key
         node.store.pins.add(Pin(card.node_id, *keys, "api", other, "test", "tester", now_ms()), node.data_key)
 
-    def open(self, name: str) -> Node:
+    def open(self, name: str) -> SignerNode:
         """Open and unlock the node's store, and return the node."""
-        node = Node.unlock(open_store(self.folder / name), SECRET, self.folder / name)
-        node._transport = Direct(node.identity)
+        node = SignerNode.unlock(open_store(self.folder / name), SECRET, self.folder / name)
+        node._transport = InProcessTransport(node.identity)
         self.nodes[name] = node
         return node
 
@@ -175,7 +182,9 @@ class RealSite:
         target = "" if group is None else str(group.id)
         vault = Vault.objects.get(pk=self.vault.pk)
         actor = Actor.system("test")
-        return create_request(Wish(actor=actor, vault=vault, type=type, target_group_id=target, **changes))
+        return create_request(
+            RequestParams(actor=actor, vault=vault, type=type, target_group_id=target, **changes)
+        )
 
     def run(self, request: TssRequest) -> TssRequest:
         """Run nodes and workers until the request has ended."""
@@ -190,8 +199,8 @@ class RealSite:
         for node in self.nodes.values():
             node.sync_once(0)
         TssRequest.objects.filter(state="Approved").update(look_at=None)
-        for job in jobs.due():
-            driver.run(*job)
+        for job in jobs.list_due_jobs():
+            driver.run_due_step(*job)
         request.refresh_from_db()
 
     def succeed(self, type: str, group: Group | None = None, **changes: Any) -> TssRequest:
@@ -212,8 +221,8 @@ class RealSite:
             node.store.close()
 
 
-def _make_keyed(template: Path) -> RealSite:
-    site = RealSite(template)
+def _make_keyed(template: Path) -> CoordinatorWithRealNodes:
+    site = CoordinatorWithRealNodes(template)
     for name in NAMES:
         site.join(name)
     site.succeed("KeyGen", site.group(*NAMES))

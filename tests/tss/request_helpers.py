@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from django.contrib.auth.models import User
 
-from tests.tss.simulation import SYSTEM, Signer, Site
-from tss.documents import intent_of
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
+from tss.documents import parse_intent
 from tss.models import ShareSet, TssRequest, Voter
 from tss.services import group_changes
 from vaults import services as vaults
@@ -20,7 +20,7 @@ SOURCE_NODES = "source_key_share_holder_group.tss_node_ids"
 TARGET = "target_key_share_holder_group_id"
 
 
-def refused(site: Site, **changes: Any) -> ServiceError:
+def request_error(site: SimulatedCoordinator, **changes: Any) -> ServiceError:
     before = TssRequest.objects.count()
     with pytest.raises(ServiceError) as caught:
         site.request(**changes)
@@ -28,30 +28,30 @@ def refused(site: Site, **changes: Any) -> ServiceError:
     return caught.value
 
 
-def ids(*signers: Signer) -> list[str]:
+def node_ids_of(*signers: SimulatedSigner) -> list[str]:
     return [signer.node_id for signer in signers]
 
 
 def intent(request: TssRequest) -> Intent:
-    return intent_of(request.intent)
+    return parse_intent(request.intent)
 
 
-def set_of(group: Group) -> bytes:
+def active_set_hash(group: Group) -> bytes:
     return bytes.fromhex(ShareSet.objects.get(group=group, active=True).certificate_hash)
 
 
-def sides(request: TssRequest) -> dict[str, str]:
+def voter_roles(request: TssRequest) -> dict[str, str]:
     """Map each holder's name to its votes: "source", "target" or both."""
     rows = Voter.objects.filter(request=request)
     return {row.name: "source" * row.source + "target" * row.target for row in rows}
 
 
-def replaced(site: Site, old: Signer, new: Signer) -> None:
+def replace_holder(site: SimulatedCoordinator, old: SimulatedSigner, new: SimulatedSigner) -> None:
     holder = site.group.holders.select_related("group__vault").get(node=old.node_id)
     group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=new.node_id)
 
 
-def policy(site: Site, **changes: Any) -> None:
+def overwrite_policy(site: SimulatedCoordinator, **changes: Any) -> None:
     """Change the vault's policy directly in the database, without a request."""
     vault = Vault.objects.get(pk=site.vault.pk)
     document = VaultPolicy.parse(vault.policy.encode()).to_json() | changes
@@ -59,10 +59,10 @@ def policy(site: Site, **changes: Any) -> None:
     vault.save()
 
 
-def member(site: Site, name: str, role: str = "operator") -> Member:
+def create_member(site: SimulatedCoordinator, name: str, role: str = "operator") -> Member:
     user = User.objects.create(username=name)
     return vaults.add_member(actor=SYSTEM, organisation=site.organisation, user=user, role=role, name=name)
 
 
-def own(person: Member, *signers: Signer) -> None:
-    Node.objects.filter(pk__in=ids(*signers)).update(owner=person)
+def assign_nodes(person: Member, *signers: SimulatedSigner) -> None:
+    Node.objects.filter(pk__in=node_ids_of(*signers)).update(owner=person)

@@ -17,9 +17,9 @@ from mpc.pairs import Pairs, PendingPairs
 from product import VERSION
 from tests.quorate.accounts.authenticator import Authenticator
 from tss import services
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.ceremonies import driver, mailbox, share_statements
-from tss.documents import any_context_of, context_of, signing_context_of, start_of
+from tss.documents import get_ceremony_context, get_dealing_context, get_signing_context, load_dealing_source
 from tss.jobs import JobKind
 from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
@@ -30,29 +30,29 @@ from vaults.actors import Actor
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
 from vaults.services import HolderChoice
 from wire.abort import Abort
-from wire.approval import Approval
+from wire.approval import NodeApproval
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.holder_card import HolderCard
 from wire.passkey_approval import PasskeyApproval
-from wire.share_set_statement import SetStatement
+from wire.share_set_statement import SignedSetStatement
 
 SYSTEM = Actor.system("test")
 
 
 def submit_decision(*, node, value):
     """Submit one signed decision, and raise the error if it is refused."""
-    for refusal in node_decisions.take([(node, value)]).values():
+    for refusal in node_decisions.accept_decisions([(node, value)]).values():
         raise refusal
 
 
 def submit_envelope(*, node, data):
     """Submit one envelope, and raise the error if it is refused."""
-    for refusal in mailbox.take([(node, data)]).values():
+    for refusal in mailbox.accept_messages([(node, data)]).values():
         raise refusal
 
 
 @dataclass
-class Signer:
+class SimulatedSigner:
     """A simulated node: its identity, its shares and the state machine of its current ceremony.
 
     `index` is the index that it claims in messages; 0 means its real index. `passkey`, `label`, `method` and
@@ -115,7 +115,7 @@ class Signer:
             "time": milliseconds(request.created_at) + 1,
             "reason": "",
         } | changes
-        return Approval(**fields).signed_by(self.sign).to_json()
+        return NodeApproval(**fields).signed_by(self.sign).to_json()
 
     def decide(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
         submit_decision(node=self.row, value=self.decision(request, decision, **changes))
@@ -123,7 +123,7 @@ class Signer:
     def new_card(self, method: str, passkey: Authenticator | None, label: str = "") -> None:
         """Change the card and publish it to the coordinator."""
         self.method, self.passkey, self.label, self.version = method, passkey, label, self.version + 1
-        cards.publish(node=self.row, value=self.card.to_json())
+        cards.accept_new_card(node=self.row, value=self.card.to_json())
 
     def passkey_vote(
         self, request: TssRequest, decision: str = "approve", by: Authenticator | None = None, **changes: Any
@@ -141,7 +141,9 @@ class Signer:
 
     def hand_in_vote(self, value: dict[str, Any]) -> None:
         """Submit a passkey vote for this holder."""
-        passkey_votes.vote(actor=SYSTEM, node=self.row, value=value, then=lambda counter: None)
+        passkey_votes.accept_passkey_vote(
+            actor=SYSTEM, node=self.row, value=value, on_counted=lambda counter: None
+        )
 
     def touch(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
         """Vote with the passkey."""
@@ -149,7 +151,7 @@ class Signer:
 
     def place(self, ceremony: Ceremony) -> int:
         """Return its index in the ceremony, or the index that it claims if `index` is set."""
-        for participant in any_context_of(ceremony).participants:
+        for participant in get_ceremony_context(ceremony).participants:
             if participant.node_id == self.node_id:
                 return self.index or participant.index
         return self.index
@@ -176,14 +178,14 @@ class Signer:
 
     def begin(self, ceremony: Ceremony) -> None:
         """Start the protocol and send round 0."""
-        context, place = context_of(ceremony), self.place(ceremony)
+        context, place = get_dealing_context(ceremony), self.place(ceremony)
         deals = any(dealer.index == place for dealer in context.dealers)
         self.certificate = self.pending = self.pairs = None
         self.machine, step = Dealing.start(
             context,
             place,
             self.sign,
-            source=start_of(ceremony),
+            source=load_dealing_source(ceremony),
             share=self.shares.get(context.previous_certificate_hash) if deals else None,
             imported=self.brought if deals and not context.has_source else (),
         )
@@ -191,7 +193,7 @@ class Signer:
 
     def begin_signing(self, ceremony: Ceremony) -> None:
         """Start to sign and send round 0."""
-        context = signing_context_of(ceremony)
+        context = get_signing_context(ceremony)
         share = self.shares[context.certificate_hash]
         pairs = self.pairs_of.get(context.certificate_hash)
         self.machine, step = schemes.start(context, share.index, share, self.sign, pairs=pairs)
@@ -221,15 +223,17 @@ class Signer:
             "state": state,
             "vault_id": str(ceremony.vault_id),
             "group_id": str(ceremony.request.target_group_id),
-            "epoch": context_of(ceremony).epoch,
+            "epoch": get_dealing_context(ceremony).epoch,
             "session_id": bytes.fromhex(ceremony.session_id),
             "node_id": self.node_id,
             "time": milliseconds(ceremony.started_at),
         } | changes
-        return SetStatement(**fields).signed_by(self.sign).to_json()
+        return SignedSetStatement(**fields).signed_by(self.sign).to_json()
 
     def state(self, ceremony: Ceremony, state: str, **changes: Any) -> None:
-        share_statements.accept(node=self.row, value=self.statement(ceremony, state, **changes))
+        share_statements.accept_share_statement(
+            node=self.row, value=self.statement(ceremony, state, **changes)
+        )
 
     def _carry_out(self, ceremony: Ceremony, step: Any) -> None:
         self.pending, self.pairs = step.pending or self.pending, step.pairs or self.pairs
@@ -246,18 +250,18 @@ class Signer:
 
 
 @dataclass
-class Site:
+class SimulatedCoordinator:
     """The coordinator's data for one organisation: a vault, simulated signers and their Main group."""
 
     organisation: Organisation
     actor: Actor
     vault: Vault
-    signers: list[Signer]
+    signers: list[SimulatedSigner]
     group: Group
-    others: list[Signer] = field(default_factory=list)
+    others: list[SimulatedSigner] = field(default_factory=list)
 
     @classmethod
-    def make(cls, participants: int = 3, threshold: int = 2) -> "Site":
+    def make(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
         organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
         key = ApiKey.objects.create(
             organisation=organisation, name="robot", curve="ED25519", public_key=secrets.token_hex(32)
@@ -267,7 +271,7 @@ class Site:
             actor=actor, organisation=organisation, name="Treasury", type="Org-Controlled"
         )
         names = [f"Holder {chr(ord('A') + position)}" for position in range(participants)]
-        signers = [Signer(name) for name in names]
+        signers = [SimulatedSigner(name) for name in names]
         for signer in signers:
             signer.enrol(organisation)
         site = cls(organisation, actor, vault, signers, None)  # type: ignore[arg-type]
@@ -275,16 +279,16 @@ class Site:
         return site
 
     @classmethod
-    def with_key(cls, participants: int = 3, threshold: int = 2) -> "Site":
+    def with_key(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
         """Return a coordinator whose Main group has generated its key."""
         site = cls.make(participants, threshold)
         site.succeeded()
         site.group.refresh_from_db()
         return site
 
-    def join(self, *names: str) -> list[Signer]:
+    def join(self, *names: str) -> list[SimulatedSigner]:
         """Enrol more nodes, which are not in any group yet."""
-        signers = [Signer(name) for name in names]
+        signers = [SimulatedSigner(name) for name in names]
         for signer in signers:
             signer.enrol(self.organisation)
         self.others += signers
@@ -295,7 +299,7 @@ class Site:
         threshold: int = 2,
         type: str = "MainGroup",
         vault: Vault | None = None,
-        signers: Iterable[Signer] = (),
+        signers: Iterable[SimulatedSigner] = (),
     ) -> Group:
         """Create a group of `signers`, by default of the original signers."""
         members = list(signers) or self.signers
@@ -309,7 +313,9 @@ class Site:
         )
 
     def request(self, group: Group | None = None, **changes: Any) -> TssRequest:
-        """Create a KeyGen for the group, or another request if `changes` override fields of `Wish`."""
+        """Create a KeyGen for the group, or another request if `changes` override fields of
+        `RequestParams`.
+        """
         target = group or self.group
         fields: dict[str, Any] = {
             "actor": self.actor,
@@ -317,12 +323,12 @@ class Site:
             "type": "KeyGen",
             "target_group_id": str(target.id),
         } | changes
-        return services.create_request(Wish(**fields))
+        return services.create_request(RequestParams(**fields))
 
-    def signer(self, node_id: str) -> Signer:
+    def signer(self, node_id: str) -> SimulatedSigner:
         return next(each for each in (*self.signers, *self.others) if each.node_id == node_id)
 
-    def voters(self, request: TssRequest) -> list[Signer]:
+    def voters(self, request: TssRequest) -> list[SimulatedSigner]:
         """Return the signers who have a vote, with those who are only source holders first."""
         rows = request.voters.exclude(source=False, target=False).order_by("target", "pk")
         return [self.signer(row.node_id) for row in rows]
@@ -330,11 +336,11 @@ class Site:
     def approve(self, request: TssRequest) -> TssRequest:
         """Let the voters approve in turn until the request has enough approvals."""
         for signer in self.voters(request):
-            if fresh(request).state == State.AWAITING_APPROVAL:
+            if reload_request(request).state == State.AWAITING_APPROVAL:
                 signer.decide(request)
                 if signer.method != "node":
                     signer.touch(request)
-        return fresh(request)
+        return reload_request(request)
 
     def approved(self, group: Group | None = None, **changes: Any) -> TssRequest:
         return self.approve(self.request(group, **changes))
@@ -345,7 +351,7 @@ class Site:
 
     def start_job(self, request: TssRequest) -> None:
         """Run the start job of an approved request now. A Sign usually starts with its last approval."""
-        if request.type == "Sign" and fresh(request).state != State.APPROVED:
+        if request.type == "Sign" and reload_request(request).state != State.APPROVED:
             return
         TssRequest.objects.filter(pk=request.pk).update(look_at=None)
         run_job(JobKind.START_CEREMONY, request.id)
@@ -356,8 +362,8 @@ class Site:
         ceremonies = Ceremony.objects.select_related("request__target_group").filter(request=request)
         return ceremonies.latest("attempt")
 
-    def participants(self, ceremony: Ceremony) -> list[Signer]:
-        return [self.signer(each.node_id) for each in any_context_of(ceremony).participants]
+    def participants(self, ceremony: Ceremony) -> list[SimulatedSigner]:
+        return [self.signer(each.node_id) for each in get_ceremony_context(ceremony).participants]
 
     def run(self, ceremony: Ceremony) -> None:
         """Run the whole protocol honestly; every participant then holds the certificate."""
@@ -383,13 +389,13 @@ class Site:
         for _ in range(ceremony.rounds - 1):
             for signer in signers:
                 signer.answer_signing(ceremony)
-        return fresh(ceremony.request)
+        return reload_request(ceremony.request)
 
     def finish(self, ceremony: Ceremony) -> TssRequest:
         """Run the ceremony, let the driver complete it, and return the request."""
         self.run(ceremony)
-        drive(ceremony)
-        return fresh(ceremony.request)
+        drive_ceremony(ceremony)
+        return reload_request(ceremony.request)
 
     def succeeded(self, group: Group | None = None, **changes: Any) -> TssRequest:
         """Create a request, run it until it succeeds, and return it."""
@@ -398,11 +404,11 @@ class Site:
         return request
 
 
-def fresh(request: TssRequest) -> TssRequest:
+def reload_request(request: TssRequest) -> TssRequest:
     return TssRequest.objects.select_related("target_group").get(pk=request.pk)
 
 
-def and_close(act: Callable[[], object]) -> Callable[[], None]:
+def closing_connection(act: Callable[[], object]) -> Callable[[], None]:
     """Wrap `act` for another thread, so that the thread closes its database connection afterwards."""
 
     def run() -> None:
@@ -416,10 +422,10 @@ def and_close(act: Callable[[], object]) -> Callable[[], None]:
 
 def run_job(kind: JobKind, reference: str) -> bool:
     """Run a job as a worker does when it is notified."""
-    return driver.run(kind, reference)
+    return driver.run_due_step(kind, reference)
 
 
-def drive(ceremony: Ceremony) -> bool:
+def drive_ceremony(ceremony: Ceremony) -> bool:
     """Run the ceremony's driver job now."""
     Ceremony.objects.filter(pk=ceremony.pk).update(look_at=ceremony.started_at)
     return run_job(JobKind.DRIVE_CEREMONY, ceremony.session_id)

@@ -8,44 +8,50 @@ from typing import Any
 from mpc import schemes
 from signers.coordinator.transport import ITEMS_PATH
 from tests.tss.node_api_client import base64
-from tests.tss.simulation import Signer
-from tss.documents import signing_context_of
+from tests.tss.simulation import SimulatedSigner
+from tss.documents import get_signing_context
 from tss.models import Ceremony, TssRequest
 from tss.nodes import handlers
-from tss.nodes.handlers import Call
-from tss.nodes.http_views import posted
+from tss.nodes.handlers import NodeRequest
+from tss.nodes.http_views import build_node_request
 from wire.canonical_json import canonical_bytes
 from wire.node_request_signature import sign_request
 
 
-def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> Call:
+def items_request(
+    signer: SimulatedSigner, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()
+) -> NodeRequest:
     body = canonical_bytes({"decisions": list(decisions), "messages": [base64(each) for each in messages]})
     signed = {"node_id": signer.node_id, "method": "POST", "path": ITEMS_PATH, "body": body}
-    return posted(ITEMS_PATH, sign_request(signer.sign, time=time.time_ns() // 1_000_000, **signed), body)
+    return build_node_request(
+        ITEMS_PATH, sign_request(signer.sign, time=time.time_ns() // 1_000_000, **signed), body
+    )
 
 
-def hand_in(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> list[str]:
+def submit_items(
+    signer: SimulatedSigner, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()
+) -> list[str]:
     """Submit the items, and return the error codes of those that were refused."""
-    [taken] = handlers.hand_in([call_of(signer, decisions, messages)])
+    [taken] = handlers.handle_submissions([items_request(signer, decisions, messages)])
     if isinstance(taken, Exception):
         raise taken
     return [each["code"] for each in taken["errors"]]
 
 
-def vote(signer: Signer, request: TssRequest, decision: str = "approve") -> list[str]:
-    return hand_in(signer, [signer.decision(request, decision)])
+def vote(signer: SimulatedSigner, request: TssRequest, decision: str = "approve") -> list[str]:
+    return submit_items(signer, [signer.decision(request, decision)])
 
 
 @dataclass
-class Rounds:
+class SigningTranscript:
     """All messages of a signing ceremony, computed in advance: for each round, one message per signer."""
 
-    said: list[list[tuple[Signer, bytes]]] = field(default_factory=list)
+    said: list[list[tuple[SimulatedSigner, bytes]]] = field(default_factory=list)
 
     @classmethod
-    def of(cls, ceremony: Ceremony, signers: Sequence[Signer]) -> "Rounds":
+    def of(cls, ceremony: Ceremony, signers: Sequence[SimulatedSigner]) -> "SigningTranscript":
         """Compute the messages of a ceremony with two signers."""
-        context, made = signing_context_of(ceremony), cls()
+        context, made = get_signing_context(ceremony), cls()
         machines, steps = [], []
         for signer in signers:
             share = signer.shares[context.certificate_hash]
@@ -63,5 +69,5 @@ class Rounds:
         return made
 
     @property
-    def in_order(self) -> list[tuple[Signer, bytes]]:
+    def in_order(self) -> list[tuple[SimulatedSigner, bytes]]:
         return [each for round in self.said for each in round]

@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
-from tests.tss.simulation import Signer, Site, fresh, submit_decision
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
 from tss import jobs
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
@@ -21,7 +21,7 @@ from wire.fields import WireError
 pytestmark = pytest.mark.embedded
 
 
-def refused(site: Site, signer: Signer, value: dict[str, Any]) -> str:
+def refusal_code(site: SimulatedCoordinator, signer: SimulatedSigner, value: dict[str, Any]) -> str:
     """Return the error code for the decision, after checking that nothing changed."""
     before = (Approval.objects.count(), RequestEvent.objects.count(), TssRequest.objects.get().version)
     with pytest.raises(ItemRefused) as caught:
@@ -34,81 +34,84 @@ def refused(site: Site, signer: Signer, value: dict[str, Any]) -> str:
     return caught.value.code
 
 
-def test_every_holder_must_approve(site: Site) -> None:
-    request = site.request()
-    for position, signer in enumerate(site.signers, start=1):
-        assert fresh(request).state == "AwaitingApproval"
+def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    for position, signer in enumerate(coordinator.signers, start=1):
+        assert reload_request(request).state == "AwaitingApproval"
         signer.decide(request)
-        assert serialize_request(fresh(request))["approvals"]["received"] == position
-    assert fresh(request).state == "Approved"
-    assert OutboxEvent.objects.filter(type="quorate.approval.approved").count() == len(site.signers)
-    assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
-    assert serialize_request(fresh(request))["approvals"]["by"] == sorted(
-        signer.node_id for signer in site.signers
+        assert serialize_request(reload_request(request))["approvals"]["received"] == position
+    assert reload_request(request).state == "Approved"
+    assert OutboxEvent.objects.filter(type="quorate.approval.approved").count() == len(coordinator.signers)
+    assert jobs.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
+    assert serialize_request(reload_request(request))["approvals"]["by"] == sorted(
+        signer.node_id for signer in coordinator.signers
     )
 
 
-def test_exact_repeat_changes_nothing(site: Site) -> None:
-    request = site.request()
-    site.signers[0].decide(request)
-    version = fresh(request).version
-    site.signers[0].decide(request)
-    assert fresh(request).version == version
+def test_exact_repeat_changes_nothing(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    coordinator.signers[0].decide(request)
+    version = reload_request(request).version
+    coordinator.signers[0].decide(request)
+    assert reload_request(request).version == version
     assert Approval.objects.count() == 1
 
 
-def test_exact_repeat_after_the_end_changes_nothing(site: Site) -> None:
+def test_exact_repeat_after_the_end_changes_nothing(coordinator: SimulatedCoordinator) -> None:
     """A node whose answer was lost hands in the last approval again."""
-    request = site.approved()
-    site.signers[2].decide(request)
-    assert fresh(request).state == "Approved"
+    request = coordinator.approved()
+    coordinator.signers[2].decide(request)
+    assert reload_request(request).state == "Approved"
 
 
-def test_second_different_decision_is_refused(site: Site) -> None:
-    request = site.request()
-    alice = site.signers[0]
+def test_second_different_decision_is_refused(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    alice = coordinator.signers[0]
     alice.decide(request)
-    assert refused(site, alice, alice.decision(request, "reject")) == "already_decided"
+    assert refusal_code(coordinator, alice, alice.decision(request, "reject")) == "already_decided"
     later = alice.decision(request, time=milliseconds(request.created_at) + 2)
-    assert refused(site, alice, later) == "already_decided"
+    assert refusal_code(coordinator, alice, later) == "already_decided"
 
 
-def test_an_approval_and_its_withdrawal_in_one_call(site: Site) -> None:
+def test_an_approval_and_its_withdrawal_in_one_call(coordinator: SimulatedCoordinator) -> None:
     """A node that was cut off hands in both at once."""
-    request, alice = site.request(), site.signers[0]
+    request, alice = coordinator.request(), coordinator.signers[0]
     values = [alice.decision(request), alice.decision(request, "withdraw")]
-    assert node_decisions.take([(alice.row, value) for value in values]) == {}
+    assert node_decisions.accept_decisions([(alice.row, value) for value in values]) == {}
     assert [row.decision for row in Approval.objects.all()] == ["withdraw"]
     alice.decide(request, "withdraw")
-    assert serialize_request(fresh(request))["approvals"]["received"] == 0
+    assert serialize_request(reload_request(request))["approvals"]["received"] == 0
 
 
-def test_one_rejection_ends_the_request(site: Site) -> None:
-    request = site.request()
-    site.signers[0].decide(request)
+def test_one_rejection_ends_the_request(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    coordinator.signers[0].decide(request)
     # By a clock that is a little slow.
     time = milliseconds(request.created_at) - 60_000
-    site.signers[1].decide(request, "reject", reason="not today", time=time)
-    stored = fresh(request)
+    coordinator.signers[1].decide(request, "reject", reason="not today", time=time)
+    stored = reload_request(request)
     assert (stored.state, stored.state_reason) == ("Rejected", "Holder B rejected: not today")
-    assert refused(site, site.signers[2], site.signers[2].decision(request)) == "closed"
-    assert jobs.count() == 0
+    assert (
+        refusal_code(coordinator, coordinator.signers[2], coordinator.signers[2].decision(request))
+        == "closed"
+    )
+    assert jobs.count_open_jobs() == 0
 
 
-def test_r9_forged_signature_is_refused_and_audited(site: Site) -> None:
-    request = site.request()
-    alice, mallory = site.signers[0], Signer("Mallory")
+def test_r9_forged_signature_is_refused_and_audited(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory")
     forged = mallory.decision(request, node_id=alice.node_id)
     audited = AuditRow.objects.count()
-    assert refused(site, alice, forged) == "bad_signature"
+    assert refusal_code(coordinator, alice, forged) == "bad_signature"
     assert AuditRow.objects.count() == audited + 1
     assert AuditRow.objects.order_by("-sequence")[0].act == "denied"
 
 
 @pytest.mark.parametrize("field", ["digest", "decision", "time", "reason"])
-def test_r9_signature_covers_every_field(site: Site, field: str) -> None:
-    request, other = site.request(), site.request(site.new_group())
-    alice = site.signers[0]
+def test_r9_signature_covers_every_field(coordinator: SimulatedCoordinator, field: str) -> None:
+    request, other = coordinator.request(), coordinator.request(coordinator.new_group())
+    alice = coordinator.signers[0]
     value = alice.decision(request)
     changed: dict[str, Any] = {
         "digest": other.digest,
@@ -122,58 +125,65 @@ def test_r9_signature_covers_every_field(site: Site, field: str) -> None:
     assert not Approval.objects.exists()
 
 
-def test_node_key_swapped_at_the_coordinator_does_not_count(site: Site) -> None:
+def test_node_key_swapped_at_the_coordinator_does_not_count(coordinator: SimulatedCoordinator) -> None:
     """A12: the key is the manifest's; the node row says something else."""
-    request = site.request()
-    alice, mallory = site.signers[0], Signer("Mallory")
+    request = coordinator.request()
+    alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory")
     row = alice.row
     row.signing_key = bytes(mallory.signing.verify_key).hex()
     row.holder_card = mallory.card.to_json()
     row.save()
-    assert refused(site, alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
+    assert (
+        refusal_code(coordinator, alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
+    )
 
 
-def test_decision_of_another_holder_is_refused(site: Site) -> None:
-    request = site.request()
-    assert refused(site, site.signers[0], site.signers[1].decision(request)) == "foreign_node"
+def test_decision_of_another_holder_is_refused(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    assert (
+        refusal_code(coordinator, coordinator.signers[0], coordinator.signers[1].decision(request))
+        == "foreign_node"
+    )
 
 
-def test_node_outside_the_group_learns_nothing(site: Site) -> None:
-    request = site.request()
-    outsider = Signer("Outsider")
-    outsider.enrol(site.organisation)
-    assert refused(site, outsider, outsider.decision(request)) == "unknown_digest"
-    assert refused(site, outsider, outsider.decision(request, digest=bytes(32))) == "unknown_digest"
+def test_node_outside_the_group_learns_nothing(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    outsider = SimulatedSigner("Outsider")
+    outsider.enrol(coordinator.organisation)
+    assert refusal_code(coordinator, outsider, outsider.decision(request)) == "unknown_digest"
+    assert (
+        refusal_code(coordinator, outsider, outsider.decision(request, digest=bytes(32))) == "unknown_digest"
+    )
 
 
-def test_wrong_digest_is_refused(site: Site) -> None:
-    request = site.request()
-    alice = site.signers[0]
-    assert refused(site, alice, alice.decision(request, digest=bytes(32))) == "unknown_digest"
+def test_wrong_digest_is_refused(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    alice = coordinator.signers[0]
+    assert refusal_code(coordinator, alice, alice.decision(request, digest=bytes(32))) == "unknown_digest"
 
 
-def test_approval_after_expiry_expires_the_request(site: Site) -> None:
-    request = site.request()
+def test_approval_after_expiry_expires_the_request(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
     with pytest.raises(ItemRefused) as caught:
-        site.signers[0].decide(request)
+        coordinator.signers[0].decide(request)
     assert caught.value.code == "closed"
-    assert fresh(request).state == "Expired"
+    assert reload_request(request).state == "Expired"
     assert not Approval.objects.exists()
 
 
 @pytest.mark.parametrize("shift", [-200_000, 200_000], ids=["before the request", "in the future"])
-def test_time_outside_the_request(site: Site, shift: int) -> None:
-    request = site.request()
-    alice = site.signers[0]
+def test_time_outside_the_request(coordinator: SimulatedCoordinator, shift: int) -> None:
+    request = coordinator.request()
+    alice = coordinator.signers[0]
     time = milliseconds(request.created_at) + shift
-    assert refused(site, alice, alice.decision(request, time=time)) == "bad_time"
+    assert refusal_code(coordinator, alice, alice.decision(request, time=time)) == "bad_time"
 
 
 @pytest.mark.parametrize("shift", [-60_000, 60_000], ids=["slow", "fast"])
-def test_a_clock_may_be_a_minute_off(site: Site, shift: int) -> None:
-    request = site.request()
-    alice = site.signers[0]
+def test_a_clock_may_be_a_minute_off(coordinator: SimulatedCoordinator, shift: int) -> None:
+    request = coordinator.request()
+    alice = coordinator.signers[0]
     value = alice.decision(request, time=milliseconds(request.created_at) + shift)
     submit_decision(node=alice.row, value=value)
     assert Approval.objects.filter(request=request).count() == 1
@@ -191,57 +201,60 @@ def test_a_clock_may_be_a_minute_off(site: Site, shift: int) -> None:
     ],
 )
 def test_malformed_decision_names_the_field(
-    site: Site, change: Callable[[dict[str, Any]], object], field: str
+    coordinator: SimulatedCoordinator, change: Callable[[dict[str, Any]], object], field: str
 ) -> None:
-    value = site.signers[0].decision(site.request())
+    value = coordinator.signers[0].decision(coordinator.request())
     change(value)
     with pytest.raises(WireError) as caught:
-        submit_decision(node=site.signers[0].row, value=value)
+        submit_decision(node=coordinator.signers[0].row, value=value)
     assert caught.value.field == field
 
 
-def refuse(signer: Signer, request: TssRequest, message: str = "no rule allows it") -> None:
+def submit_refusal(signer: SimulatedSigner, request: TssRequest, message: str = "no rule allows it") -> None:
     value = {"digest": request.digest, "code": "no_rule", "message": message}
-    node_decisions.refuse(node=signer.row, value=value)
+    node_decisions.accept_refusal(node=signer.row, value=value)
 
 
-def test_refusal_of_a_waiting_request_is_shown_and_binds_nobody(site: Site) -> None:
-    request = site.request()
-    refuse(site.signers[0], request)
-    refuse(site.signers[0], request)
+def test_refusal_of_a_waiting_request_is_shown_and_binds_nobody(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    submit_refusal(coordinator.signers[0], request)
+    submit_refusal(coordinator.signers[0], request)
     assert Refusal.objects.get().message == "no rule allows it"
     assert RequestEvent.objects.filter(kind="refused").count() == 1
-    site.signers[0].decide(request)
-    assert fresh(request).state == "AwaitingApproval"
+    coordinator.signers[0].decide(request)
+    assert reload_request(request).state == "AwaitingApproval"
 
 
 @pytest.mark.slow
-def test_changing_refusals_do_not_fill_the_log(site: Site) -> None:
-    request = site.request()
-    alice = site.signers[0]
+def test_changing_refusals_do_not_fill_the_log(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    alice = coordinator.signers[0]
     audited = AuditRow.objects.count()
     for number in range(30):
-        node_decisions.refuse(
+        node_decisions.accept_refusal(
             node=alice.row, value={"digest": request.digest, "code": f"reason_{number}", "message": "no"}
         )
     assert AuditRow.objects.count() == audited + 20
     # Denials of one node are rationed as well.
-    mallory = Signer("Mallory")
+    mallory = SimulatedSigner("Mallory")
     for _ in range(3):
-        assert refused(site, alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
+        assert (
+            refusal_code(coordinator, alice, mallory.decision(request, node_id=alice.node_id))
+            == "bad_signature"
+        )
     assert AuditRow.objects.count() == audited + 21
 
 
-def test_refusal_ends_a_ceremony_and_names_the_node(site: Site) -> None:
-    ceremony = site.started()
-    refuse(site.signers[1], ceremony.request, "its clock is behind")
-    stored = fresh(ceremony.request)
-    assert (stored.state, stored.failed_node_ids) == ("Failed", [site.signers[1].node_id])
+def test_refusal_ends_a_ceremony_and_names_the_node(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    submit_refusal(coordinator.signers[1], ceremony.request, "its clock is behind")
+    stored = reload_request(ceremony.request)
+    assert (stored.state, stored.failed_node_ids) == ("Failed", [coordinator.signers[1].node_id])
     assert stored.state_reason == "Holder B refused: no_rule: its clock is behind"
 
 
-def test_refusal_after_the_end_is_ignored(site: Site) -> None:
-    request = site.request()
-    site.signers[0].decide(request, "reject")
-    refuse(site.signers[1], request)
+def test_refusal_after_the_end_is_ignored(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    coordinator.signers[0].decide(request, "reject")
+    submit_refusal(coordinator.signers[1], request)
     assert not Refusal.objects.exists()

@@ -9,15 +9,17 @@ from quorate.audit import selectors, throttle
 from quorate.audit import services as audit
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from tests.tss.node_api_client import sync
-from tests.tss.simulation import Signer, Site
-from wire.audit_checkpoint import FORK, SEEN, WENT_BACK, Checkpoint, Witness, judge
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
+from wire.audit_checkpoint import FORK, SEEN, WENT_BACK, Checkpoint, WitnessStatement, compare_checkpoints
 
 # The calls run in threads of the site's, with connections of their own.
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
-def shown(signer: Signer, seen: int = 0, *words: Witness) -> tuple[Checkpoint, list[bytes]]:
-    throttle.forget()
+def fetch_checkpoint(
+    signer: SimulatedSigner, seen: int = 0, *words: WitnessStatement
+) -> tuple[Checkpoint, list[bytes]]:
+    throttle.reset()
     said = {"seen": seen, "words": [word.to_json() for word in words]}
     answer = sync(signer, audit=said)
     assert answer["errors"] == []
@@ -25,7 +27,7 @@ def shown(signer: Signer, seen: int = 0, *words: Witness) -> tuple[Checkpoint, l
     return Checkpoint.from_json(value["checkpoint"]), [bytes.fromhex(each) for each in value["digests"]]
 
 
-def word(signer: Signer, checkpoint: Checkpoint, **changes: Any) -> Witness:
+def witness_statement(signer: SimulatedSigner, checkpoint: Checkpoint, **changes: Any) -> WitnessStatement:
     fields: dict[str, Any] = {
         "verdict": SEEN,
         "checkpoint": checkpoint,
@@ -33,68 +35,75 @@ def word(signer: Signer, checkpoint: Checkpoint, **changes: Any) -> Witness:
         "node_id": signer.node_id,
         "time": 1,
     } | changes
-    return Witness(**fields).signed_by(signer.sign)
+    return WitnessStatement(**fields).signed_by(signer.sign)
 
 
-def act(count: int = 3) -> None:
+def add_audit_events(count: int = 3) -> None:
     for number in range(count):
         audit.record(actor="user:1", act="thing.done", subject=f"thing:{number}", detail={})
 
 
-def test_a_node_follows_the_log_and_its_word_is_kept(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    alice = site.signers[0]
+def test_a_node_follows_the_log_and_its_word_is_kept(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    alice = coordinator.signers[0]
     assert sync(alice)["audit"] is None  # nothing was signed yet
     audit.checkpoint()
-    first, digests = shown(alice)
+    first, digests = fetch_checkpoint(alice)
     assert digests == []
-    act(7)
+    add_audit_events(7)
     for module in (audit, selectors):
         monkeypatch.setattr(module, "MAX_LINKS", 3)
     audit.checkpoint()
     seen = first
     # A node that was away walks in steps that fit into an answer.
     for _ in range(3):
-        last, seen = seen, shown(alice, seen.sequence, word(alice, seen))[0]
-        assert judge(last, seen, shown(alice, last.sequence)[1]) == SEEN
+        last, seen = seen, fetch_checkpoint(alice, seen.sequence, witness_statement(alice, seen))[0]
+        assert compare_checkpoints(last, seen, fetch_checkpoint(alice, last.sequence)[1]) == SEEN
     assert seen.sequence == audit.head()[0]
     rows = CheckpointWitness.objects.order_by("sequence").values_list("node_id", "sequence", "verdict")
     assert list(rows) == [(alice.node_id, first.sequence + n, SEEN) for n in (0, 3, 6)]
     assert audit.verify() is None
 
 
-def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(site: Site) -> None:
-    alice = site.signers[0]
+def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: SimulatedCoordinator) -> None:
+    alice = coordinator.signers[0]
     audit.checkpoint()
-    seen, _ = shown(alice)
-    shown(alice, seen.sequence, word(alice, seen))
+    seen, _ = fetch_checkpoint(alice)
+    fetch_checkpoint(alice, seen.sequence, witness_statement(alice, seen))
     # Whoever owns the database but not the nodes cuts the log, and goes on with other rows.
     AuditCheckpoint.objects.all().delete()
     AuditRow.objects.filter(sequence__gt=seen.sequence - 2).delete()
     audit.checkpoint()
-    back, digests = shown(alice, seen.sequence)
-    assert judge(seen, back, digests) == WENT_BACK
-    act(5)
+    back, digests = fetch_checkpoint(alice, seen.sequence)
+    assert compare_checkpoints(seen, back, digests) == WENT_BACK
+    add_audit_events(5)
     audit.checkpoint()
-    fork, digests = shown(alice, seen.sequence)
-    assert judge(seen, fork, digests) == FORK
+    fork, digests = fetch_checkpoint(alice, seen.sequence)
+    assert compare_checkpoints(seen, fork, digests) == FORK
     assert audit.verify() == seen.sequence
-    alarm = word(alice, fork, verdict=FORK, earlier=seen)
+    alarm = witness_statement(alice, fork, verdict=FORK, earlier=seen)
     assert sync(alice, audit={"seen": seen.sequence, "words": [alarm.to_json()]})["errors"] == []
     row = AuditRow.objects.get(act="audit.alarm")
     assert row.actor == f"node:{alice.node_id}"
     assert FORK in row.detail
 
 
-def test_words_that_do_not_count_are_refused(site: Site) -> None:
-    alice, bob = site.signers[:2]
+def test_words_that_do_not_count_are_refused(coordinator: SimulatedCoordinator) -> None:
+    alice, bob = coordinator.signers[:2]
     checkpoint = audit.checkpoint()
     assert checkpoint is not None
     stranger = SigningKey.generate()
     foreign = Checkpoint(sequence=1, row_hash=bytes(32), time=1, key=bytes(stranger.verify_key)).signed_by(
         lambda message: stranger.sign(message).signature
     )
-    altered = word(alice, checkpoint).to_json() | {"time": 2}
-    bad = [word(bob, checkpoint).to_json(), altered, word(alice, foreign).to_json(), "x"]
+    altered = witness_statement(alice, checkpoint).to_json() | {"time": 2}
+    bad = [
+        witness_statement(bob, checkpoint).to_json(),
+        altered,
+        witness_statement(alice, foreign).to_json(),
+        "x",
+    ]
     errors = sync(alice, audit={"seen": 0, "words": bad})["errors"]
     assert [(each["item"], each["code"]) for each in errors] == [
         ("audit.words[0]", "foreign_node"),

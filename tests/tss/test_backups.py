@@ -15,8 +15,8 @@ from quorate.audit import throttle
 from quorate.audit.models import AuditRow
 from tests.quorate.dashboard.conftest import browser_of
 from tests.tss.node_api_client import sync
-from tests.tss.request_helpers import member, own
-from tests.tss.simulation import Signer, Site
+from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
 from tss import metrics
 from tss.models import ShareBackup, ShareSet
 from tss.nodes import backup_status
@@ -32,77 +32,81 @@ def now() -> int:
     return time.time_ns() // 1_000_000
 
 
-def current(group: Group) -> str:
+def active_set_hash(group: Group) -> str:
     return ShareSet.objects.get(group=group, active=True).certificate_hash
 
 
-def say(signer: Signer, hashes: list[str], *, made: int = 0, drilled: int | None = None) -> None:
+def report_backup(
+    signer: SimulatedSigner, hashes: list[str], *, made: int = 0, drilled: int | None = None
+) -> None:
     """Send the node's next sync request with this backup status, however soon after the last."""
-    throttle.forget()
+    throttle.reset()
     drill = None if drilled is None else {"time": drilled, "sets": hashes}
     sync(signer, backups={"backup": {"time": made or now(), "sets": hashes}, "drill": drill})
 
 
-def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Site) -> None:
+def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: SimulatedCoordinator) -> None:
     first, second, _ = keyed.signers
-    say(first, [current(keyed.group)])
-    assert not backup_status.recoverable().exists()
+    report_backup(first, [active_set_hash(keyed.group)])
+    assert not backup_status.select_recoverable_groups().exists()
     # The same node again does not count twice.
-    say(first, [current(keyed.group)])
-    assert not backup_status.recoverable().exists()
-    say(second, [current(keyed.group)])
-    assert list(backup_status.recoverable()) == [keyed.group]
-    assert backup_status.overview(keyed.vault)["recoverable"]
+    report_backup(first, [active_set_hash(keyed.group)])
+    assert not backup_status.select_recoverable_groups().exists()
+    report_backup(second, [active_set_hash(keyed.group)])
+    assert list(backup_status.select_recoverable_groups()) == [keyed.group]
+    assert backup_status.serialize_backup_status(keyed.vault)["recoverable"]
     keyed.succeeded(type="Refresh")
-    assert not backup_status.recoverable().exists(), "the backups are of the shares before"
-    assert not backup_status.overview(keyed.vault)["recoverable"]
+    assert not backup_status.select_recoverable_groups().exists(), "the backups are of the shares before"
+    assert not backup_status.serialize_backup_status(keyed.vault)["recoverable"]
 
 
-def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: Site) -> None:
+def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: SimulatedCoordinator) -> None:
     first, second, third = keyed.signers
     made = now() - 9 * DAY_MS
-    before = current(keyed.group)
-    say(first, [before], made=made, drilled=made)
-    say(second, [before], made=made)
+    before = active_set_hash(keyed.group)
+    report_backup(first, [before], made=made, drilled=made)
+    report_backup(second, [before], made=made)
     keyed.succeeded(type="Refresh")
     # Shares of two epochs do not fit together.
-    say(third, [current(keyed.group)], made=made + DAY_MS, drilled=made + DAY_MS)
-    assert backup_status.proved_at(keyed.vault) is None
-    say(second, [before], made=made, drilled=made + 2 * DAY_MS)
-    proved = backup_status.proved_at(keyed.vault)
+    report_backup(third, [active_set_hash(keyed.group)], made=made + DAY_MS, drilled=made + DAY_MS)
+    assert backup_status.find_recovery_tested_at(keyed.vault) is None
+    report_backup(second, [before], made=made, drilled=made + 2 * DAY_MS)
+    proved = backup_status.find_recovery_tested_at(keyed.vault)
     assert proved is not None
     assert proved.timestamp() * 1000 == pytest.approx(made, abs=1)
     # Once a roster is known it is not read again: a page asks, and a vault has had many.
     with CaptureQueriesContext(connection) as queries:
-        assert backup_status.proved_at(keyed.vault) == proved
+        assert backup_status.find_recovery_tested_at(keyed.vault) == proved
     assert ["manifest" in each["sql"] for each in queries] == [False]
 
 
-def test_only_a_holder_can_say_so_and_only_of_sets_that_exist(keyed: Site) -> None:
+def test_only_a_holder_can_say_so_and_only_of_sets_that_exist(keyed: SimulatedCoordinator) -> None:
     (stranger,) = keyed.join("Stranger")
-    say(stranger, [current(keyed.group)])
-    say(keyed.signers[0], ["ab" * 32])
+    report_backup(stranger, [active_set_hash(keyed.group)])
+    report_backup(keyed.signers[0], ["ab" * 32])
     assert not ShareBackup.objects.exists()
 
 
-def test_each_backup_and_drill_is_audited_once(keyed: Site) -> None:
+def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> None:
     signer, made = keyed.signers[0], now()
     for _ in range(3):
-        say(signer, [current(keyed.group)], made=made, drilled=made)
+        report_backup(signer, [active_set_hash(keyed.group)], made=made, drilled=made)
     acts = AuditRow.objects.filter(
         subject=f"node:{signer.node_id}", act__in=("node.backed_up", "node.drilled")
     )
     assert sorted(acts.values_list("act", flat=True)) == ["node.backed_up", "node.drilled"]
 
 
-def test_a_backup_from_the_future_is_none(keyed: Site) -> None:
+def test_a_backup_from_the_future_is_none(keyed: SimulatedCoordinator) -> None:
     """A clock that ran ahead must not make it look fresh for years."""
-    say(keyed.signers[0], [current(keyed.group)], made=now() + DAY_MS, drilled=now() + DAY_MS)
+    report_backup(
+        keyed.signers[0], [active_set_hash(keyed.group)], made=now() + DAY_MS, drilled=now() + DAY_MS
+    )
     assert not ShareBackup.objects.exists()
 
 
-def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: Site) -> None:
-    own(member(keyed, "ann", "approver"), keyed.signers[0])
+def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: SimulatedCoordinator) -> None:
+    assign_nodes(create_member(keyed, "ann", "approver"), keyed.signers[0])
     browser = browser_of("ann")
 
     def page(name: str) -> str:
@@ -111,7 +115,7 @@ def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: Site) 
     assert page("nodes").count("1 share in no backup") == 3
     assert page("nodes").count("overdue: never") == 3
     for signer in keyed.signers:
-        say(signer, [current(keyed.group)], drilled=now())
+        report_backup(signer, [active_set_hash(keyed.group)], drilled=now())
     assert "in no backup" not in page("nodes")
     assert "overdue" not in page("nodes")
     assert "no drill is overdue" in page("index")
@@ -120,12 +124,12 @@ def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: Site) 
     )
     assert page("nodes").count('q-tag-bad">overdue: 3') == 1
     assert "1 drill overdue" in page("index")
-    shown = backup_status.overview(keyed.vault)["groups"][0]["key_share_holders"]
+    shown = backup_status.serialize_backup_status(keyed.vault)["groups"][0]["key_share_holders"]
     assert [each["drill_overdue"] for each in shown] == [False, True, False]
 
 
-def test_the_page_of_nodes_tells_the_age_of_each_newest_backup(keyed: Site) -> None:
-    own(member(keyed, "ann", "approver"), keyed.signers[0])
+def test_the_page_of_nodes_tells_the_age_of_each_newest_backup(keyed: SimulatedCoordinator) -> None:
+    assign_nodes(create_member(keyed, "ann", "approver"), keyed.signers[0])
     browser = browser_of("ann")
 
     def ages() -> list[str]:
@@ -134,18 +138,18 @@ def test_the_page_of_nodes_tells_the_age_of_each_newest_backup(keyed: Site) -> N
         cells = re.findall(r'data-column="Newest backup">(.+?)</td>', page)
         return sorted(" ".join(strip_tags(cell).replace("\xa0", " ").split()) for cell in cells)
 
-    before, first = now(), current(keyed.group)
-    say(keyed.signers[0], [first], made=before - 9 * DAY_MS)
-    say(keyed.signers[0], [first], made=before - 3 * DAY_MS)
-    say(keyed.signers[1], [first], made=before - 5 * DAY_MS)
+    before, first = now(), active_set_hash(keyed.group)
+    report_backup(keyed.signers[0], [first], made=before - 9 * DAY_MS)
+    report_backup(keyed.signers[0], [first], made=before - 3 * DAY_MS)
+    report_backup(keyed.signers[1], [first], made=before - 5 * DAY_MS)
     assert ages() == ["3 days ago", "5 days ago", "none 1 share in no backup"]
     # New shares do not make the old backup younger, or forgotten.
     keyed.succeeded(type="Refresh")
-    say(keyed.signers[1], [current(keyed.group)], made=before - DAY_MS)
+    report_backup(keyed.signers[1], [active_set_hash(keyed.group)], made=before - DAY_MS)
     assert ages() == ["1 day ago", "3 days ago 1 share in no backup", "none 1 share in no backup"]
 
 
-def test_metrics_say_what_is_missing(keyed: Site) -> None:
+def test_metrics_say_what_is_missing(keyed: SimulatedCoordinator) -> None:
     def figures() -> dict[str, float]:
         samples = [sample for metric in metrics.collect() for sample in metric.samples]
         return {f"{each.name} {each.labels.get('recoverable', '')}".strip(): each.value for each in samples}
@@ -154,7 +158,7 @@ def test_metrics_say_what_is_missing(keyed: Site) -> None:
     assert (before["quorate_vaults yes"], before["quorate_vaults no"]) == (0, 1)
     assert (before["quorate_shares_without_backup"], before["quorate_drills_overdue"]) == (3, 3)
     for signer in keyed.signers[:2]:
-        say(signer, [current(keyed.group)], drilled=now())
+        report_backup(signer, [active_set_hash(keyed.group)], drilled=now())
     after = figures()
     assert (after["quorate_vaults yes"], after["quorate_vaults no"]) == (1, 0)
     assert (after["quorate_shares_without_backup"], after["quorate_drills_overdue"]) == (1, 1)

@@ -8,11 +8,11 @@ from mpc.certificate import Certificate
 from mpc.succession import check_succession
 from quorate.audit import throttle
 from quorate.audit.models import AuditRow
-from tests.tss.request_helpers import replaced
-from tests.tss.simulation import SYSTEM, Signer, Site, fresh
+from tests.tss.request_helpers import replace_holder
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet
 from tss.nodes import sync_response
-from tss.reports.explanation import explain
+from tss.reports.explanation import explain_request
 from tss.services import group_changes
 from tss.sync import reported_epochs
 from vaults import services as vaults
@@ -20,147 +20,160 @@ from vaults.models import Group
 from vaults.services import HolderChoice
 
 
-def shown(signer: Signer, epochs: dict[str, int]) -> list[Certificate]:
+def certificates_sent(signer: SimulatedSigner, epochs: dict[str, int]) -> list[Certificate]:
     """The path that a call of the node brings it, whenever it called last: from the KeyGen's certificate to
     that of the set which it lacks."""
-    throttle.forget()
-    news = sync_response.read(signer.row, sync_response.Ask(frozenset(), {}, epochs))
+    throttle.reset()
+    news = sync_response.build_sync_response(signer.row, sync_response.SyncCursor(frozenset(), {}, epochs))
     path = [Certificate.parse(b64decode(each)) for each in news.certificates]
     for certificate, predecessor in zip(path[1:], path, strict=False):
         check_succession(certificate, predecessor)
     return path
 
 
-def current(group: Group) -> bytes:
+def active_set_hash(group: Group) -> bytes:
     return bytes.fromhex(ShareSet.objects.get(group=group, active=True).certificate_hash)
 
 
-def test_n07_node_that_went_back_is_shown_the_set_in_use(keyed: Site) -> None:
+def test_n07_node_that_went_back_is_shown_the_set_in_use(keyed: SimulatedCoordinator) -> None:
     keyed.succeeded(type="Refresh")
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     for epochs in ({group_id: 1}, {}):
-        *_, certificate = shown(alice, epochs)
-        assert (certificate.hash(), certificate.statement.context.epoch) == (current(keyed.group), 2)
-    assert shown(alice, {group_id: 2}) == []
+        *_, certificate = certificates_sent(alice, epochs)
+        assert (certificate.hash(), certificate.statement.context.epoch) == (active_set_hash(keyed.group), 2)
+    assert certificates_sent(alice, {group_id: 2}) == []
 
 
-def test_n24_node_that_was_left_out_learns_by_what_its_share_was_retired(keyed: Site) -> None:
+def test_n24_node_that_was_left_out_learns_by_what_its_share_was_retired(keyed: SimulatedCoordinator) -> None:
     alice, bob, carol = keyed.signers
     holders = [HolderChoice(each.node_id) for each in (alice, bob)]
     keyed.succeeded(type="Reshare", holders=holders, threshold=2)
-    *_, certificate = shown(carol, {str(keyed.group.id): 1})
-    assert certificate.hash() == current(keyed.group)
+    *_, certificate = certificates_sent(carol, {str(keyed.group.id): 1})
+    assert certificate.hash() == active_set_hash(keyed.group)
     # Once it has erased its share there is nothing that it needs to know.
-    assert shown(carol, {}) == []
+    assert certificates_sent(carol, {}) == []
 
 
-def test_old_main_learns_by_which_group_it_was_replaced(keyed: Site) -> None:
+def test_old_main_learns_by_which_group_it_was_replaced(keyed: SimulatedCoordinator) -> None:
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     new_main = keyed.new_group(signers=keyed.join("New A", "New B"))
     keyed.succeeded(new_main, type="Recovery", source_group_id=str(recovery.id))
     alice = keyed.signers[0]
-    *_, certificate = shown(alice, {str(keyed.group.id): 1})
-    assert certificate.hash() == current(new_main)
-    assert shown(alice, {}) == []
+    *_, certificate = certificates_sent(alice, {str(keyed.group.id): 1})
+    assert certificate.hash() == active_set_hash(new_main)
+    assert certificates_sent(alice, {}) == []
     # And what it erases then is believed.
     made = Ceremony.objects.select_related("request").get(request__type="KeyGen")
     alice.state(made, "erased")
     assert SetStatement.objects.count() == 1
 
 
-def test_node_that_names_a_group_of_others_is_shown_nothing(keyed: Site) -> None:
+def test_node_that_names_a_group_of_others_is_shown_nothing(keyed: SimulatedCoordinator) -> None:
     """Also where it knows the id: certificates hold root keys, chain codes and everybody's keys."""
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     new_main = keyed.new_group(signers=keyed.join("G", "H"))
     keyed.succeeded(new_main, type="Recovery", source_group_id=str(recovery.id))
-    stranger = Signer("Stranger")
+    stranger = SimulatedSigner("Stranger")
     stranger.enrol(vaults.create_organisation(actor=SYSTEM, name="Other"))
-    assert shown(stranger, {str(keyed.group.id): 1}) == []
+    assert certificates_sent(stranger, {str(keyed.group.id): 1}) == []
 
 
-def test_who_only_dealt_is_not_shown_the_set_that_it_dealt(keyed: Site) -> None:
+def test_who_only_dealt_is_not_shown_the_set_that_it_dealt(keyed: SimulatedCoordinator) -> None:
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
-    assert shown(keyed.signers[0], {str(keyed.group.id): 1}) == []
-    assert shown(keyed.others[0], {})
+    assert certificates_sent(keyed.signers[0], {str(keyed.group.id): 1}) == []
+    assert certificates_sent(keyed.others[0], {})
 
 
-def test_node_that_has_no_use_for_it_is_not_called_back_at_once(keyed: Site) -> None:
+def test_node_that_has_no_use_for_it_is_not_called_back_at_once(keyed: SimulatedCoordinator) -> None:
     keyed.succeeded(type="Refresh")
-    alice, ask = keyed.signers[0], sync_response.Ask(frozenset(), {}, {str(keyed.group.id): 1})
-    throttle.forget()
-    assert sync_response.read(alice.row, ask)
-    assert not sync_response.read(alice.row, ask)
+    alice, ask = keyed.signers[0], sync_response.SyncCursor(frozenset(), {}, {str(keyed.group.id): 1})
+    throttle.reset()
+    assert sync_response.build_sync_response(alice.row, ask)
+    assert not sync_response.build_sync_response(alice.row, ask)
 
 
-def test_n07_node_that_went_back_is_shown_it_at_once(keyed: Site) -> None:
+def test_n07_node_that_went_back_is_shown_it_at_once(keyed: SimulatedCoordinator) -> None:
     """Though it has asked the same within the minute, before the Refresh."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     for epoch in (1, 2):
         if epoch == 2:
             keyed.succeeded(type="Refresh")
-        assert not sync_response.read(alice.row, sync_response.Ask(frozenset(), {}, {group_id: epoch}))
-    assert sync_response.read(alice.row, sync_response.Ask(frozenset(), {}, {group_id: 1}))
+        assert not sync_response.build_sync_response(
+            alice.row, sync_response.SyncCursor(frozenset(), {}, {group_id: epoch})
+        )
+    assert sync_response.build_sync_response(
+        alice.row, sync_response.SyncCursor(frozenset(), {}, {group_id: 1})
+    )
 
 
-def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(site: Site) -> None:
+def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """R26: who has prepared keeps the session; it is no reason to answer every poll at once."""
-    ceremony = site.started()
-    site.play(ceremony, rounds=1)
-    alice = site.signers[0]
+    ceremony = coordinator.started()
+    coordinator.play(ceremony, rounds=1)
+    alice = coordinator.signers[0]
     alice.receive(ceremony)
-    site.signers[1].abort(ceremony, 2, code="operator", message="stopped")
-    ask = sync_response.Ask(frozenset(), {ceremony.session_id: 2}, {})
-    first, second = sync_response.read(alice.row, ask), sync_response.read(alice.row, ask)
+    coordinator.signers[1].abort(ceremony, 2, code="operator", message="stopped")
+    ask = sync_response.SyncCursor(frozenset(), {ceremony.session_id: 2}, {})
+    first, second = (
+        sync_response.build_sync_response(alice.row, ask),
+        sync_response.build_sync_response(alice.row, ask),
+    )
     assert first.ended == second.ended != []
     assert (bool(first), bool(second)) == (True, False)
-    early = sync_response.Ask(frozenset(), {ceremony.session_id: 1}, {})
-    assert sync_response.read(alice.row, early)
-    assert sync_response.read(alice.row, early)
+    early = sync_response.SyncCursor(frozenset(), {ceremony.session_id: 1}, {})
+    assert sync_response.build_sync_response(alice.row, early)
+    assert sync_response.build_sync_response(alice.row, early)
 
 
-def test_woken_call_brings_what_a_ceremony_waits_for_and_the_next_one_the_rest(site: Site) -> None:
-    ceremony = site.started()
-    other = site.request(site.new_group(type="MainGroup"))
-    ask = sync_response.Ask(frozenset({ceremony.request.digest}), {}, {})
-    woken = sync_response.read(site.signers[0].row, ask, again=True)
+def test_woken_call_brings_what_a_ceremony_waits_for_and_the_next_one_the_rest(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    ceremony = coordinator.started()
+    other = coordinator.request(coordinator.new_group(type="MainGroup"))
+    ask = sync_response.SyncCursor(frozenset({ceremony.request.digest}), {}, {})
+    woken = sync_response.build_sync_response(coordinator.signers[0].row, ask, again=True)
     assert (len(woken.starts), woken.requests) == (1, [])
-    called = sync_response.read(site.signers[0].row, ask)
+    called = sync_response.build_sync_response(coordinator.signers[0].row, ask)
     assert len(called.starts) == 1
     assert [each["documents"]["intent"] for each in called.requests] == [other.intent]
-    running = sync_response.Ask(ask.known, {ceremony.session_id: 0}, {})
-    assert sync_response.read(site.signers[0].row, running, again=True).requests
+    running = sync_response.SyncCursor(ask.known, {ceremony.session_id: 0}, {})
+    assert sync_response.build_sync_response(coordinator.signers[0].row, running, again=True).requests
 
 
-def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: Site) -> None:
+def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: SimulatedCoordinator) -> None:
     """It is restored from a dump made before the last Refresh: epoch 2 is not made a second time."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     other = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     dump = transaction.savepoint()
     keyed.succeeded(type="Refresh")
-    second = current(keyed.group)
-    reported_epochs.compare(alice.row, {group_id: 2})
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    second = active_set_hash(keyed.group)
+    reported_epochs.compare_epochs(alice.row, {group_id: 2})
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
     transaction.savepoint_rollback(dump)
     # The nodes have gone on, the rows have gone back.
     assert second in alice.shares
-    assert current(keyed.group) != second
+    assert active_set_hash(keyed.group) != second
 
     requests = [
         keyed.approved(type="Refresh"),
         keyed.approved(other, type="KeyGenFromKeyGroup", source_group_id=group_id),
     ]
-    throttle.forget()
+    throttle.reset()
     for _ in range(2):
-        reported_epochs.compare(alice.row, {group_id: 2, str(other.id): 7, "no group": 9})
+        reported_epochs.compare_epochs(alice.row, {group_id: 2, str(other.id): 7, "no group": 9})
     for request in requests:
         keyed.start_job(request)
-        assert fresh(request).state == "Approved"
+        assert reload_request(request).state == "Approved"
     assert not Ceremony.objects.filter(state="open").exists()
     [reason] = [
-        each for each in explain(fresh(requests[0]))["waiting_for"] if each["code"] == "database_behind"
+        each
+        for each in explain_request(reload_request(requests[0]))["waiting_for"]
+        if each["code"] == "database_behind"
     ]
     assert reason["message"] == (
         "nodes hold a later share set (epoch 2) than this database (epoch 1), which takes it back from them"
@@ -169,18 +182,18 @@ def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: Site) -
     assert AuditRow.objects.filter(act="share_set.missing").count() == 1
 
 
-def test_d03_it_goes_on_when_the_rows_have_the_set(keyed: Site) -> None:
+def test_d03_it_goes_on_when_the_rows_have_the_set(keyed: SimulatedCoordinator) -> None:
     keyed.succeeded(type="Refresh")
     request = keyed.approved(type="Refresh")
     claim = ReportedSet.objects.create(group=keyed.group, node=keyed.signers[0].row, epoch=3)
     keyed.start_job(request)
-    assert fresh(request).state == "Approved"
+    assert reload_request(request).state == "Approved"
     claim.epoch = 2
     claim.save()
     assert keyed.finish(keyed.start(request)).state == "Succeeded"
 
 
-def test_n07_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: Site) -> None:
+def test_n07_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: SimulatedCoordinator) -> None:
     """Restored from a backup of before the Refresh, or from one of before the key."""
     keyed.succeeded(type="Refresh")
     alice, bob, carol = keyed.signers
@@ -190,14 +203,14 @@ def test_n07_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: Site) ->
         return dict(keyed.group.reported_sets.values_list("node_id", "epoch"))
 
     for signer, epochs in ((alice, {group_id: 1}), (bob, {}), (carol, {group_id: 2})):
-        reported_epochs.compare(signer.row, epochs)
+        reported_epochs.compare_epochs(signer.row, epochs)
     assert noted() == {alice.node_id: 1, bob.node_id: 0}
-    assert reported_epochs.problem(keyed.vault.id) == ""
-    reported_epochs.compare(alice.row, {group_id: 2})
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
+    reported_epochs.compare_epochs(alice.row, {group_id: 2})
     assert noted() == {bob.node_id: 0}
 
 
-def test_n07_restored_node_has_proved_nothing_until_it_does_so_again(keyed: Site) -> None:
+def test_n07_restored_node_has_proved_nothing_until_it_does_so_again(keyed: SimulatedCoordinator) -> None:
     """Though it stays behind until a Refresh: it is shown the whole past once, not with every request."""
     keyed.succeeded(type="Refresh")
     alice = keyed.signers[0].row
@@ -206,50 +219,54 @@ def test_n07_restored_node_has_proved_nothing_until_it_does_so_again(keyed: Site
         ProvedSet.objects.create(
             node=alice, group=keyed.group, share_set=newest, decrees_until=newest.created_at
         )
-        reported_epochs.compare(alice, {str(keyed.group.id): 1})
+        reported_epochs.compare_epochs(alice, {str(keyed.group.id): 1})
         assert ProvedSet.objects.count() == left
 
 
-def test_d03_only_a_holder_of_the_group_is_heard(keyed: Site) -> None:
+def test_d03_only_a_holder_of_the_group_is_heard(keyed: SimulatedCoordinator) -> None:
     [outsider] = keyed.join("Outsider")
-    reported_epochs.compare(outsider.row, {str(keyed.group.id): 9})
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    reported_epochs.compare_epochs(outsider.row, {str(keyed.group.id): 9})
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_holder_that_is_being_replaced_cannot_forbid_it(keyed: Site, recovery_group: Group) -> None:
+def test_d03_holder_that_is_being_replaced_cannot_forbid_it(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     liar, [spare] = keyed.signers[0], keyed.join("Spare")
-    reported_epochs.compare(liar.row, {str(keyed.group.id): 2**32 - 1})
-    assert "epoch 4294967295" in reported_epochs.problem(keyed.vault.id)
+    reported_epochs.compare_epochs(liar.row, {str(keyed.group.id): 2**32 - 1})
+    assert "epoch 4294967295" in reported_epochs.explain_database_behind(keyed.vault.id)
     # The claim is the organisation's business, whoever runs the node.
     row = AuditRow.objects.get(act="share_set.missing")
     assert row.organisation_id == str(keyed.organisation.id)
-    replaced(keyed, liar, spare)
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    replace_holder(keyed, liar, spare)
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
     assert keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id)).state == "Succeeded"
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_claim_about_a_deleted_group_stops_nothing(keyed: Site, signing_group: Group) -> None:
-    reported_epochs.compare(keyed.signers[0].row, {str(signing_group.id): 9})
-    assert reported_epochs.problem(keyed.vault.id)
+def test_d03_claim_about_a_deleted_group_stops_nothing(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
+    reported_epochs.compare_epochs(keyed.signers[0].row, {str(signing_group.id): 9})
+    assert reported_epochs.explain_database_behind(keyed.vault.id)
     group_changes.delete_group(actor=keyed.actor, group=signing_group)
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_set_that_is_being_made_is_no_news(keyed: Site) -> None:
+def test_d03_set_that_is_being_made_is_no_news(keyed: SimulatedCoordinator) -> None:
     """The nodes may have the certificate before it is here."""
     ceremony = keyed.started(type="Refresh")
     keyed.run(ceremony)
-    reported_epochs.compare(keyed.signers[0].row, {str(keyed.group.id): 2})
-    assert reported_epochs.problem(keyed.vault.id) == ""
+    reported_epochs.compare_epochs(keyed.signers[0].row, {str(keyed.group.id): 2})
+    assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_r28_replaced_node_is_told(keyed: Site) -> None:
+def test_r28_replaced_node_is_told(keyed: SimulatedCoordinator) -> None:
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     lost, [spare] = keyed.signers[2], keyed.join("Spare")
     holder = keyed.group.holders.get(node=lost.node_id)
     group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
     keyed.succeeded(type="Recovery", source_group_id=str(recovery.id))
-    *_, certificate = shown(lost, {str(keyed.group.id): 1})
-    assert certificate.hash() == current(keyed.group)
+    *_, certificate = certificates_sent(lost, {str(keyed.group.id): 1})
+    assert certificate.hash() == active_set_hash(keyed.group)

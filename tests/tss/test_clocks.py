@@ -9,7 +9,7 @@ from django.db.models import F
 from pytest_django import Settings
 
 from quorate.runtime import db_clock
-from tests.tss.simulation import Site, drive, fresh
+from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import jobs
 from tss.jobs import JobKind
 from tss.models import Ceremony, State
@@ -21,47 +21,51 @@ HOUR = timedelta(hours=1)
 
 
 @pytest.fixture(autouse=True)
-def _nothing_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(db_clock, "_seen", None)
-    monkeypatch.setattr(db_clock, "_jumped", None)
+def _reset_clock_jump(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(db_clock, "_last_sample", None)
+    monkeypatch.setattr(db_clock, "_last_jump", None)
 
 
-def test_silence_while_the_clock_was_set_is_none(site: Site, settings: Settings) -> None:
-    ceremony = site.started()
-    site.signers[0].begin(ceremony)
-    drive(ceremony)
+def test_silence_while_the_clock_was_set_is_none(
+    coordinator: SimulatedCoordinator, settings: Settings
+) -> None:
+    ceremony = coordinator.started()
+    coordinator.signers[0].begin(ceremony)
+    drive_ceremony(ceremony)
     # As if it had been set forward: all that was written is an hour older than the time that has passed.
     Ceremony.objects.update(progress_at=F("progress_at") - HOUR, deadline=F("deadline") - HOUR)
-    db_clock._compare(datetime.now(UTC) - HOUR, time.monotonic(), 0)
-    db_clock._jumped = None
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Running"
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Running"
+    db_clock._detect_clock_problems(datetime.now(UTC) - HOUR, time.monotonic(), 0)
+    db_clock._last_jump = None
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Running"
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Running"
     settings.QUORATE = {**settings.QUORATE, "ROUND_TIMEOUT_S": 0}
-    drive(ceremony)
-    assert fresh(ceremony.request).state_reason.startswith("timed out in round 1 of 4 waiting for Holder B")
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state_reason.startswith(
+        "timed out in round 1 of 4 waiting for Holder B"
+    )
 
 
 @pytest.mark.parametrize("error", [HOUR, -HOUR])
 def test_a_machine_whose_clock_is_wrong(
-    site: Site, monkeypatch: pytest.MonkeyPatch, error: timedelta
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, error: timedelta
 ) -> None:
     """Its web process rings, and its worker judges."""
     if connection.vendor != "postgresql":
         pytest.skip("one machine")
-    request = site.request(site.new_group())
+    request = coordinator.request(coordinator.new_group())
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        transition(request=request, to=State.APPROVED, actor=site.actor)
+        transition(request=request, to=State.APPROVED, actor=coordinator.actor)
     job = JobKind.START_CEREMONY, request.id
-    assert jobs.due() == [job]
-    assert jobs.claim(*job) is not None
-    assert jobs.claim(*job) is None
-    ceremony = site.started()
-    site.signers[0].begin(ceremony)
+    assert jobs.list_due_jobs() == [job]
+    assert jobs.claim_job(*job) is not None
+    assert jobs.claim_job(*job) is None
+    ceremony = coordinator.started()
+    coordinator.signers[0].begin(ceremony)
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        assert jobs.claim(*job) is None
-        drive(ceremony)
-    assert fresh(ceremony.request).state == "Running"
+        assert jobs.claim_job(*job) is None
+        drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Running"

@@ -9,15 +9,15 @@ from django.utils import timezone
 
 from quorate.audit.models import AuditRow
 from tests.tss.simulation import SYSTEM
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import State, TssRequest
 from vaults import services as vaults
 from vaults.models import Group, Node, Vault
 
 
 @pytest.fixture
-def names(site):
-    return [signer.name for signer in site.signers]
+def names(coordinator):
+    return [signer.name for signer in coordinator.signers]
 
 
 def create_key(*holders, vault="Savings", threshold=2, **options):
@@ -32,7 +32,7 @@ def create_key(*holders, vault="Savings", threshold=2, **options):
     return json.loads(out.getvalue()), err.getvalue()
 
 
-def test_vault_group_and_request_are_made_once(site, names):
+def test_vault_group_and_request_are_made_once(coordinator, names):
     made, words = create_key(*names)
     request = TssRequest.objects.get(pk=made["tss_request_id"])
     assert (request.type, request.state) == ("KeyGen", State.AWAITING_APPROVAL)
@@ -40,7 +40,7 @@ def test_vault_group_and_request_are_made_once(site, names):
         "Savings",
         made["key_share_holder_group_id"],
     )
-    requester = intent_of(request.intent).requester
+    requester = parse_intent(request.intent).requester
     assert (requester.kind, requester.id.split("/")[0]) == ("robot", "shell")
     for name in names:
         assert f"{name}: bin/signer approve {request.id}" in words
@@ -52,9 +52,9 @@ def test_vault_group_and_request_are_made_once(site, names):
     assert [model.objects.count() for model in (Vault, Group, TssRequest, AuditRow)] == counted
 
 
-def test_what_an_interrupted_run_left_is_used(site, names):
+def test_what_an_interrupted_run_left_is_used(coordinator, names):
     vault = vaults.create_vault(
-        actor=SYSTEM, organisation=site.organisation, name="Savings", type="Org-Controlled"
+        actor=SYSTEM, organisation=coordinator.organisation, name="Savings", type="Org-Controlled"
     )
     made, _ = create_key(*names)
     assert made["vault_id"] == str(vault.id)
@@ -64,7 +64,7 @@ def test_what_an_interrupted_run_left_is_used(site, names):
     assert again["key_share_holder_group_id"] == made["key_share_holder_group_id"]
 
 
-def test_a_failed_request_is_retried_where_that_can_help(site, names):
+def test_a_failed_request_is_retried_where_that_can_help(coordinator, names):
     made, _ = create_key(*names)
     request = TssRequest.objects.filter(pk=made["tss_request_id"])
     request.update(state=State.FAILED, retryable=True)
@@ -75,7 +75,7 @@ def test_a_failed_request_is_retried_where_that_can_help(site, names):
     assert late["key_share_holder_group_id"] != made["key_share_holder_group_id"]
 
 
-def test_nodes_refuse_the_group_of_a_request_that_failed_for_good(site, names):
+def test_nodes_refuse_the_group_of_a_request_that_failed_for_good(coordinator, names):
     made, _ = create_key(*names)
     TssRequest.objects.filter(pk=made["tss_request_id"]).update(state=State.FAILED, retryable=False)
     again, _ = create_key(*names)
@@ -91,8 +91,8 @@ def test_a_vault_with_a_key_keeps_its_holders(keyed, names):
         create_key(*names[:2], vault=keyed.vault.name)
 
 
-def test_unknown_names_are_told_all_at_once_and_change_nothing(site, names):
-    vaults.create_enrolment_code(actor=SYSTEM, organisation=site.organisation, name="dora")
+def test_unknown_names_are_told_all_at_once_and_change_nothing(coordinator, names):
+    vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="dora")
     before = Vault.objects.count()
     with pytest.raises(CommandError) as caught:
         create_key(names[0], "dora", "nobody")
@@ -104,8 +104,8 @@ def test_unknown_names_are_told_all_at_once_and_change_nothing(site, names):
     assert Vault.objects.count() == before
 
 
-def test_an_id_tells_nodes_of_one_name_apart(site, names):
-    first, second, _ = Node.objects.filter(organisation=site.organisation).order_by("name")
+def test_an_id_tells_nodes_of_one_name_apart(coordinator, names):
+    first, second, _ = Node.objects.filter(organisation=coordinator.organisation).order_by("name")
     Node.objects.filter(pk=second.pk).update(name=first.name)
     with pytest.raises(CommandError, match="give an id") as caught:
         create_key(first.name, names[2])
@@ -115,12 +115,12 @@ def test_an_id_tells_nodes_of_one_name_apart(site, names):
     assert made["state"] == State.AWAITING_APPROVAL
 
 
-def test_with_several_organisations_one_must_be_named(site, names):
+def test_with_several_organisations_one_must_be_named(coordinator, names):
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     with pytest.raises(CommandError, match="say which --organisation") as caught:
         create_key(*names)
     assert str(other.id) in str(caught.value)
-    made, _ = create_key(*names, organisation=str(site.organisation.id))
+    made, _ = create_key(*names, organisation=str(coordinator.organisation.id))
     assert made["state"] == State.AWAITING_APPROVAL
 
 
@@ -132,7 +132,7 @@ def test_with_several_organisations_one_must_be_named(site, names):
         ((0, 1, 0), 2, "holders: name the same node twice"),
     ],
 )
-def test_what_cannot_be_is_refused_before_there_is_a_vault(site, names, holders, threshold, words):
+def test_what_cannot_be_is_refused_before_there_is_a_vault(coordinator, names, holders, threshold, words):
     with pytest.raises(CommandError, match=words):
         create_key(*(names[index] for index in holders), threshold=threshold)
     assert not Vault.objects.filter(name="Savings").exists()

@@ -15,123 +15,125 @@ from mpc.certificate import Certificate
 from quorate.audit import services as audit
 from quorate.audit import throttle
 from quorate.audit.models import AuditRow
-from signers.coordinator.responses import DecreeDocuments
+from signers.coordinator.responses import HistoryDocuments
 from signers.coordinator.transport import TransportError
 from signers.workflow.policy_sync import PolicySync
-from tests.tss.consistency import check_books
-from tests.tss.real_nodes import RealSite
+from tests.tss.consistency import assert_records_agree
+from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss import services
 from tss.models import Ceremony, State, TssRequest
-from tss.reports.explanation import explain
+from tss.reports.explanation import explain_request
 from vaults import services as vaults
 from vaults.models import Group, Node
 from vaults.services import HolderChoice
-from wire.approval import APPROVE, REJECT, Approval
+from wire.approval import APPROVE, REJECT, NodeApproval
 from wire.intent import Intent
 from wire.manifest import Manifest
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 from wire.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.slow
 
-SIGN = Batch("bip340", "sha256", (BatchItem(b"pay nobody"),))
+SIGN = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
 
 
 @pytest.fixture
-def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
+def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
     """Three real nodes that hold a key, 2 of 3."""
-    throttle.forget()
-    made = RealSite.keyed(template, tmp_path / "nodes")
+    throttle.reset()
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
 
 
-def main(site: RealSite) -> Group:
+def current_main_group(site: CoordinatorWithRealNodes) -> Group:
     return Group.objects.get(vault=site.vault, type="MainGroup", status="Valid", retired_at=None)
 
 
-def hand_back(site: RealSite, *names: str) -> list[str]:
+def upload_history(site: CoordinatorWithRealNodes, *names: str) -> list[str]:
     """Let the nodes compare histories, as after a failed request, and return the coordinator's errors."""
     refused = []
     for name in names or site.nodes:
         node = site.nodes[name]
-        node.handing_back.compare(node.transport)
+        node.restore_uploader.upload_missing(node.transport)
         refused += [error["code"] for error in node.transport.refused]
         node.transport.refused.clear()
     return refused
 
 
-def show(site: RealSite, **changes: Any) -> TssRequest:
+def sync_with_sign(site: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:
     """Create a Sign that the nodes verify, through which they learn the earlier decisions."""
-    request = site.ask("Sign", signer(site), batch=SIGN, **changes)
+    request = site.ask("Sign", group_that_signs(site), batch=SIGN, **changes)
     for node in site.nodes.values():
         node.sync_once(0)
     return request
 
 
-def signer(site: RealSite) -> Group:
+def group_that_signs(site: CoordinatorWithRealNodes) -> Group:
     groups = Group.objects.filter(vault=site.vault, status="Valid", retired_at=None)
-    return groups.filter(type="SigningGroup").first() or main(site)
+    return groups.filter(type="SigningGroup").first() or current_main_group(site)
 
 
-def test_d03_dump_of_before_a_month(site: RealSite) -> None:
+def test_d03_dump_of_before_a_month(coordinator: CoordinatorWithRealNodes) -> None:
     """Another holder, a policy, a group, another Main group: one node has it all, and the vault goes on."""
-    old_main = main(site)
+    old_main = current_main_group(coordinator)
     dump = transaction.savepoint()
-    site.join("Dave")
-    dave, alice = site.nodes["Dave"], site.nodes["Alice"]
-    dave.pin_anchor(alice.anchor(str(site.vault.id)), checked_how="test", pinned_by="Dave")
-    holders = [HolderChoice(site.nodes[name].identity.node_id) for name in ("Alice", "Dave", "Bob")]
-    site.succeed("Reshare", old_main, holders=holders, threshold=2)
-    site.succeed("PolicyChange", policy={"erase_grace": 0})
-    desk = site.group("Alice", "Bob", type="SigningGroup")
-    site.succeed("KeyGenFromKeyGroup", desk, source_group_id=str(old_main.id))
-    lost = site.succeed("RoleChange", desk, original_main="signing")
-    show(site)
+    coordinator.join("Dave")
+    dave, alice = coordinator.nodes["Dave"], coordinator.nodes["Alice"]
+    dave.pin_anchor(alice.anchor(str(coordinator.vault.id)), checked_how="test", pinned_by="Dave")
+    holders = [HolderChoice(coordinator.nodes[name].identity.node_id) for name in ("Alice", "Dave", "Bob")]
+    coordinator.succeed("Reshare", old_main, holders=holders, threshold=2)
+    coordinator.succeed("PolicyChange", policy={"erase_grace": 0})
+    desk = coordinator.group("Alice", "Bob", type="SigningGroup")
+    coordinator.succeed("KeyGenFromKeyGroup", desk, source_group_id=str(old_main.id))
+    lost = coordinator.succeed("RoleChange", desk, original_main="signing")
+    sync_with_sign(coordinator)
     transaction.savepoint_rollback(dump)
 
     assert not Group.objects.filter(pk=desk.pk).exists()
-    assert hand_back(site, "Bob") == []
-    assert (main(site), signer(site)) == (desk, old_main)
-    site.vault.refresh_from_db()
-    assert VaultPolicy.parse(site.vault.policy.encode()).erase_grace == 0
-    check_books(TssRequest.objects.get(pk=lost.pk))
+    assert upload_history(coordinator, "Bob") == []
+    assert (current_main_group(coordinator), group_that_signs(coordinator)) == (desk, old_main)
+    coordinator.vault.refresh_from_db()
+    assert VaultPolicy.parse(coordinator.vault.policy.encode()).erase_grace == 0
+    assert_records_agree(TssRequest.objects.get(pk=lost.pk))
     # Dave enrolled since: it is known again by its shares, and by name once it enrols again.
     assert [each.name[:8] for each in old_main.holders.order_by("index")] == ["Alice", "Restored", "Bob"]
     dave.sync_once(0)
-    site.enrol("Dave")
+    coordinator.enrol("Dave")
     assert Node.objects.get(pk=dave.identity.node_id).name == "Dave"
-    site.succeed("Sign", old_main, batch=SIGN)
-    site.succeed("Refresh", old_main)
+    coordinator.succeed("Sign", old_main, batch=SIGN)
+    coordinator.succeed("Refresh", old_main)
 
 
-def test_d03_dump_of_before_a_policy_change(site: RealSite) -> None:
+def test_d03_dump_of_before_a_policy_change(coordinator: CoordinatorWithRealNodes) -> None:
     dump = transaction.savepoint()
-    site.succeed("PolicyChange", policy={"required_approvals": 3})
-    show(site)
+    coordinator.succeed("PolicyChange", policy={"required_approvals": 3})
+    sync_with_sign(coordinator)
     transaction.savepoint_rollback(dump)
-    asked = show(site)
-    site.nodes["Alice"].sync_once(0)
-    told = explain(asked)
+    asked = sync_with_sign(coordinator)
+    coordinator.nodes["Alice"].sync_once(0)
+    told = explain_request(asked)
     assert [each.get("refusal_code") for each in told["waiting_for"]][-1] == "unknown_policy"
     assert "takes back" in told["next"]
-    assert hand_back(site) == []
-    site.vault.refresh_from_db()
-    assert VaultPolicy.parse(site.vault.policy.encode()).required_approvals == 3
+    assert upload_history(coordinator) == []
+    coordinator.vault.refresh_from_db()
+    assert VaultPolicy.parse(coordinator.vault.policy.encode()).required_approvals == 3
     asked.refresh_from_db()
     assert asked.state == "Unsatisfiable"
-    assert site.run(show(site)).approvals.count() == 3
+    assert coordinator.run(sync_with_sign(coordinator)).approvals.count() == 3
 
 
-def test_d03_policy_change_that_no_node_has_verified_is_lost(site: RealSite, monkeypatch) -> None:
+def test_d03_policy_change_that_no_node_has_verified_is_lost(
+    coordinator: CoordinatorWithRealNodes, monkeypatch
+) -> None:
     # The database goes back before the nodes have fetched the change.
     monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
-    request = site.ask("PolicyChange", policy={"required_approvals": 3})
+    request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     dump = transaction.savepoint()
-    assert site.run(request).state == "Succeeded"
-    alice = site.nodes["Alice"]
-    for node in site.nodes.values():
+    assert coordinator.run(request).state == "Succeeded"
+    alice = coordinator.nodes["Alice"]
+    for node in coordinator.nodes.values():
         node.sync_once(0)
     assert alice.store.requests.open_digests() == []
     transaction.savepoint_rollback(dump)
@@ -141,66 +143,66 @@ def test_d03_policy_change_that_no_node_has_verified_is_lost(site: RealSite, mon
     alice.sync_once(0)
     assert not alice.sync_once(0)
     request.refresh_from_db()
-    words = [each["message"] for each in explain(request)["waiting_for"]]
+    words = [each["message"] for each in explain_request(request)["waiting_for"]]
     assert any("has ended (Succeeded)" in each for each in words), words
-    assert hand_back(site) == []
+    assert upload_history(coordinator) == []
     request.refresh_from_db()
     assert request.state == "AwaitingApproval"
     services.cancel_request(actor=SYSTEM, request=request)
-    assert site.run(show(site)).state == "Succeeded"
+    assert coordinator.run(sync_with_sign(coordinator)).state == "Succeeded"
 
 
-def test_d03_dump_of_before_a_first_key(site: RealSite) -> None:
+def test_d03_dump_of_before_a_first_key(coordinator: CoordinatorWithRealNodes) -> None:
     """Its group is in the dump: else nobody whom these rows know would prove it."""
-    site.vault = vaults.create_vault(
-        actor=SYSTEM, organisation=site.organisation, name="Second", type="Org-Controlled"
+    coordinator.vault = vaults.create_vault(
+        actor=SYSTEM, organisation=coordinator.organisation, name="Second", type="Org-Controlled"
     )
     before = transaction.savepoint()
-    group = site.group("Alice", "Bob")
+    group = coordinator.group("Alice", "Bob")
     dump = transaction.savepoint()
-    site.succeed("KeyGen", group)
+    coordinator.succeed("KeyGen", group)
     transaction.savepoint_rollback(dump)
-    assert site.vault.root_keys.count() == 0
-    assert hand_back(site) == []
-    assert (site.vault.root_keys.count(), main(site)) == (2, group)
+    assert coordinator.vault.root_keys.count() == 0
+    assert upload_history(coordinator) == []
+    assert (coordinator.vault.root_keys.count(), current_main_group(coordinator)) == (2, group)
     transaction.savepoint_rollback(before)
-    assert set(hand_back(site)) == {"unknown_group"}
+    assert set(upload_history(coordinator)) == {"unknown_group"}
 
 
-def test_d03_ceremony_that_was_open_in_the_dump(site: RealSite) -> None:
-    request = site.ask("Refresh", main(site))
+def test_d03_ceremony_that_was_open_in_the_dump(coordinator: CoordinatorWithRealNodes) -> None:
+    request = coordinator.ask("Refresh", current_main_group(coordinator))
     while not Ceremony.objects.filter(state="open").exists():
-        site.step(request)
+        coordinator.step(request)
     dump = transaction.savepoint()
-    alice = site.nodes["Alice"]
-    while alice.store.shares.epochs(9) != {str(main(site).id): 2}:
-        for node in site.nodes.values():
+    alice = coordinator.nodes["Alice"]
+    while alice.store.shares.epochs(9) != {str(current_main_group(coordinator).id): 2}:
+        for node in coordinator.nodes.values():
             node.sync_once(0)
     # The nodes have the certificate, and no worker has looked yet: this is no loss.
-    assert hand_back(site, "Alice") == ["not_yet"]
-    assert site.run(request).state == "Succeeded"
-    for node in site.nodes.values():
+    assert upload_history(coordinator, "Alice") == ["not_yet"]
+    assert coordinator.run(request).state == "Succeeded"
+    for node in coordinator.nodes.values():
         node.sync_once(0)
     transaction.savepoint_rollback(dump)
     alice.sync_once(0)
-    assert [each.digest for each in alice.store.sessions.listed()] == [request.digest]
-    assert hand_back(site) == []
+    assert [each.digest for each in alice.store.sessions.not_closed()] == [request.digest]
+    assert upload_history(coordinator) == []
     assert not Ceremony.objects.filter(state="open").exists()
-    assert main(site).epoch == 2
+    assert current_main_group(coordinator).epoch == 2
     alice.sync_once(0)
-    assert alice.store.sessions.listed() == []
+    assert alice.store.sessions.not_closed() == []
 
 
-def test_d03_what_was_called_off_stays_so(site: RealSite) -> None:
+def test_d03_what_was_called_off_stays_so(coordinator: CoordinatorWithRealNodes) -> None:
     """R13: a holder that was late hands in its approval as one of the past."""
-    request = site.ask("PolicyChange", policy={"required_approvals": 3})
-    nodes = list(site.nodes.values())
+    request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
+    nodes = list(coordinator.nodes.values())
     for node in nodes:
-        node.take_in_requests()
+        node.fetch_requests()
     approvals = [node.store.requests.own_decision(request.digest, node.identity.node_id) for node in nodes]
     services.cancel_request(actor=SYSTEM, request=request)
     texts = {name: getattr(request, name) for name in ("intent", "manifest", "source_manifest", "policy")}
-    made = DecreeDocuments(
+    made = HistoryDocuments(
         **texts,
         new_policy=request.new_policy,
         decisions=tuple(each.to_json() for each in approvals if each),
@@ -213,15 +215,15 @@ def test_d03_what_was_called_off_stays_so(site: RealSite) -> None:
     assert [error["code"] for error in transport.refused] == ["refused_here"] * 2
     # Once t holders say so one of them is honest: then it was called off after the restore only.
     assert nodes[1].transport.history([request.digest], [made]) == ()
-    check_books(request)
+    assert_records_agree(request)
 
 
-def test_d03_who_decides_holds_the_shares(site: RealSite) -> None:
+def test_d03_who_decides_holds_the_shares(coordinator: CoordinatorWithRealNodes) -> None:
     """A holder that names itself and its friends the roster has every vote, and changes nothing."""
-    honest = site.ask("PolicyChange", policy={"required_approvals": 3})
-    site.join("Mallory")
-    site.join("Friend")
-    crew = [site.nodes[name] for name in ("Alice", "Mallory", "Friend")]
+    honest = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
+    coordinator.join("Mallory")
+    coordinator.join("Friend")
+    crew = [coordinator.nodes[name] for name in ("Alice", "Mallory", "Friend")]
     roster = replace(
         Manifest.parse(honest.manifest.encode()), holders=tuple(each.store.card() for each in crew)
     )
@@ -234,13 +236,13 @@ def test_d03_who_decides_holds_the_shares(site: RealSite) -> None:
     def refused(new_policy: str, source_manifest: str, **changes: Any) -> str:
         """Why the site does not take a decree that only the crew has signed."""
         forged = replace(intent, request_id="1", target=group, eligible=eligible, **changes)
-        said = Approval(digest=forged.digest(), decision=APPROVE, node_id="", time=forged.not_before)
+        said = NodeApproval(digest=forged.digest(), decision=APPROVE, node_id="", time=forged.not_before)
         decisions = tuple(
             replace(said, node_id=each.identity.node_id).signed_by(each.identity.sign).to_json()
             for each in crew
         )
         texts = (forged.encode().decode(), manifest, source_manifest, honest.policy, new_policy)
-        transport.history([], [DecreeDocuments(*texts, decisions, b"")])
+        transport.history([], [HistoryDocuments(*texts, decisions, b"")])
         return str(transport.refused.pop()["message"])
 
     words = refused(honest.new_policy, manifest, source=group)
@@ -250,18 +252,18 @@ def test_d03_who_decides_holds_the_shares(site: RealSite) -> None:
     assert "no holder of it" in refused("", honest.manifest, **role)
 
 
-def later(certificate: bytes) -> bytes:
+def with_later_epoch(certificate: bytes) -> bytes:
     """The same certificate, but of another epoch."""
     made = Certificate.parse(certificate)
     context = replace(made.statement.context, epoch=7)
     return replace(made, statement=replace(made.statement, context=context)).encode()
 
 
-Change = Callable[[DecreeDocuments, DecreeDocuments], DecreeDocuments]
+Change = Callable[[HistoryDocuments, HistoryDocuments], HistoryDocuments]
 FORGED: dict[str, Change] = {
     "missing_approval": lambda lost, first: replace(lost, decisions=lost.decisions[:2]),
     "documents_mismatch": lambda lost, first: replace(lost, manifest=first.manifest),
-    "foreign_certificate": lambda lost, first: replace(lost, certificate=later(lost.certificate)),
+    "foreign_certificate": lambda lost, first: replace(lost, certificate=with_later_epoch(lost.certificate)),
     "no_certificate": lambda lost, first: replace(lost, certificate=b""),
     "invalid_certificate": lambda lost, first: replace(
         lost, certificate=lost.certificate[:-1] + bytes([lost.certificate[-1] ^ 1])
@@ -270,14 +272,18 @@ FORGED: dict[str, Change] = {
 }
 
 
-def test_d03_a_node_proves_nothing_by_its_word(site: RealSite) -> None:
-    main(site).holders.filter(index=1).update(name="Treasurer", signer=True)
+def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealNodes) -> None:
+    current_main_group(coordinator).holders.filter(index=1).update(name="Treasurer", signer=True)
     dump = transaction.savepoint()
-    request = site.succeed("Refresh", main(site))
+    request = coordinator.succeed("Refresh", current_main_group(coordinator))
     transaction.savepoint_rollback(dump)
-    again = site.ask("Refresh", main(site))
-    site.join("Mallory")
-    alice, mallory, rows = site.nodes["Alice"], site.nodes["Mallory"].transport, AuditRow.objects.count()
+    again = coordinator.ask("Refresh", current_main_group(coordinator))
+    coordinator.join("Mallory")
+    alice, mallory, rows = (
+        coordinator.nodes["Alice"],
+        coordinator.nodes["Mallory"].transport,
+        AuditRow.objects.count(),
+    )
     lost, first = alice.store.history.get(alice.store.history.digests())
     for code, change in FORGED.items():
         assert alice.transport.history([request.digest], [change(lost, first)]) == (request.digest,)
@@ -285,30 +291,30 @@ def test_d03_a_node_proves_nothing_by_its_word(site: RealSite) -> None:
         alice.transport.refused.clear()
     mallory.history([], [lost])
     assert [error["code"] for error in mallory.refused] == ["foreign_node"]
-    site.nodes.pop("Mallory").store.close()
-    assert (main(site).epoch, AuditRow.objects.count()) == (1, rows)
+    coordinator.nodes.pop("Mallory").store.close()
+    assert (current_main_group(coordinator).epoch, AuditRow.objects.count()) == (1, rows)
 
-    assert hand_back(site, "Alice") == []
-    assert (main(site).epoch, audit.verify()) == (2, None)
-    assert main(site).holders.filter(name="Treasurer", signer=True).count() == 1
+    assert upload_history(coordinator, "Alice") == []
+    assert (current_main_group(coordinator).epoch, audit.verify()) == (2, None)
+    assert current_main_group(coordinator).holders.filter(name="Treasurer", signer=True).count() == 1
     again.refresh_from_db()
     assert again.state == "Unsatisfiable"
     # A site that lacks nothing stays as it is, whatever is shown again.
     rows = AuditRow.objects.count()
     assert alice.transport.history([request.digest], [lost, first]) == ()
-    assert hand_back(site) == []
+    assert upload_history(coordinator) == []
     assert AuditRow.objects.count() == rows
 
 
-def test_d03_decision_that_the_dump_lacks_is_handed_in_again(site: RealSite) -> None:
-    request = site.ask("Refresh", main(site))
+def test_d03_decision_that_the_dump_lacks_is_handed_in_again(coordinator: CoordinatorWithRealNodes) -> None:
+    request = coordinator.ask("Refresh", current_main_group(coordinator))
     dump = transaction.savepoint()
-    alice = site.nodes["Alice"]
+    alice = coordinator.nodes["Alice"]
     alice.sync_once(0)
     alice.reject(alice.store.requests.get(request.digest), "not now")
     alice.sync_once(0)
     transaction.savepoint_rollback(dump)
-    hand_back(site, "Alice")
+    upload_history(coordinator, "Alice")
     alice.sync_once(0)
     alice.sync_once(0)
     request.refresh_from_db()
@@ -316,8 +322,10 @@ def test_d03_decision_that_the_dump_lacks_is_handed_in_again(site: RealSite) -> 
     assert request.approvals.get().decision == REJECT
 
 
-def test_node_goes_on_with_a_site_that_takes_nothing_back(site: RealSite, monkeypatch: Any) -> None:
-    alice = site.nodes["Alice"]
+def test_node_goes_on_with_a_site_that_takes_nothing_back(
+    coordinator: CoordinatorWithRealNodes, monkeypatch: Any
+) -> None:
+    alice = coordinator.nodes["Alice"]
 
     def unknown(*_: object) -> None:
         raise TransportError("bad_answer", "status 404, and no JSON", 404)
@@ -326,12 +334,12 @@ def test_node_goes_on_with_a_site_that_takes_nothing_back(site: RealSite, monkey
         raise TransportError("bad_answer", "status 500", 500)
 
     monkeypatch.setattr(alice.transport, "history", unknown)
-    assert not alice.handing_back.look(alice.transport)
+    assert not alice.restore_uploader.upload_if_due(alice.transport)
     monkeypatch.undo()
     # It has looked, and looks again once a call has failed.
     monkeypatch.setattr(alice.transport, "history", None)
-    assert not alice.handing_back.look(alice.transport)
+    assert not alice.restore_uploader.upload_if_due(alice.transport)
     monkeypatch.undo()
     monkeypatch.setattr(alice.transport, "history", broken)
-    alice.handing_back.site_was_away()
-    assert not alice.handing_back.look(alice.transport)
+    alice.restore_uploader.note_connection_failure()
+    assert not alice.restore_uploader.upload_if_due(alice.transport)

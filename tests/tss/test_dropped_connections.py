@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from django.db import InterfaceError, OperationalError, connection
 
-from tests.tss.consistency import check_books
-from tests.tss.simulation import Site, fresh
+from tests.tss.consistency import assert_records_agree
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss import jobs, services
 from tss.models import Approval, TssRequest, Voter
 
@@ -74,42 +74,44 @@ def cut_everywhere(act: Callable[[], object], unchanged: Callable[[], None]) -> 
     raise AssertionError
 
 
-def test_t05_creation(site: Site) -> None:
+def test_t05_creation(coordinator: SimulatedCoordinator) -> None:
     def unchanged() -> None:
         assert not TssRequest.objects.exists()
         assert not Voter.objects.exists()
 
-    assert cut_everywhere(site.request, unchanged) > 5
-    check_books(TssRequest.objects.get())
+    assert cut_everywhere(coordinator.request, unchanged) > 5
+    assert_records_agree(TssRequest.objects.get())
 
 
-def test_t05_last_approval(site: Site) -> None:
-    request = site.request()
-    *first, last = site.signers
+def test_t05_last_approval(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    *first, last = coordinator.signers
     for signer in first:
         signer.decide(request)
 
     def unchanged() -> None:
-        assert fresh(request).state == "AwaitingApproval"
+        assert reload_request(request).state == "AwaitingApproval"
         assert Approval.objects.count() == 2
-        assert jobs.count() == 0
+        assert jobs.count_open_jobs() == 0
 
     assert cut_everywhere(lambda: last.decide(request), unchanged) >= 5
-    assert fresh(request).state == "Approved"
+    assert reload_request(request).state == "Approved"
     # The node whose answer was lost says it again.
     last.decide(request)
-    assert len(jobs.due()) == 1
-    check_books(request)
+    assert len(jobs.list_due_jobs()) == 1
+    assert_records_agree(request)
 
 
-def test_t05_cancel(site: Site) -> None:
-    request = site.approved()
+def test_t05_cancel(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.approved()
 
     def unchanged() -> None:
-        assert fresh(request).state == "Approved"
-        assert len(jobs.due()) == 1
+        assert reload_request(request).state == "Approved"
+        assert len(jobs.list_due_jobs()) == 1
 
-    cuts = cut_everywhere(lambda: services.cancel_request(actor=site.actor, request=request), unchanged)
+    cuts = cut_everywhere(
+        lambda: services.cancel_request(actor=coordinator.actor, request=request), unchanged
+    )
     assert cuts > 5
-    assert fresh(request).state == "Cancelled"
-    check_books(request)
+    assert reload_request(request).state == "Cancelled"
+    assert_records_agree(request)

@@ -12,34 +12,34 @@ from benchmarks.sign_throughput import verify
 from mpc.signing import EARLY
 from signers.store.undelivered import REFUSAL
 from signers.workflow import signing_sessions as node_signing
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from tests.signers.world import ASK_POLICY
-from tests.tss.push_network import Post, batch, news
-from tests.tss.real_nodes import NAMES, Direct
+from tests.tss.push_network import PushNetwork, parse_pushed_event, text_batch
+from tests.tss.real_nodes import NAMES, InProcessTransport
 from tss.ceremonies import early_round, signatures
-from tss.documents import intent_of, signing_context
+from tss.documents import build_signing_context, parse_intent
 from tss.models import Approval, Ceremony, TssRequest
-from wire.ceremony_context import early_signers
+from wire.ceremony_context import early_signer_sets
 from wire.envelope import ROUND_MESSAGE, Envelope
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 Letter = dict[str, Any]
 
 
-def calls(node: Node) -> list[dict[str, Any]]:
-    return cast(Direct, node.transport).handed_in
+def submissions(node: SignerNode) -> list[dict[str, Any]]:
+    return cast(InProcessTransport, node.transport).handed_in
 
 
-def said(node: Node) -> list[Envelope]:
+def sent_messages(node: SignerNode) -> list[Envelope]:
     """The messages of sessions that have begun."""
-    return [Envelope.parse(b64decode(each)) for call in calls(node) for each in call["messages"]]
+    return [Envelope.parse(b64decode(each)) for call in submissions(node) for each in call["messages"]]
 
 
-def hear(post: Post, *names: str) -> None:
+def deliver_once(post: PushNetwork, *names: str) -> None:
     """Deliver the waiting events to these nodes, once."""
     for name in names:
         node = post.site.nodes[name]
-        node.hear([news(each) for each in post.waiting.pop(node.identity.node_id, [])])
+        node.handle_events([parse_pushed_event(each) for each in post.waiting.pop(node.identity.node_id, [])])
 
 
 def ceremony(request: TssRequest) -> Ceremony:
@@ -52,248 +52,267 @@ def fresh(request: TssRequest) -> TssRequest:
 
 @pytest.mark.many
 @pytest.mark.parametrize("scheme", ["ed25519", "ed25519-cobo", "bip340", "ecdsa"])
-def test_who_signs_calls_once_less(post: Post, scheme: str) -> None:
-    ids = [node.identity.node_id for node in post.site.nodes.values()]
+def test_who_signs_calls_once_less(push_network: PushNetwork, scheme: str) -> None:
+    ids = [node.identity.node_id for node in push_network.site.nodes.values()]
     # Of ECDSA only where it is certain who signs.
     chosen = ids[1:] if scheme == "ecdsa" else []
-    request = post.site.ask("Sign", batch=batch("payment", scheme), source_node_ids=chosen or None)
-    post.deliver()
+    request = push_network.site.ask(
+        "Sign", batch=text_batch("payment", scheme), source_node_ids=chosen or None
+    )
+    push_network.deliver()
     assert (fresh(request).state, fresh(request).attempt) == ("Succeeded", 1)
-    (made,) = signatures.represent(fresh(request))
+    (made,) = signatures.serialize_signatures(fresh(request))
     verify(scheme, b"payment", made)
     begun = ceremony(request)
     assert begun.early
-    for node in post.site.nodes.values():
+    for node in push_network.site.nodes.values():
         signs = node.identity.node_id in begun.dealers
-        assert {each.round for each in said(node)} == (set(range(1, begun.rounds)) if signs else set())
+        assert {each.round for each in sent_messages(node)} == (
+            set(range(1, begun.rounds)) if signs else set()
+        )
     assert set(Approval.objects.values_list("early", flat=True)) == {""}
-    assert [node.signing._early for node in post.site.nodes.values()] == [{}] * 3
+    assert [node.signing._early for node in push_network.site.nodes.values()] == [{}] * 3
 
 
-def test_nobody_draws_for_ecdsa_in_vain(post: Post) -> None:
-    request = post.site.ask("Sign", batch=batch("payment", "ecdsa"))
-    post.deliver()
+def test_nobody_draws_for_ecdsa_in_vain(push_network: PushNetwork) -> None:
+    request = push_network.site.ask("Sign", batch=text_batch("payment", "ecdsa"))
+    push_network.deliver()
     assert fresh(request).state == "Succeeded"
     assert not ceremony(request).early
 
 
-def test_any_two_that_approve_first_have_begun(post: Post) -> None:
+def test_any_two_that_approve_first_have_begun(push_network: PushNetwork) -> None:
     for names in (("Alice", "Bob"), ("Alice", "Carol"), ("Carol", "Bob")):
-        request = post.site.ask("Sign", batch=batch(f"payment of {names}"))
-        hear(post, *names)
+        request = push_network.site.ask("Sign", batch=text_batch(f"payment of {names}"))
+        deliver_once(push_network, *names)
         begun = ceremony(request)
         assert begun.early
-        assert set(begun.dealers) == {post.site.nodes[name].identity.node_id for name in names}
-        post.deliver()
+        assert set(begun.dealers) == {push_network.site.nodes[name].identity.node_id for name in names}
+        push_network.deliver()
         assert fresh(request).state == "Succeeded"
 
 
-def test_a_person_who_approves_later_begins_as_ever(post: Post) -> None:
+def test_a_person_who_approves_later_begins_as_ever(push_network: PushNetwork) -> None:
     for name in ("Bob", "Carol"):
-        (post.site.folder / name / "policy.toml").write_text(ASK_POLICY)
-    request = post.site.ask("Sign", batch=batch("payment"))
-    post.deliver()
+        (push_network.site.folder / name / "policy.toml").write_text(ASK_POLICY)
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    push_network.deliver()
     assert fresh(request).state == "AwaitingApproval"
-    bob = post.site.nodes["Bob"]
+    bob = push_network.site.nodes["Bob"]
     record = bob.store.requests.get(request.digest)
     assert record is not None
     bob.approve(record)
-    bob.hear([])
+    bob.handle_events([])
     assert not ceremony(request).early
-    post.deliver()
+    push_network.deliver()
     assert fresh(request).state == "Succeeded"
     # What waited beside Alice's approval is of no use any more.
     assert set(Approval.objects.values_list("early", flat=True)) == {""}
 
 
-def test_what_waited_too_long_is_not_used(post: Post, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(early_round, "_FRESH", timedelta(0))
-    request = post.site.ask("Sign", batch=batch("payment"))
-    post.deliver()
+def test_what_waited_too_long_is_not_used(push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(early_round, "_MAX_AGE", timedelta(0))
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    push_network.deliver()
     assert fresh(request).state == "Succeeded"
     assert not ceremony(request).early
 
 
-def test_r23_a_node_that_restarts_costs_an_attempt(post: Post) -> None:
+def test_r23_a_node_that_restarts_costs_an_attempt(push_network: PushNetwork) -> None:
     """It has no nonces any more, and draws no others for the same session."""
-    request = post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice")
-    post.site.nodes["Alice"].store.close()
-    post.site.open("Alice")
-    hear(post, "Bob")
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice")
+    push_network.site.nodes["Alice"].store.close()
+    push_network.site.open("Alice")
+    deliver_once(push_network, "Bob")
     assert ceremony(request).early
-    assert post.site.run(request).state == "Succeeded"
+    assert push_network.site.run(request).state == "Succeeded"
     first, *others = Ceremony.objects.filter(request=request).order_by("attempt")
     assert (first.state, first.early, first.attempt) == ("failed", True, 1)
     assert "stale_attempt" in first.reason
     assert [(each.state, each.early, each.attempt) for each in others] == [("succeeded", False, 2)]
 
 
-def test_r13_what_comes_with_a_withdrawal_begins_nothing(post: Post, monkeypatch: pytest.MonkeyPatch) -> None:
-    request = post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice")
-    alice = post.site.nodes["Alice"]
-    direct, said_early = cast(Direct, alice.transport), calls(alice)[-1]["early"]
-    hand_in = direct.hand_in
-    monkeypatch.setattr(direct, "hand_in", lambda items: hand_in(items | {"early": said_early}))
+def test_r13_what_comes_with_a_withdrawal_begins_nothing(
+    push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice")
+    alice = push_network.site.nodes["Alice"]
+    direct, said_early = cast(InProcessTransport, alice.transport), submissions(alice)[-1]["early"]
+    hand_in = direct.submit
+    monkeypatch.setattr(direct, "submit", lambda items: hand_in(items | {"early": said_early}))
     record = alice.store.requests.get(request.digest)
     assert record is not None
     alice.withdraw(record, "no")
-    alice.hear([])
+    alice.handle_events([])
     assert Approval.objects.get(request=request).early
-    hear(post, "Bob", "Carol")
+    deliver_once(push_network, "Bob", "Carol")
     assert alice.identity.node_id not in ceremony(request).dealers
 
 
-def nothing(texts: list[str]) -> list[str]:
+def drop_messages(texts: list[str]) -> list[str]:
     return []
 
 
-def no_base64(texts: list[str]) -> list[str]:
+def break_base64(texts: list[str]) -> list[str]:
     return ["?" + each for each in texts]
 
 
-def not_text_for_a_database(texts: list[str]) -> list[str]:
+def append_nul(texts: list[str]) -> list[str]:
     return [each + "\x00" for each in texts]
 
 
-def changed(texts: list[str]) -> list[str]:
+def flip_last_bit(texts: list[str]) -> list[str]:
     found = map(b64decode, texts)
     return [b64encode(each[:-1] + bytes([each[-1] ^ 1])).decode() for each in found]
 
 
-def too_much(texts: list[str]) -> list[str]:
-    return [*texts, "A" * early_round.MAX_EARLY]
+def exceed_size(texts: list[str]) -> list[str]:
+    return [*texts, "A" * early_round.MAX_EARLY_LENGTH]
 
 
-def twice(texts: list[str]) -> list[str]:
+def duplicate_messages(texts: list[str]) -> list[str]:
     return texts + texts
 
 
 @pytest.mark.parametrize(
     "change",
-    [nothing, no_base64, not_text_for_a_database, changed, too_much, twice],
+    [drop_messages, break_base64, append_nul, flip_last_bit, exceed_size, duplicate_messages],
     ids=lambda each: each.__name__,
 )
 def test_r22_what_the_mailbox_would_refuse_begins_nothing(
-    post: Post, monkeypatch: pytest.MonkeyPatch, change: Callable[[list[str]], list[str]]
+    push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch, change: Callable[[list[str]], list[str]]
 ) -> None:
     # What comes with the first approval has to wait in the database.
-    alice = cast(Direct, post.site.nodes["Alice"].transport)
-    hand_in = alice.hand_in
+    alice = cast(InProcessTransport, push_network.site.nodes["Alice"].transport)
+    hand_in = alice.submit
     monkeypatch.setattr(
-        alice, "hand_in", lambda items: hand_in(items | {"early": [change(each) for each in items["early"]]})
+        alice, "submit", lambda items: hand_in(items | {"early": [change(each) for each in items["early"]]})
     )
-    request = post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob")
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob")
     assert not ceremony(request).early
-    post.deliver()
+    push_network.deliver()
     assert fresh(request).state == "Succeeded"
 
 
 # What a hostile site makes of the first messages.
 
 
-def start_for(post: Post, name: str) -> Letter:
+def pending_start(post: PushNetwork, name: str) -> Letter:
     """Return the start order that waits for the node. Nothing else is delivered to it."""
     waiting = post.waiting.pop(post.site.nodes[name].identity.node_id)
     (found,) = [each for each in map(json.loads, waiting) if "starts" in each]
     return cast(Letter, found)
 
 
-def refused(post: Post, name: str, letter: Letter) -> str:
+def refusal_of_start(post: PushNetwork, name: str, letter: Letter) -> str:
     """Deliver the event, assert that the node sends no message, and return its refusal code, if any."""
     node = post.site.nodes[name]
-    before = len(said(node))
-    node.hear([news(json.dumps(letter))])
-    if node.starting.has_to_ask:  # and the site says the same again
-        node._process(news(json.dumps(letter)), node.policy())
-        node.hear([])
-    assert len(said(node)) == before
-    return next((each.key[1] for each in node.store.unsent.of(REFUSAL)), "")
+    before = len(sent_messages(node))
+    node.handle_events([parse_pushed_event(json.dumps(letter))])
+    if node.admission.needs_sync:  # and the site says the same again
+        node._handle_sync_response(parse_pushed_event(json.dumps(letter)), node.policy())
+        node.handle_events([])
+    assert len(sent_messages(node)) == before
+    return next((each.key[1] for each in node.store.unsent.of_kind(REFUSAL)), "")
 
 
 def other_signers(request: TssRequest, letter: Letter, signers: tuple[str, ...], attempt: int) -> Letter:
     (start,) = letter["starts"]
-    session_id = signing_context(request, attempt, signers).session_id().hex()
+    session_id = build_signing_context(request, attempt, signers).session_id().hex()
     return {"starts": [start | {"session_id": session_id, "attempt": attempt, "dealers": list(signers)}]}
 
 
-def test_r13_a_prepared_session_does_not_begin_without_the_others_approvals(post: Post) -> None:
-    post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob")
-    letter = start_for(post, "Alice")
-    own = post.site.nodes["Alice"].identity.node_id
+def test_r13_a_prepared_session_does_not_begin_without_the_others_approvals(
+    push_network: PushNetwork,
+) -> None:
+    push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob")
+    letter = pending_start(push_network, "Alice")
+    own = push_network.site.nodes["Alice"].identity.node_id
     documents = letter["starts"][0]["documents"]
     documents["decisions"] = [each for each in documents["decisions"] if each["node_id"] == own]
-    assert refused(post, "Alice", letter) == "missing_approval"
+    assert refusal_of_start(push_network, "Alice", letter) == "missing_approval"
 
 
-def test_r13_a_prepared_session_hears_nothing_before_it_begins(post: Post) -> None:
-    post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob")
-    alice = post.site.nodes["Alice"]
-    _, messages = post.waiting.pop(alice.identity.node_id)
-    assert refused(post, "Alice", json.loads(messages)) == ""
+def test_r13_a_prepared_session_hears_nothing_before_it_begins(push_network: PushNetwork) -> None:
+    push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob")
+    alice = push_network.site.nodes["Alice"]
+    _, messages = push_network.waiting.pop(alice.identity.node_id)
+    assert refusal_of_start(push_network, "Alice", json.loads(messages)) == ""
     assert alice.signing.rounds() == {}
 
 
-def test_r13_who_took_its_approval_back_does_not_begin(post: Post) -> None:
-    request = post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob")
-    alice = post.site.nodes["Alice"]
+def test_r13_who_took_its_approval_back_does_not_begin(push_network: PushNetwork) -> None:
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob")
+    alice = push_network.site.nodes["Alice"]
     record = alice.store.requests.get(request.digest)
     assert record is not None
     alice.withdraw(record, "no")
-    assert refused(post, "Alice", start_for(post, "Alice")) == "withdrawn"
+    assert refusal_of_start(push_network, "Alice", pending_start(push_network, "Alice")) == "withdrawn"
 
 
-def test_n19_a_prepared_session_signs_nothing_else(post: Post) -> None:
+def test_n19_a_prepared_session_signs_nothing_else(push_network: PushNetwork) -> None:
     """The session id follows from the messages; with the right one the request is another."""
-    post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob")
-    letter = start_for(post, "Alice")
+    push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob")
+    letter = pending_start(push_network, "Alice")
     documents = letter["starts"][0]["documents"]
     documents["intent"] = documents["intent"].replace(b"payment".hex(), b"payMENT".hex())
-    post.site.nodes["Alice"].hear([news(json.dumps(letter))])
-    assert said(post.site.nodes["Alice"]) == []
+    push_network.site.nodes["Alice"].handle_events([parse_pushed_event(json.dumps(letter))])
+    assert sent_messages(push_network.site.nodes["Alice"]) == []
 
 
 @pytest.mark.parametrize("attempt", [EARLY, 1])
-def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(post: Post, attempt: int) -> None:
+def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
+    push_network: PushNetwork, attempt: int
+) -> None:
     """Neither another prepared one, nor the first attempt beside it."""
-    request = post.site.ask("Sign", batch=batch("payment"))
-    hear(post, "Alice", "Bob", "Carol")
-    letter = start_for(post, "Alice")
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    deliver_once(push_network, "Alice", "Bob", "Carol")
+    letter = pending_start(push_network, "Alice")
     others = [
-        each for each in early_signers(intent_of(request.intent)) if list(each) != ceremony(request).dealers
+        each
+        for each in early_signer_sets(parse_intent(request.intent))
+        if list(each) != ceremony(request).dealers
     ]
-    alice = post.site.nodes["Alice"]
+    alice = push_network.site.nodes["Alice"]
     with_alice = next(each for each in others if alice.identity.node_id in each)
     letter["starts"][0]["documents"]["decisions"] = [
         row.signed for row in Approval.objects.filter(request=request)
     ]
-    alice.hear([news(json.dumps(letter))])
+    alice.handle_events([parse_pushed_event(json.dumps(letter))])
     assert len(alice.signing.rounds()) == 1
-    assert refused(post, "Alice", other_signers(request, letter, with_alice, attempt)) == "stale_attempt"
+    assert (
+        refusal_of_start(push_network, "Alice", other_signers(request, letter, with_alice, attempt))
+        == "stale_attempt"
+    )
     assert len(alice.signing.rounds()) == 1
 
 
-def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(post: Post) -> None:
+def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushNetwork) -> None:
     """Whatever it is shown again, before and after a restart."""
-    request = post.site.ask("Sign", batch=batch("payment"))
-    alice = post.site.nodes["Alice"]
-    shown = [news(each) for each in post.waiting[alice.identity.node_id]]
-    hear(post, "Alice")
-    alice.hear(shown)
+    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    alice = push_network.site.nodes["Alice"]
+    shown = [parse_pushed_event(each) for each in push_network.waiting[alice.identity.node_id]]
+    deliver_once(push_network, "Alice")
+    alice.handle_events(shown)
     alice.store.close()
-    again = post.site.open("Alice")
-    again.hear(shown)
-    hear(post, "Bob")
-    letter = start_for(post, "Alice")
-    assert refused(post, "Alice", letter) == "stale_attempt"
+    again = push_network.site.open("Alice")
+    again.handle_events(shown)
+    deliver_once(push_network, "Bob")
+    letter = pending_start(push_network, "Alice")
+    assert refusal_of_start(push_network, "Alice", letter) == "stale_attempt"
     early_ones = [
-        text for node in (alice, again) for call in calls(node) for each in call["early"] for text in each
+        text
+        for node in (alice, again)
+        for call in submissions(node)
+        for each in call["early"]
+        for text in each
     ]
     slots = [
         (each.session_id, *each.slot) for each in (Envelope.parse(b64decode(text)) for text in early_ones)
@@ -304,27 +323,27 @@ def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(post: Post) -> N
 
 
 def test_r24_what_never_begins_takes_no_room_and_is_forgotten(
-    post: Post, monkeypatch: pytest.MonkeyPatch
+    push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node_signing, "_MAX_EARLY", 2)
     monkeypatch.setattr(node_signing, "MAX_CEREMONIES", 1)
     for name in ("Bob", "Carol"):
-        (post.site.folder / name / "policy.toml").write_text(ASK_POLICY)
-    requests = [post.site.ask("Sign", batch=batch(f"payment {number}")) for number in range(3)]
-    hear(post, *NAMES)
-    alice = post.site.nodes["Alice"]
+        (push_network.site.folder / name / "policy.toml").write_text(ASK_POLICY)
+    requests = [push_network.site.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(3)]
+    deliver_once(push_network, *NAMES)
+    alice = push_network.site.nodes["Alice"]
     assert set(alice.signing._early) == {each.digest for each in requests[:2]}
     # One is rejected, one waits too long, and the last is signed meanwhile.
-    bob = post.site.nodes["Bob"]
+    bob = push_network.site.nodes["Bob"]
     records = [bob.store.requests.get(each.digest) for each in requests]
     assert records[0] is not None
     assert records[2] is not None
     bob.reject(records[0], "no")
     bob.approve(records[2])
-    bob.hear([])
+    bob.handle_events([])
     alice.sync_once(0)
     assert set(alice.signing._early) == {requests[1].digest}
-    assert post.site.run(requests[2]).state == "Succeeded"
+    assert push_network.site.run(requests[2]).state == "Succeeded"
     monkeypatch.setattr(node_signing, "_EARLY_MS", -1)
     alice.sync_once(0)
     assert alice.signing._early == {}

@@ -13,38 +13,38 @@ from mpc import key_proof
 from quorate.audit import throttle
 from quorate.webhooks.models import OutboxEvent
 from signers.backups import backup_restore as backups
-from signers.checks.certificate_chain import Proofs
-from signers.coordinator.responses import DecreeDocuments, Documents, ShownErasure
-from signers.errors import Refusal
+from signers.checks.certificate_chain import CertificateVerifier
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure
+from signers.errors import RefusalError
 from signers.store import store as node_store
 from signers.store.shares import ERASED, FINAL
 from signers.workflow import request_status as node_standing
 from tests import fixture_cache
 from tests.quorate.dashboard.conftest import browser_of
 from tests.signers.world import DEMO_POLICY, now_ms
-from tests.tss.consistency import check_books
-from tests.tss.push_network import batch
-from tests.tss.real_nodes import NAMES, RealSite
-from tests.tss.request_helpers import member
+from tests.tss.consistency import assert_records_agree
+from tests.tss.push_network import text_batch
+from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
-from tests.tss.test_database_restore import hand_back, main
+from tests.tss.test_database_restore import current_main_group, upload_history
 from tests.verifier.test_mutations import check
 from tss import proofs
 from tss.ceremonies import signatures
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import Erasure, TssRequest
 from tss.nodes import sync_response
 from tss.reports import verification_documents
-from tss.reports.explanation import explain
-from tss.reports.timeline import timeline
-from tss.requests.preconditions import obstacle
+from tss.reports.explanation import explain_request
+from tss.reports.timeline import build_timeline
+from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.services.group_changes import delete_group
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault
 from wire.erase_proof import PROOF_LIFETIME_MS
-from wire.freeze import Freeze
-from wire.sign_batch import Batch, BatchItem
+from wire.freeze import SignedFreeze
+from wire.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.slow
 
@@ -53,9 +53,9 @@ OUTSIDE = ("Dora", "Erin")
 ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true\naction = "auto"\n'
 
 
-def _with_groups(folder: Path) -> RealSite:
+def _with_groups(folder: Path) -> CoordinatorWithRealNodes:
     """Dora and Erin, who are not in Main, hold a Signing and a Recovery group. The policy allows Erase."""
-    site = RealSite(folder)
+    site = CoordinatorWithRealNodes(folder)
     for name in (*NAMES, *OUTSIDE):
         site.join(name)
     site.succeed("KeyGen", site.group(*NAMES))
@@ -71,9 +71,9 @@ def _with_groups(folder: Path) -> RealSite:
 
 
 @pytest.fixture
-def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
+def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
     folder = template.with_suffix(".erase")
-    made = fixture_cache.standing(_with_groups, folder)
+    made = fixture_cache.cached_setup(_with_groups, folder)
     made.folder = shutil.copytree(folder, tmp_path / "nodes")
     for name in (*NAMES, *OUTSIDE):
         made.open(name)
@@ -81,21 +81,21 @@ def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
     made.close()
 
 
-def add_group(site: RealSite, type: str) -> Group:
+def add_group(site: CoordinatorWithRealNodes, type: str) -> Group:
     made = site.group(*OUTSIDE, type=type)
-    site.succeed("KeyGenFromKeyGroup", made, source_group_id=str(main(site).id))
+    site.succeed("KeyGenFromKeyGroup", made, source_group_id=str(current_main_group(site).id))
     return made
 
 
-def creators(site: RealSite) -> dict:
-    return policies.current(Vault.objects.get(pk=site.vault.pk)).to_json()["creators"]
+def creators(site: CoordinatorWithRealNodes) -> dict:
+    return policies.current_policy(Vault.objects.get(pk=site.vault.pk)).to_json()["creators"]
 
 
 def group(type: str = "SigningGroup") -> Group:
     return Group.objects.select_related("vault").filter(type=type).earliest("created_at")
 
 
-def shares(site: RealSite, name: str, of: Group) -> list[tuple[str, bool, bool]]:
+def shares(site: CoordinatorWithRealNodes, name: str, of: Group) -> list[tuple[str, bool, bool]]:
     """Return the state of each share set, whether the share is there, and whether its erasure is due."""
     held = site.nodes[name].store.shares.of_group(str(of.id))
     return [(each.state, bool(each.sealed), bool(each.erase_at)) for each in held]
@@ -104,7 +104,9 @@ def shares(site: RealSite, name: str, of: Group) -> list[tuple[str, bool, bool]]
 IN_USE, WAITING, GONE = [(FINAL, True, False)], [(FINAL, True, True)], [(ERASED, False, True)]
 
 
-def without(site: RealSite, names, type: str, target: Group | None = None, **changes) -> TssRequest:
+def run_without(
+    site: CoordinatorWithRealNodes, names, type: str, target: Group | None = None, **changes
+) -> TssRequest:
     """Run a request while these nodes are offline."""
     away = {name: site.nodes.pop(name) for name in names}
     try:
@@ -113,272 +115,298 @@ def without(site: RealSite, names, type: str, target: Group | None = None, **cha
         site.nodes |= away
 
 
-def withheld(site: RealSite, target: Group) -> ShownErasure:
+def complete_undelivered(site: CoordinatorWithRealNodes, target: Group) -> ShownErasure:
     """Complete an Erase, and return it instead of delivering it."""
-    erasure = Erasure.objects.get(request=without(site, OUTSIDE, "Erase", target))
-    return ShownErasure(Documents.from_json(proofs.documents_as_of(erasure.request)), bytes(erasure.proof))
+    erasure = Erasure.objects.get(request=run_without(site, OUTSIDE, "Erase", target))
+    return ShownErasure(
+        RequestDocuments.from_json(proofs.build_historic_documents(erasure.request)), bytes(erasure.proof)
+    )
 
 
-def refusal(site: RealSite, shown: ShownErasure, name: str = "Dora") -> str:
+def refusal_code(site: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
     node = site.nodes[name]
-    assert not node.erasing.take([shown])
+    assert not node.erase_handler.handle([shown])
     assert not any(each.erase_at for each in node.store.shares.all())
-    with pytest.raises(Refusal) as caught:
-        node.checks.erasure(shown)
+    with pytest.raises(RefusalError) as caught:
+        node.checks.check_erasure(shown)
     return caught.value.code
 
 
-def later(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> None:
+def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> None:
     """Move the nodes' own clocks."""
     monkeypatch.setattr(node_store, "clock", lambda: now_ms() + milliseconds)
 
 
-def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(site, monkeypatch):
+def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(coordinator, monkeypatch):
     signing = group()
-    payment = site.ask("Sign", signing, batch=batch("before"))
-    documents = Documents.from_json(proofs.documents(payment))
-    request = without(site, OUTSIDE, "Erase", signing)
+    payment = coordinator.ask("Sign", signing, batch=text_batch("before"))
+    documents = RequestDocuments.from_json(proofs.build_documents(payment))
+    request = run_without(coordinator, OUTSIDE, "Erase", signing)
     payment.refresh_from_db()
-    assert (payment.state, intent_of(request.intent).min_software) == ("Unsatisfiable", "0.3.0")
-    site.step(request)
-    dora = site.nodes["Dora"]
-    assert shares(site, "Dora", signing) == WAITING
-    with pytest.raises(Refusal, match="retired"):
-        dora.checks.request(documents, dora.policy())
+    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.3.0")
+    coordinator.step(request)
+    dora = coordinator.nodes["Dora"]
+    assert shares(coordinator, "Dora", signing) == WAITING
+    with pytest.raises(RefusalError, match="retired"):
+        dora.checks.check_request(documents, dora.policy())
     assert "no longer uses its shares" in dora.store.notices.next_due(now_ms() + 1000).text
-    assert {each.role for each in backups.described(dora)} == {"recovery"}
-    assert "0 of 2 nodes have erased" in explain(request)["summary"]
+    assert {each.role for each in backups.describe_shares(dora)} == {"recovery"}
+    assert "0 of 2 nodes have erased" in explain_request(request)["summary"]
 
     # A restart in the grace period neither shortens it nor forgets it.
     dora.store.close()
-    dora = site.open("Dora")
-    throttle.forget()
-    later(monkeypatch, DAY - 600_000)
+    dora = coordinator.open("Dora")
+    throttle.reset()
+    advance_node_clocks(monkeypatch, DAY - 600_000)
     dora.sync_once(0)
-    assert (shares(site, "Dora", signing), dora.transport.answer.erasures) == (WAITING, ())
-    later(monkeypatch, DAY + 600_000)
+    assert (shares(coordinator, "Dora", signing), dora.transport.answer.erasures) == (WAITING, ())
+    advance_node_clocks(monkeypatch, DAY + 600_000)
     dora.sync_once(0)
-    assert shares(site, "Dora", signing) == GONE
-    assert shares(site, "Dora", group("RecoveryGroup")) == IN_USE
-    [progress] = explain(request)["erasure"]
-    assert (progress["erased"], progress["not_erased"]) == (1, [site.nodes["Erin"].identity.node_id])
-    assert [each["name"] for each in timeline(request)["entries"] if each["kind"] == "set_erased"] == ["Dora"]
+    assert shares(coordinator, "Dora", signing) == GONE
+    assert shares(coordinator, "Dora", group("RecoveryGroup")) == IN_USE
+    [progress] = explain_request(request)["erasure"]
+    assert (progress["erased"], progress["not_erased"]) == (1, [coordinator.nodes["Erin"].identity.node_id])
+    assert [each["name"] for each in build_timeline(request)["entries"] if each["kind"] == "set_erased"] == [
+        "Dora"
+    ]
     events = set(OutboxEvent.objects.values_list("type", flat=True))
     assert {"quorate.group.deleted", "quorate.share_set.superseded", "quorate.share_set.erased"} <= events
-    member(site, "ann", "approver")
-    page = browser_of("ann").get(f"/admin/vault/{site.vault.id}/group/{signing.id}/")
+    create_member(coordinator, "ann", "approver")
+    page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/group/{signing.id}/")
     assert "1 of 2 nodes have erased their shares" in page.text
-    check_books(request)
-    anchor = site.nodes["Alice"].anchor(str(site.vault.id)).to_json()
-    report, fault = check(verification_documents.intent(TssRequest.objects.get(pk=request.pk)), anchor)
+    assert_records_agree(request)
+    anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)).to_json()
+    report, fault = check(
+        verification_documents.build_intent_documents(TssRequest.objects.get(pk=request.pk)), anchor
+    )
     assert (fault, "proof" in dict(report.passed)) == (None, True)
 
 
-def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(site, monkeypatch):
+def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
     signing = delete_group(actor=SYSTEM, group=group())
-    member(site, "ann", "approver")
+    create_member(coordinator, "ann", "approver")
     for path in ("", f"group/{signing.id}/"):
-        page = browser_of("ann").get(f"/admin/vault/{site.vault.id}/{path}")
+        page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/{path}")
         assert "its nodes keep usable shares until an Erase" in page.text
     User.objects.create(username="root", is_staff=True, is_superuser=True)
     assert "keep usable shares until an Erase" in browser_of("root").get("/admin/vaults/group/").text
-    request = without(site, ["Erin"], "Erase", signing)
-    without(site, ["Erin"], "PolicyChange", policy={"erase_grace": 0})
-    without(site, ["Erin"], "Refresh", main(site))
-    later(monkeypatch, 20 * DAY)
-    site.nodes["Erin"].sync_once(0)
-    assert shares(site, "Erin", signing) == WAITING
-    later(monkeypatch, 21 * DAY + 600_000)
+    request = run_without(coordinator, ["Erin"], "Erase", signing)
+    run_without(coordinator, ["Erin"], "PolicyChange", policy={"erase_grace": 0})
+    run_without(coordinator, ["Erin"], "Refresh", current_main_group(coordinator))
+    advance_node_clocks(monkeypatch, 20 * DAY)
+    coordinator.nodes["Erin"].sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
+    advance_node_clocks(monkeypatch, 21 * DAY + 600_000)
     for name in OUTSIDE:
-        site.nodes[name].sync_once(0)
-    assert (explain(request)["waiting_for"], shares(site, "Erin", signing)) == ([], GONE)
+        coordinator.nodes[name].sync_once(0)
+    assert (explain_request(request)["waiting_for"], shares(coordinator, "Erin", signing)) == ([], GONE)
 
 
-def test_r16_a_hostile_coordinator_erases_nothing(site, monkeypatch):
+def test_r16_a_hostile_coordinator_erases_nothing(coordinator, monkeypatch):
     signing, recovery = group(), group("RecoveryGroup")
-    good, other = withheld(site, signing), withheld(site, recovery)
-    documents, proof, intent = good.documents, good.proof, intent_of(good.documents.intent)
+    good, other = complete_undelivered(coordinator, signing), complete_undelivered(coordinator, recovery)
+    documents, proof, intent = good.documents, good.proof, parse_intent(good.documents.intent)
     flipped = [proof[:at] + bytes([proof[at] ^ 1]) + proof[at + 1 :] for at in (40, 100)]
     for forged in (b"", proof[:65], proof + b"\0", other.proof, proof[:65] + other.proof[65:], *flipped):
-        assert refusal(site, replace(good, proof=forged)) == "bad_key_proof"
+        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
 
     def shown(**changes) -> ShownErasure:
         return replace(good, documents=replace(documents, **changes))
 
     for decisions in ((), documents.decisions[:1], documents.decisions[:1] * 2, other.documents.decisions):
-        assert refusal(site, shown(decisions=decisions)) == "missing_approval"
-    theirs = intent_of(other.documents.intent)
+        assert refusal_code(coordinator, shown(decisions=decisions)) == "missing_approval"
+    theirs = parse_intent(other.documents.intent)
     moved = replace(intent, target=theirs.target, retires=theirs.retires).encode().decode()
-    assert refusal(site, shown(intent=moved, manifest=other.documents.manifest)) == "bad_key_proof"
-    assert refusal(site, shown(manifest=other.documents.manifest)) == "manifest_hash_mismatch"
-    refresh = Documents.from_json(proofs.documents(site.ask("Refresh", main(site))))
-    assert refusal(site, ShownErasure(refresh, proof)) == "not_an_erase"
+    assert (
+        refusal_code(coordinator, shown(intent=moved, manifest=other.documents.manifest)) == "bad_key_proof"
+    )
+    assert refusal_code(coordinator, shown(manifest=other.documents.manifest)) == "manifest_hash_mismatch"
+    refresh = RequestDocuments.from_json(
+        proofs.build_documents(coordinator.ask("Refresh", current_main_group(coordinator)))
+    )
+    assert refusal_code(coordinator, ShownErasure(refresh, proof)) == "not_an_erase"
 
-    erin = site.nodes["Erin"]
-    freeze = Freeze(str(site.vault.id), erin.store.card(), now_ms(), "").signed_by(erin.identity.sign)
-    erin.store.freezes.keep(freeze)
-    assert refusal(site, good, "Erin") == "frozen"
-    assert site.nodes["Dora"].checks.erasure(good)
-    later(monkeypatch, intent.expires - intent.not_before + PROOF_LIFETIME_MS)
-    assert refusal(site, good) == "key_proof_expired"
+    erin = coordinator.nodes["Erin"]
+    freeze = SignedFreeze(str(coordinator.vault.id), erin.store.card(), now_ms(), "").signed_by(
+        erin.identity.sign
+    )
+    erin.store.freezes.add(freeze)
+    assert refusal_code(coordinator, good, "Erin") == "frozen"
+    assert coordinator.nodes["Dora"].checks.check_erasure(good)
+    advance_node_clocks(monkeypatch, intent.expires - intent.not_before + PROOF_LIFETIME_MS)
+    assert refusal_code(coordinator, good) == "key_proof_expired"
 
 
-def test_r16_a_sign_request_does_not_give_the_proof(site):
+def test_r16_a_sign_request_does_not_give_the_proof(coordinator):
     """The root key signs the very bytes that the proof is bound to."""
-    good = withheld(site, group())
-    intent = intent_of(good.documents.intent)
-    for node in site.nodes.values():
+    good = complete_undelivered(coordinator, group())
+    intent = parse_intent(good.documents.intent)
+    for node in coordinator.nodes.values():
         node.policy_path.write_text(DEMO_POLICY + ANY_SIGNATURE)
-    items = (BatchItem(intent.digest()), BatchItem(key_proof._bound(intent.digest())))
-    request = without(site, OUTSIDE, "Sign", main(site), batch=Batch("ed25519", "none", items))
-    for each in signatures.represent(request):
+    items = (BatchItem(intent.digest()), BatchItem(key_proof._proof_context(intent.digest())))
+    request = run_without(
+        coordinator,
+        OUTSIDE,
+        "Sign",
+        current_main_group(coordinator),
+        batch=SignBatch("ed25519", "none", items),
+    )
+    for each in signatures.serialize_signatures(request):
         forged = good.proof[:65] + bytes.fromhex(each["signature"])
-        assert refusal(site, replace(good, proof=forged)) == "bad_key_proof"
-    assert len(signatures.represent(request)) == 2
+        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
+    assert len(signatures.serialize_signatures(request)) == 2
 
 
-def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(site):
+def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
     signing, dump = group(), transaction.savepoint()
-    shown = withheld(site, signing)
+    shown = complete_undelivered(coordinator, signing)
     # The coordinator pretends that the Erase never happened.
     transaction.savepoint_rollback(dump)
-    promotion = site.ask("RoleChange", group(), original_main="retired")
-    site.nodes["Dora"].sync_once(0)
-    assert refusal(site, shown) == "may_be_main"
-    site.run(promotion)
-    site.succeed("Sign", main(site), batch=batch("as Main"))
-    assert refusal(site, shown) == "source_retired"
+    promotion = coordinator.ask("RoleChange", group(), original_main="retired")
+    coordinator.nodes["Dora"].sync_once(0)
+    assert refusal_code(coordinator, shown) == "may_be_main"
+    coordinator.run(promotion)
+    coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
+    assert refusal_code(coordinator, shown) == "source_retired"
 
 
-def test_r16_a_retired_main_group_can_be_erased_and_the_main_group_cannot(site):
-    old = main(site)
+def test_r16_a_retired_main_group_can_be_erased_and_the_main_group_cannot(coordinator):
+    old = current_main_group(coordinator)
     with pytest.raises(ServiceError, match="MainGroup cannot be erased"):
-        site.ask("Erase", old)
-    site.succeed("RoleChange", group(), original_main="retired")
-    site.succeed("Erase", old)
-    assert [shares(site, name, old) for name in NAMES] == [WAITING] * 3
-    site.succeed("Sign", main(site), batch=batch("still"))
+        coordinator.ask("Erase", old)
+    coordinator.succeed("RoleChange", group(), original_main="retired")
+    coordinator.succeed("Erase", old)
+    assert [shares(coordinator, name, old) for name in NAMES] == [WAITING] * 3
+    coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("still"))
 
 
-def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(site):
-    first, second = group("RecoveryGroup"), add_group(site, "RecoveryGroup")
-    member(site, "ann", "approver")
+def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinator):
+    first, second = group("RecoveryGroup"), add_group(coordinator, "RecoveryGroup")
+    create_member(coordinator, "ann", "approver")
     for target, last in ((first, False), (second, True)):
-        page = browser_of("ann").get(f"/admin/vault/{site.vault.id}/group/{target.id}/")
+        page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/group/{target.id}/")
         assert ("last Recovery group" in page.text) == last
-        request = site.succeed("Erase", target)
-        store = site.nodes["Alice"].store
+        request = coordinator.succeed("Erase", target)
+        store = coordinator.nodes["Alice"].store
         record = store.requests.get(request.digest)
         for text in (
-            node_standing.in_words(store, record),
-            node_standing.in_short(store, record),
+            node_standing.full_description(store, record),
+            node_standing.short_description(store, record),
             browser_of("ann").get(f"/admin/request/{request.id}/").text,
         ):
             assert ("LAST Recovery group" in text) == last
 
 
-def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(site):
-    allowed = creators(site)
-    site.succeed("PolicyChange", policy={"creators": {k: v for k, v in allowed.items() if k != "Erase"}})
+def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordinator):
+    allowed = creators(coordinator)
+    coordinator.succeed(
+        "PolicyChange", policy={"creators": {k: v for k, v in allowed.items() if k != "Erase"}}
+    )
     with pytest.raises(ServiceError, match="nobody may ask"):
-        site.ask("Erase", group())
+        coordinator.ask("Erase", group())
     Node.objects.filter(name="Erin").update(software="0.2.0")
     with pytest.raises(ServiceError, match=r"software_too_old.*Erin \(0.2.0\)"):
-        site.ask("PolicyChange", policy={"creators": allowed})
+        coordinator.ask("PolicyChange", policy={"creators": allowed})
     for type in ("SigningGroup", "RecoveryGroup"):
         delete_group(actor=SYSTEM, group=group(type))
-    request = site.ask("PolicyChange", policy={"creators": allowed})
-    assert intent_of(request.intent).min_software == "0.3.0"
+    request = coordinator.ask("PolicyChange", policy={"creators": allowed})
+    assert parse_intent(request.intent).min_software == "0.3.0"
 
 
-def test_d03_a_restored_database_takes_the_erase_back(site):
+def test_d03_a_restored_database_takes_the_erase_back(coordinator):
     dump = transaction.savepoint()
-    request = site.succeed("Erase", group())
+    request = coordinator.succeed("Erase", group())
     transaction.savepoint_rollback(dump)
     assert group().retired_at is None
-    dora = site.nodes["Dora"]
+    dora = coordinator.nodes["Dora"]
     [past] = dora.store.history.get([request.digest])
     dora.transport.history([], [replace(past, certificate=past.certificate[::-1])])
     assert [dora.transport.refused.pop()["code"], group().retired_at] == ["bad_key_proof", None]
-    assert hand_back(site, "Dora") == []
+    assert upload_history(coordinator, "Dora") == []
     assert group().retired_at is not None
-    assert "0 of 2 nodes" in explain(TssRequest.objects.get(pk=request.pk))["summary"]
+    assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
 
 
-def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(site):
+def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     signing, erin = group(), Node.objects.get(name="Erin")
     Node.objects.filter(pk=erin.pk).update(software="0.2.0")
-    request = without(site, ["Erin"], "Erase", signing)
+    request = run_without(coordinator, ["Erin"], "Erase", signing)
     assert not request.voters.filter(node=erin).exists()
-    assert "software_too_old" in [each["code"] for each in explain(request)["waiting_for"]]
+    assert "software_too_old" in [each["code"] for each in explain_request(request)["waiting_for"]]
 
     def sent(node: Node) -> int:
         return len(
-            sync_response.read(node, sync_response.Ask(frozenset(), {}, {str(signing.id): 1})).erasures
+            sync_response.build_sync_response(
+                node, sync_response.SyncCursor(frozenset(), {}, {str(signing.id): 1})
+            ).erasures
         )
 
     assert sent(Node.objects.get(pk=erin.pk)) == 0
     # A stranger claims to hold a share.
-    site.join("Mallory")
+    coordinator.join("Mallory")
     assert sent(Node.objects.get(name="Mallory")) == 0
-    site.nodes["Erin"].sync_once(0)
-    assert shares(site, "Erin", signing) == WAITING
+    coordinator.nodes["Erin"].sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
 
 
-def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(site):
+def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinator):
     recovery = group("RecoveryGroup")
-    erase = site.ask("Erase", recovery)
-    waiting = site.ask("Recovery", site.group("Alice", "Bob"), source_group_id=str(recovery.id))
-    assert obstacle(waiting) == ""
+    erase = coordinator.ask("Erase", recovery)
+    waiting = coordinator.ask("Recovery", coordinator.group("Alice", "Bob"), source_group_id=str(recovery.id))
+    assert find_unsatisfiable_reason(waiting) == ""
     TssRequest.objects.filter(pk=erase.pk).update(state="Running")
-    assert obstacle(waiting) == "the source group is being erased"
+    assert find_unsatisfiable_reason(waiting) == "the source group is being erased"
 
 
-def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(site):
-    old = main(site)
-    site.succeed("RoleChange", group(), original_main="signing")
-    site.succeed("Sign", old, batch=batch("first"))
+def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(coordinator):
+    old = current_main_group(coordinator)
+    coordinator.succeed("RoleChange", group(), original_main="signing")
+    coordinator.succeed("Sign", old, batch=text_batch("first"))
     for name in NAMES:
-        site.nodes[name].store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
-        site.nodes[name].store.database.execute("DELETE FROM history")
-        site.nodes[name].store.close()
-        site.open(name)
-    site.succeed("Sign", old, batch=batch("second"))
-    assert "source_not_main" in [each.code for each in site.nodes["Alice"].store.log_entries()]
+        coordinator.nodes[name].store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
+        coordinator.nodes[name].store.database.execute("DELETE FROM history")
+        coordinator.nodes[name].store.close()
+        coordinator.open(name)
+    coordinator.succeed("Sign", old, batch=text_batch("second"))
+    assert "source_not_main" in [each.code for each in coordinator.nodes["Alice"].store.log_entries()]
 
 
-def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(site: RealSite) -> None:
+def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     signing = group()
-    without(site, ["Erin"], "Erase", signing)
-    without(site, ["Erin"], "PolicyChange", policy={"erase_grace": 5000})
-    erin = site.nodes["Erin"]
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    run_without(coordinator, ["Erin"], "PolicyChange", policy={"erase_grace": 5000})
+    erin = coordinator.nodes["Erin"]
     # This call uses up the minute's delivery of the Erase.
-    erin.take_in_requests()
+    erin.fetch_requests()
     erin.sync_once(0)
-    assert erin.anchor(str(site.vault.id)) == site.nodes["Alice"].anchor(str(site.vault.id))
-    assert shares(site, "Erin", signing) == WAITING
+    assert erin.anchor(str(coordinator.vault.id)) == coordinator.nodes["Alice"].anchor(
+        str(coordinator.vault.id)
+    )
+    assert shares(coordinator, "Erin", signing) == WAITING
 
 
 def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
-    site: RealSite, monkeypatch
+    coordinator: CoordinatorWithRealNodes, monkeypatch
 ) -> None:
-    alice, signing = site.nodes["Alice"], group()
+    alice, signing = coordinator.nodes["Alice"], group()
     # The coordinator collects the approvals of a RoleChange, and then forgets the request.
     dump = transaction.savepoint()
-    change = site.ask("RoleChange", signing, original_main="retired")
-    for node in site.nodes.values():
+    change = coordinator.ask("RoleChange", signing, original_main="retired")
+    for node in coordinator.nodes.values():
         node.sync_once(0)
     change = TssRequest.objects.get(pk=change.pk)
-    withheld = DecreeDocuments.from_json(proofs.as_decree(change), "decree")
+    withheld = HistoryDocuments.from_json(proofs.serialize_governance_change(change), "decree")
     transaction.savepoint_rollback(dump)
     alice.lift_restriction(alice.store.pending_changes.get(change.digest))
     # As when the RoleChange has expired: from then on, nodes agree to erase the group.
     monkeypatch.setattr("signers.checks.erase_checks.check_not_promoted", lambda *arguments: None)
-    erase = site.ask("Erase", signing)
+    erase = coordinator.ask("Erase", signing)
     alice.sync_once(0)
-    assert alice.store.requests.decided_by(erase.digest, alice.identity.node_id)
-    anchor = alice.anchor(str(site.vault.id))
+    assert alice.store.requests.decision_origin(erase.digest, alice.identity.node_id)
+    anchor = alice.anchor(str(coordinator.vault.id))
     alice.checks.apply_changes(
-        anchor.vault_id, Proofs(alice.store.anchors, alice.data_key, anchor), [withheld]
+        anchor.vault_id, CertificateVerifier(alice.store.anchors, alice.data_key, anchor), [withheld]
     )
     assert alice.anchor(anchor.vault_id) == anchor

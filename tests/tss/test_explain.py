@@ -8,43 +8,43 @@ import pytest
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tests.tss.request_helpers import replaced, set_of
-from tests.tss.simulation import Site, drive, fresh
+from tests.tss.request_helpers import active_set_hash, replace_holder
+from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import services
 from tss.ceremonies import supervisor
 from tss.models import Evidence, EvidenceKind, TssRequest
 from tss.reports import verification_documents
-from tss.reports.explanation import explain
-from tss.reports.timeline import timeline
+from tss.reports.explanation import explain_request
+from tss.reports.timeline import build_timeline
 from tss.voting import node_decisions
 from vaults.models import Group, Node
 
 
-def explained(request: TssRequest) -> dict[str, Any]:
-    answer = explain(fresh(request))
-    assert answer["state"] == fresh(request).state
+def explanation_of(request: TssRequest) -> dict[str, Any]:
+    answer = explain_request(reload_request(request))
+    assert answer["state"] == reload_request(request).state
     assert answer["summary"].endswith(".")
     assert answer["next"]
     return answer
 
 
-def codes(answer: dict[str, Any]) -> list[str]:
+def waiting_codes(answer: dict[str, Any]) -> list[str]:
     return [reason["code"] for reason in answer["waiting_for"]]
 
 
-def awake() -> None:
+def mark_nodes_online() -> None:
     Node.objects.update(last_seen_at=timezone.now())
 
 
-def test_missing_approvals_by_name_and_side(keyed: Site) -> None:
-    awake()
+def test_missing_approvals_by_name_and_side(keyed: SimulatedCoordinator) -> None:
+    mark_nodes_online()
     dora, erin = keyed.join("Dora", "Erin")
-    awake()
+    mark_nodes_online()
     target = keyed.new_group(type="SigningGroup", signers=[dora, erin])
     request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     for signer in (keyed.signers[1], dora):
         signer.decide(request)
-    answer = explained(request)
+    answer = explanation_of(request)
     assert "Holder A, Holder C, Erin" in answer["summary"]
     source, to_target = answer["waiting_for"]
     assert (source["code"], source["side"]) == ("approval_missing", "source")
@@ -52,145 +52,149 @@ def test_missing_approvals_by_name_and_side(keyed: Site) -> None:
     assert to_target["node_ids"] == [erin.node_id]
 
 
-def test_no_name_is_missing_while_a_request_changes(site: Site) -> None:
+def test_no_name_is_missing_while_a_request_changes(coordinator: SimulatedCoordinator) -> None:
     """Whoever reads it at that moment has the old state, and the votes of today."""
-    request = site.request()
-    before = fresh(request)
-    site.approve(request)
-    summary = explain(before)["summary"]
+    request = coordinator.request()
+    before = reload_request(request)
+    coordinator.approve(request)
+    summary = explain_request(before)["summary"]
     assert summary == "Every approval that it needs is in, and it is about to go on."
 
 
-def test_nodes_that_are_away_old_or_refuse(site: Site) -> None:
-    a, b, c = site.signers
-    request = site.request()
+def test_nodes_that_are_away_old_or_refuse(coordinator: SimulatedCoordinator) -> None:
+    a, b, c = coordinator.signers
+    request = coordinator.request()
     Node.objects.filter(pk=b.node_id).update(last_seen_at=timezone.now(), software="0.0.9")
     Node.objects.filter(pk=c.node_id).update(last_seen_at=timezone.now())
     value = {"digest": request.digest, "code": "unpinned_node", "message": "Holder A is not pinned"}
-    node_decisions.refuse(node=c.row, value=value)
-    _, offline, old, refusal = explained(request)["waiting_for"]
+    node_decisions.accept_refusal(node=c.row, value=value)
+    _, offline, old, refusal = explanation_of(request)["waiting_for"]
     assert (offline["code"], offline["node_ids"]) == ("node_offline", [a.node_id])
     assert (old["code"], old["node_ids"]) == ("software_too_old", [b.node_id])
     assert (refusal["code"], refusal["refusal_code"]) == ("node_refused", "unpinned_node")
     assert refusal["message"] == "Holder C's node will not take part: Holder A is not pinned"
 
 
-def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(keyed: Site) -> None:
+def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(
+    keyed: SimulatedCoordinator,
+) -> None:
     dora, erin = keyed.join("Dora", "Erin")
     target = keyed.new_group(type="SigningGroup", signers=[dora, erin])
     request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
-    assert explained(request)["next"].startswith("Approve")
-    node_decisions.refuse(
+    assert explanation_of(request)["next"].startswith("Approve")
+    node_decisions.accept_refusal(
         node=dora.row, value={"digest": request.digest, "code": "no_anchor", "message": "unknown"}
     )
-    advice = explained(request)["next"]
+    advice = explanation_of(request)["next"]
     assert "on the nodes of Dora: run " in advice
     assert f" anchor join {request.vault_id}," in advice
     assert "Approve" not in advice
     dora.decide(request)
-    assert explained(request)["next"].startswith("Approve")
+    assert explanation_of(request)["next"].startswith("Approve")
 
 
-def test_expiry_is_named(site: Site) -> None:
-    request = site.request()
-    assert request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC") in explained(request)["summary"]
+def test_expiry_is_named(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    assert request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC") in explanation_of(request)["summary"]
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
-    assert "Its time ended" in explained(request)["summary"]
+    assert "Its time ended" in explanation_of(request)["summary"]
 
 
-def test_approved_request_that_waits_for_another_ceremony(keyed: Site) -> None:
+def test_approved_request_that_waits_for_another_ceremony(keyed: SimulatedCoordinator) -> None:
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
-    awake()
+    mark_nodes_online()
     sharing = keyed.approved(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
-    assert codes(explained(sharing)) == ["queued"]
+    assert waiting_codes(explanation_of(sharing)) == ["queued"]
     ceremony = keyed.started(type="Refresh")
-    (busy,) = explained(sharing)["waiting_for"]
+    (busy,) = explanation_of(sharing)["waiting_for"]
     assert (busy["code"], busy["request_id"]) == ("vault_busy", ceremony.request_id)
 
 
-def test_running_request_says_whom_its_round_waits_for(site: Site) -> None:
-    ceremony = site.started()
-    awake()
-    for signer in site.signers[:2]:
+def test_running_request_says_whom_its_round_waits_for(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    mark_nodes_online()
+    for signer in coordinator.signers[:2]:
         signer.begin(ceremony)
-    answer = explained(ceremony.request)
+    answer = explanation_of(ceremony.request)
     assert answer["waiting_for"][0] == {
         "code": "round",
         "message": "round 1 of 4 (attempt 1) waits for Holder C",
-        "node_ids": [site.signers[2].node_id],
+        "node_ids": [coordinator.signers[2].node_id],
     }
-    site.signers[2].begin(ceremony)
-    assert "round 2 of 4" in explained(ceremony.request)["summary"]
+    coordinator.signers[2].begin(ceremony)
+    assert "round 2 of 4" in explanation_of(ceremony.request)["summary"]
 
 
-def test_failed_request_says_whether_a_retry_helps_and_whom_it_leaves_out(keyed: Site) -> None:
+def test_failed_request_says_whether_a_retry_helps_and_whom_it_leaves_out(
+    keyed: SimulatedCoordinator,
+) -> None:
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     for signer in (*keyed.others, *keyed.signers):
         signer.decide(request)
-    ceremony = keyed.start(fresh(request))
-    supervisor.fail(ceremony, actor=keyed.actor, reason="Dora timed out", blamed=[1])
-    answer = explained(request)
+    ceremony = keyed.start(reload_request(request))
+    supervisor.fail_ceremony(ceremony, actor=keyed.actor, reason="Dora timed out", blamed=[1])
+    answer = explanation_of(request)
     assert answer["waiting_for"][0]["node_ids"] == [keyed.others[0].node_id]
     retry = answer["retry"]
     assert (retry["possible"], retry["same_ceremony"], retry["attempts_left"]) == (True, False, 4)
     assert len(retry["dealers"]) == 2
     TssRequest.objects.filter(pk=request.pk).update(retryable=False)
-    assert "A retry cannot help" in explained(request)["next"]
+    assert "A retry cannot help" in explanation_of(request)["next"]
 
 
 @pytest.mark.parametrize("end", ["reject", "cancel", "expire"])
-def test_request_that_ended_before_it_ran(site: Site, end: str) -> None:
-    request = site.request()
+def test_request_that_ended_before_it_ran(coordinator: SimulatedCoordinator, end: str) -> None:
+    request = coordinator.request()
     if end == "reject":
-        site.signers[0].decide(request, "reject", reason="no")
+        coordinator.signers[0].decide(request, "reject", reason="no")
     elif end == "cancel":
-        services.cancel_request(actor=site.actor, request=request)
+        services.cancel_request(actor=coordinator.actor, request=request)
     else:
         TssRequest.objects.update(expires_at=timezone.now())
         services.expire_overdue()
-    answer = explained(request)
-    assert fresh(request).state_reason in answer["summary"]
+    answer = explanation_of(request)
+    assert reload_request(request).state_reason in answer["summary"]
     assert answer["waiting_for"] == []
 
 
-def test_r28_success_says_what_is_left_of_the_old_shares(keyed: Site) -> None:
+def test_r28_success_says_what_is_left_of_the_old_shares(keyed: SimulatedCoordinator) -> None:
     key_gen = TssRequest.objects.get().ceremonies.get()
     refresh = keyed.succeeded(type="Refresh")
-    answer = explained(refresh)
-    assert codes(answer) == ["erasure"]
+    answer = explanation_of(refresh)
+    assert waiting_codes(answer) == ["erasure"]
     assert answer["waiting_for"][0]["message"] == (
         "0 of 3 retired shares of epoch 1 are erased; they are worthless after 2"
     )
     for signer in keyed.signers[:2]:
         signer.state(key_gen, "erased")
-    answer = explained(refresh)
-    assert codes(answer) == []
+    answer = explanation_of(refresh)
+    assert waiting_codes(answer) == []
     assert answer["erasure"][0]["not_erased"] == [keyed.signers[2].node_id]
 
 
 def test_r28_lost_node_that_holds_shares_elsewhere(
-    keyed: Site, signing_group: Group, recovery_group: Group
+    keyed: SimulatedCoordinator, signing_group: Group, recovery_group: Group
 ) -> None:
     lost, (spare,) = keyed.signers[0], keyed.join("Spare")
-    replaced(keyed, lost, spare)
+    replace_holder(keyed, lost, spare)
     request = keyed.request(type="Recovery", source_group_id=str(recovery_group.id))
-    (elsewhere,) = explained(request)["also_holds"]
+    (elsewhere,) = explanation_of(request)["also_holds"]
     assert elsewhere["tss_node_id"] == lost.node_id
     assert elsewhere["key_share_holder_group_id"] == str(signing_group.id)
 
 
-def test_damaged_documents_are_explained(site: Site) -> None:
-    request = site.request()
+def test_damaged_documents_are_explained(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     TssRequest.objects.update(intent="{}")
-    assert "damaged" in explained(request)["summary"]
+    assert "damaged" in explanation_of(request)["summary"]
 
 
-def test_timeline_tells_everything_in_order(keyed: Site) -> None:
+def test_timeline_tells_everything_in_order(keyed: SimulatedCoordinator) -> None:
     key_gen = TssRequest.objects.get()
     keyed.succeeded(type="Refresh")
     keyed.signers[0].state(key_gen.ceremonies.get(), "erased")
-    entries = timeline(fresh(key_gen))["entries"]
+    entries = build_timeline(reload_request(key_gen))["entries"]
     assert [
         entry["kind"] for entry in entries if entry["kind"] not in ("ceremony_began", "ceremony_ended")
     ] == [
@@ -213,30 +217,30 @@ def test_timeline_tells_everything_in_order(keyed: Site) -> None:
     assert [entry["name"] for entry in entries if entry["kind"] == "approved"] == ["Holder A", "Holder B"]
 
 
-def test_intent_dossier_leads_from_the_key_gen_to_the_request(keyed: Site) -> None:
+def test_intent_dossier_leads_from_the_key_gen_to_the_request(keyed: SimulatedCoordinator) -> None:
     key_gen = TssRequest.objects.get()
-    first = set_of(keyed.group)
+    first = active_set_hash(keyed.group)
     refresh = keyed.succeeded(type="Refresh")
-    answer = verification_documents.intent(fresh(key_gen))
+    answer = verification_documents.build_intent_documents(reload_request(key_gen))
     assert answer["certificates"] == []
     assert _hash(answer["certificate"]) == first
-    answer = verification_documents.intent(refresh)
+    answer = verification_documents.build_intent_documents(refresh)
     assert [_hash(text) for text in answer["certificates"]] == [first]
-    assert _hash(answer["certificate"]) == set_of(keyed.group)
+    assert _hash(answer["certificate"]) == active_set_hash(keyed.group)
     assert len(answer["approvals"]) == 3
-    waiting = verification_documents.intent(keyed.request(type="Refresh"))
+    waiting = verification_documents.build_intent_documents(keyed.request(type="Refresh"))
     assert waiting["certificate"] == ""
-    assert [_hash(text) for text in waiting["certificates"]] == [first, set_of(keyed.group)]
+    assert [_hash(text) for text in waiting["certificates"]] == [first, active_set_hash(keyed.group)]
 
 
-def test_r22_evidence_is_shown_on_the_request(site: Site) -> None:
-    ceremony = site.started()
-    alice = site.signers[0]
+def test_r22_evidence_is_shown_on_the_request(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    alice = coordinator.signers[0]
     alice.send(ceremony, 0, b"one")
     with pytest.raises(Exception, match="different message"):
         alice.send(ceremony, 0, b"two")
-    assert explained(ceremony.request)["evidence"] == 1
-    (pair,) = verification_documents.evidence(fresh(ceremony.request))["evidence"]
+    assert explanation_of(ceremony.request)["evidence"] == 1
+    (pair,) = verification_documents.serialize_evidence(reload_request(ceremony.request))["evidence"]
     row = Evidence.objects.get()
     assert (pair["kind"], pair["sender"], pair["round"]) == (EvidenceKind.EQUIVOCATION, row.sender, 0)
     assert pair["first"] != pair["second"]
@@ -247,9 +251,9 @@ def _hash(text: str) -> bytes:
 
 
 @pytest.mark.slow
-def test_certificate_is_being_checked(site: Site) -> None:
-    ceremony = site.started()
-    site.run(ceremony)
-    assert codes(explained(ceremony.request)) == ["certificate"]
-    drive(ceremony)
-    assert explained(ceremony.request)["summary"] == "It has succeeded."
+def test_certificate_is_being_checked(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    coordinator.run(ceremony)
+    assert waiting_codes(explanation_of(ceremony.request)) == ["certificate"]
+    drive_ceremony(ceremony)
+    assert explanation_of(ceremony.request)["summary"] == "It has succeeded."

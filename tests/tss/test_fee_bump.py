@@ -5,88 +5,90 @@ from typing import Any
 
 import pytest
 
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from mpc.xpub import ExtendedPublicKey
-from tests.chains.evm_builders import PAYEE, tokens
+from tests.chains.evm_builders import PAYEE, usdc_transfer
 from tests.chains.psbt_builders import PAYEE as PAYROLL
 from tests.chains.psbt_builders import Coin, payment
 from tests.tss.request_helpers import intent
-from tests.tss.simulation import Site, fresh
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
 from tss.services import cancel_request, replace_request
 from vaults.errors import ErrorCode, ServiceError
-from wire.conflict_keys import is_replaced, slots
-from wire.sign_batch import Batch, BatchItem, Payload
-from wire.summaries.effects import summary
+from wire.conflict_keys import conflict_keys, is_replaced
+from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.summaries.effects import summarize_effects
 
 PATH = (44, 60, 0, 0, 0)
-PAYMENT = Transaction.parse(tokens())
+PAYMENT = EvmTransaction.parse(usdc_transfer())
 BLOBS = replace(PAYMENT, type=3, blob_price=7, blobs=(b"\1" * 32,))
 HANDING_OVER = replace(PAYMENT, type=4, nonce=8, authorizations=((b"\1", PAYEE, b"", b"", b"r", b"s"),))
 
 
-def signed(site: Site, *messages: bytes) -> TssRequest:
+def signed_payment(site: SimulatedCoordinator, *messages: bytes) -> TssRequest:
     """Return a payment request in the state that a successful ceremony leaves."""
     items = tuple(BatchItem(message, PATH) for message in messages)
-    request = site.request(type="Sign", batch=Batch("ecdsa", "keccak256", items), target_group_id="")
+    request = site.request(type="Sign", batch=SignBatch("ecdsa", "keccak256", items), target_group_id="")
     TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
-    return fresh(request)
+    return reload_request(request)
 
 
-def replaced(site: Site, request: TssRequest, **wish: Any) -> tuple[TssRequest, list[Transaction]]:
+def replace_payment(
+    site: SimulatedCoordinator, request: TssRequest, **wish: Any
+) -> tuple[TssRequest, list[EvmTransaction]]:
     made = replace_request(actor=site.actor, request=request, **wish)
     batch = intent(made).sign
     assert batch is not None
     assert {item.path for item in batch.items} == {PATH}
-    return made, [Transaction.parse(item.message) for item in batch.items]
+    return made, [EvmTransaction.parse(item.message) for item in batch.items]
 
 
-def refusal(site: Site, request: TssRequest, **wish: Any) -> ServiceError:
+def replacement_error(site: SimulatedCoordinator, request: TssRequest, **wish: Any) -> ServiceError:
     with pytest.raises(ServiceError) as caught:
         replace_request(actor=site.actor, request=request, **wish)
     return caught.value
 
 
-def test_the_same_payment_with_higher_fees(keyed: Site) -> None:
+def test_the_same_payment_with_higher_fees(keyed: SimulatedCoordinator) -> None:
     legacy = replace(PAYMENT, type=0, nonce=9, tip=0, gas_price=1)
-    stuck = signed(keyed, replace(PAYMENT, tip=0).encode(), b"a text", legacy.encode())
-    made, (first, second) = replaced(keyed, stuck, rise=10)
+    stuck = signed_payment(keyed, replace(PAYMENT, tip=0).encode(), b"a text", legacy.encode())
+    made, (first, second) = replace_payment(keyed, stuck, rise=10)
     assert (made.state, made.replaces) == ("AwaitingApproval", stuck)
-    assert slots(intent(made)).keys() == slots(intent(stuck)).keys()
+    assert conflict_keys(intent(made)).keys() == conflict_keys(intent(stuck)).keys()
     # Nodes of Ethereum want each of them to rise.
     assert first == replace(PAYMENT, tip=1, gas_price=44 * 10**9)
     assert second == replace(legacy, gas_price=2)
 
 
-def test_nothing_is_paid_in_its_place(keyed: Site) -> None:
-    stuck = signed(keyed, PAYMENT.encode(), HANDING_OVER.encode())
-    made, (first, second) = replaced(keyed, stuck, call_off=True)
-    assert slots(intent(made)).keys() == slots(intent(stuck)).keys()
-    (slot, _) = sorted(slots(intent(stuck)))
+def test_nothing_is_paid_in_its_place(keyed: SimulatedCoordinator) -> None:
+    stuck = signed_payment(keyed, PAYMENT.encode(), HANDING_OVER.encode())
+    made, (first, second) = replace_payment(keyed, stuck, call_off=True)
+    assert conflict_keys(intent(made)).keys() == conflict_keys(intent(stuck)).keys()
+    (slot, _) = sorted(conflict_keys(intent(stuck)))
     fees = {"tip": 125 * 10**7, "gas_price": 50 * 10**9}
     own = bytes.fromhex(slot.split()[2][2:])
     assert first == replace(PAYMENT, to=own, value=0, data=b"", **fees)
     assert second == replace(first, nonce=8)
 
 
-def test_only_blobs_take_the_place_of_blobs_and_for_twice_the_fees(keyed: Site) -> None:
-    stuck = signed(keyed, BLOBS.encode())
-    assert refusal(keyed, stuck, rise=99).field == "rise"
-    _, (payment,) = replaced(keyed, stuck, call_off=True)
+def test_only_blobs_take_the_place_of_blobs_and_for_twice_the_fees(keyed: SimulatedCoordinator) -> None:
+    stuck = signed_payment(keyed, BLOBS.encode())
+    assert replacement_error(keyed, stuck, rise=99).field == "rise"
+    _, (payment,) = replace_payment(keyed, stuck, call_off=True)
     assert (payment.type, payment.blobs, payment.data) == (3, BLOBS.blobs, b"")
     assert (payment.gas_price, payment.tip, payment.blob_price) == (80 * 10**9, 2 * 10**9, 14)
 
 
-def test_bitcoins_are_paid_once_more_with_the_same_coins(keyed: Site) -> None:
+def test_bitcoins_are_paid_once_more_with_the_same_coins(keyed: SimulatedCoordinator) -> None:
     root = ExtendedPublicKey.parse(
         keyed.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
     )
 
     def stuck(*outputs: Any) -> TssRequest:
-        payload = Payload("psbt", payment(root, [Coin(10**8)], outputs).serialize())
-        request = keyed.request(type="Sign", batch=Batch("ecdsa", "", (), (payload,)), target_group_id="")
+        payload = SignPayload("psbt", payment(root, [Coin(10**8)], outputs).serialize())
+        request = keyed.request(type="Sign", batch=SignBatch("ecdsa", "", (), (payload,)), target_group_id="")
         TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
-        return fresh(request)
+        return reload_request(request)
 
     paid = stuck((10**7, PAYROLL), Coin(10**7 * 9 - 5000, place="1/0"))
     for wish, said in (
@@ -94,21 +96,21 @@ def test_bitcoins_are_paid_once_more_with_the_same_coins(keyed: Site) -> None:
         ({"call_off": True}, "Fee at most 0.0000625 BTC"),
     ):
         made = replace_request(actor=keyed.actor, request=paid, **wish)
-        assert summary(each.effects for each in intent(made).readings).startswith(said)
+        assert summarize_effects(each.effects for each in intent(made).decoded_payloads).startswith(said)
         assert is_replaced(intent(paid), intent(made))
         cancel_request(actor=keyed.actor, request=made)
     # As for coins of another kind in the same transaction.
     assert not is_replaced(intent(paid), intent(paid))
-    assert "nothing of it comes back" in refusal(keyed, stuck((10**7, PAYROLL))).message
+    assert "nothing of it comes back" in replacement_error(keyed, stuck((10**7, PAYROLL))).message
 
 
-def test_what_cannot_be_replaced(keyed: Site) -> None:
-    stuck, text = signed(keyed, PAYMENT.encode()), signed(keyed, b"a text")
-    assert "no transaction of Ethereum" in refusal(keyed, text).message
+def test_what_cannot_be_replaced(keyed: SimulatedCoordinator) -> None:
+    stuck, text = signed_payment(keyed, PAYMENT.encode()), signed_payment(keyed, b"a text")
+    assert "no transaction of Ethereum" in replacement_error(keyed, text).message
     for rise in (9, 10_001):
-        assert refusal(keyed, stuck, rise=rise).code == ErrorCode.INVALID
-    made, _ = replaced(keyed, stuck)
-    assert "cancel what has not" in refusal(keyed, made).message
-    assert made.id in refusal(keyed, stuck).message
+        assert replacement_error(keyed, stuck, rise=rise).code == ErrorCode.INVALID
+    made, _ = replace_payment(keyed, stuck)
+    assert "cancel what has not" in replacement_error(keyed, made).message
+    assert made.id in replacement_error(keyed, stuck).message
     cancel_request(actor=keyed.actor, request=made)
-    assert replaced(keyed, stuck, call_off=True)
+    assert replace_payment(keyed, stuck, call_off=True)

@@ -6,26 +6,26 @@ import pytest
 from django.test import Client as Browser
 
 from tests.quorate.dashboard.conftest import browser_of
-from tests.tss.request_helpers import member, own
-from tests.tss.simulation import SYSTEM, Site, fresh
+from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.models import State, TssRequest
 from tss.reports import verification_documents
-from tss.reports.explanation import explain
+from tss.reports.explanation import explain_request
 from vaults import services
 from vaults.actors import Actor
 from vaults.models import Member
 
 
 @pytest.fixture
-def bob(site: Site) -> Member:
+def bob(coordinator: SimulatedCoordinator) -> Member:
     """An approver who owns the node of Holder B."""
-    person = member(site, "bob", "approver")
-    own(person, site.signers[1])
+    person = create_member(coordinator, "bob", "approver")
+    assign_nodes(person, coordinator.signers[1])
     return person
 
 
-def flagged(request: TssRequest) -> list[tuple[str, list[str]]]:
-    return [(flag["code"], flag["node_ids"]) for flag in explain(fresh(request))["flags"]]
+def flags_of(request: TssRequest) -> list[tuple[str, list[str]]]:
+    return [(flag["code"], flag["node_ids"]) for flag in explain_request(reload_request(request))["flags"]]
 
 
 def disable(person: Member) -> None:
@@ -37,37 +37,41 @@ def demote(person: Member) -> None:
 
 
 @pytest.mark.parametrize(("leave", "code"), [(disable, "approver_disabled"), (demote, "approver_demoted")])
-def test_a15_a_pending_approval_is_flagged_and_stands(site: Site, bob: Member, leave: Any, code: str) -> None:
-    request = site.request()
-    for signer in site.signers[:2]:
+def test_a15_a_pending_approval_is_flagged_and_stands(
+    coordinator: SimulatedCoordinator, bob: Member, leave: Any, code: str
+) -> None:
+    request = coordinator.request()
+    for signer in coordinator.signers[:2]:
         signer.decide(request)
-    assert flagged(request) == []
+    assert flags_of(request) == []
     leave(bob)
-    assert flagged(request) == [(code, [site.signers[1].node_id])]
-    decisions = verification_documents.approvals(fresh(request))["decisions"]
+    assert flags_of(request) == [(code, [coordinator.signers[1].node_id])]
+    decisions = verification_documents.serialize_decisions(reload_request(request))["decisions"]
     assert [each["flag"] for each in decisions] == ["", code]
     # The nodes count signatures, and so does the site: the last approval approves.
-    site.signers[2].decide(request)
-    assert fresh(request).state == State.APPROVED
-    assert flagged(request) == [(code, [site.signers[1].node_id])]
+    coordinator.signers[2].decide(request)
+    assert reload_request(request).state == State.APPROVED
+    assert flags_of(request) == [(code, [coordinator.signers[1].node_id])]
 
 
-def test_a15_what_has_not_approved_or_has_ended_is_not_flagged(site: Site, bob: Member) -> None:
-    request = site.request()
-    site.signers[0].decide(request)
+def test_a15_what_has_not_approved_or_has_ended_is_not_flagged(
+    coordinator: SimulatedCoordinator, bob: Member
+) -> None:
+    request = coordinator.request()
+    coordinator.signers[0].decide(request)
     disable(bob)
-    assert flagged(request) == []
-    site.signers[1].decide(request)
-    assert len(flagged(request)) == 1
-    site.signers[2].decide(request, "reject")
-    assert flagged(request) == []
+    assert flags_of(request) == []
+    coordinator.signers[1].decide(request)
+    assert len(flags_of(request)) == 1
+    coordinator.signers[2].decide(request, "reject")
+    assert flags_of(request) == []
 
 
 @pytest.mark.slow
-def test_a15_the_page_says_it(site: Site, bob: Member) -> None:
-    request = site.request()
-    site.signers[1].decide(request)
-    member(site, "cleo", "approver")
+def test_a15_the_page_says_it(coordinator: SimulatedCoordinator, bob: Member) -> None:
+    request = coordinator.request()
+    coordinator.signers[1].decide(request)
+    create_member(coordinator, "cleo", "approver")
     browser: Browser = browser_of("cleo")
     pages = [f"/admin/request/{request.id}/", f"/admin/request/{request.id}/live/"]
     assert not any(b"Look again" in browser.get(page).content for page in pages)
@@ -76,18 +80,18 @@ def test_a15_the_page_says_it(site: Site, bob: Member) -> None:
         assert b"Holder B has approved, but bob, who owns it, is disabled" in browser.get(page).content
 
 
-def test_a15_the_one_who_asked(site: Site) -> None:
-    person = member(site, "dan")
+def test_a15_the_one_who_asked(coordinator: SimulatedCoordinator) -> None:
+    person = create_member(coordinator, "dan")
     key = services.generate_api_key(
         actor=SYSTEM,
-        organisation=site.organisation,
+        organisation=coordinator.organisation,
         name="dan's",
         scopes=["mpc_key_group.create"],
         member=person,
     ).api_key
-    request = site.request(actor=Actor.of_api_key(key))
-    assert flagged(request) == []
+    request = coordinator.request(actor=Actor.of_api_key(key))
+    assert flags_of(request) == []
     services.revoke_api_key(actor=SYSTEM, api_key=key)
-    assert flagged(request) == [("requester_key_revoked", [])]
+    assert flags_of(request) == [("requester_key_revoked", [])]
     disable(person)
-    assert flagged(request) == [("requester_disabled", [])]
+    assert flags_of(request) == [("requester_disabled", [])]

@@ -4,10 +4,18 @@ from typing import Any
 
 import pytest
 
-from tests.tss.consistency import check_books
-from tests.tss.request_helpers import SOURCE_NODES, TARGET, intent, refused, replaced, set_of, sides
-from tests.tss.simulation import Site, fresh, run_job
-from tss.documents import manifest_of
+from tests.tss.consistency import assert_records_agree
+from tests.tss.request_helpers import (
+    SOURCE_NODES,
+    TARGET,
+    active_set_hash,
+    intent,
+    replace_holder,
+    request_error,
+    voter_roles,
+)
+from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
+from tss.documents import parse_manifest
 from tss.jobs import JobKind
 from tss.models import Ceremony, RequestEvent, TssRequest
 from vaults.errors import ErrorCode
@@ -17,15 +25,15 @@ from wire.vault_policy import VaultPolicy
 pytestmark = pytest.mark.slow
 
 
-def test_policy_change_names_its_predecessor(keyed: Site) -> None:
+def test_policy_change_names_its_predecessor(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
     old, new = (VaultPolicy.parse(text.encode()) for text in (request.policy, request.new_policy))
     assert (new.predecessor, new.required_approvals) == (old.hash(), 3)
     assert new.creators == old.creators
     asked = intent(request)
     assert (asked.protocol, asked.new_policy_hash) == ("", new.hash())
-    assert asked.target.certificate_hash == set_of(keyed.group)
-    assert sides(request) == dict.fromkeys(("Holder A", "Holder B", "Holder C"), "source")
+    assert asked.target.certificate_hash == active_set_hash(keyed.group)
+    assert voter_roles(request) == dict.fromkeys(("Holder A", "Holder B", "Holder C"), "source")
     assert request.approvals_needed == 2
 
 
@@ -42,19 +50,21 @@ def test_policy_change_names_its_predecessor(keyed: Site) -> None:
         ({"colour": "red"}, "policy.colour"),
     ],
 )
-def test_policy_change_names_what_is_wrong(keyed: Site, change: dict[str, Any], field: str) -> None:
-    error = refused(keyed, type="PolicyChange", target_group_id="", policy=change)
+def test_policy_change_names_what_is_wrong(
+    keyed: SimulatedCoordinator, change: dict[str, Any], field: str
+) -> None:
+    error = request_error(keyed, type="PolicyChange", target_group_id="", policy=change)
     assert (error.code, error.field) == (ErrorCode.INVALID, field)
 
 
-def test_r16_role_change_is_decided_by_both_groups(keyed: Site, signing_group: Group) -> None:
+def test_r16_role_change_is_decided_by_both_groups(keyed: SimulatedCoordinator, signing_group: Group) -> None:
     request = keyed.request(signing_group, type="RoleChange", original_main="retired")
     asked = intent(request)
     assert asked.source is not None
     assert (asked.source.group_id, asked.target.group_id) == (str(keyed.group.id), str(signing_group.id))
     assert (asked.original_main, asked.protocol, asked.retires) == ("retired", "", ())
-    assert asked.target.certificate_hash == set_of(signing_group)
-    assert sides(request) == {
+    assert asked.target.certificate_hash == active_set_hash(signing_group)
+    assert voter_roles(request) == {
         "Holder A": "sourcetarget",
         "Holder B": "source",
         "Holder C": "source",
@@ -65,7 +75,7 @@ def test_r16_role_change_is_decided_by_both_groups(keyed: Site, signing_group: G
 
 
 def test_r16_recovery_group_decides_where_the_main_group_is_lost(
-    keyed: Site, signing_group: Group, recovery_group: Group
+    keyed: SimulatedCoordinator, signing_group: Group, recovery_group: Group
 ) -> None:
     request = keyed.request(
         signing_group,
@@ -73,30 +83,30 @@ def test_r16_recovery_group_decides_where_the_main_group_is_lost(
         original_main="retired",
         source_group_id=str(recovery_group.id),
     )
-    assert "Erin" in sides(request)
-    assert "Holder B" not in sides(request)
+    assert "Erin" in voter_roles(request)
+    assert "Holder B" not in voter_roles(request)
 
 
 @pytest.mark.parametrize("original_main", ["", "deleted"])
 def test_role_change_says_what_becomes_of_the_old_main_group(
-    keyed: Site, signing_group: Group, original_main: str
+    keyed: SimulatedCoordinator, signing_group: Group, original_main: str
 ) -> None:
-    error = refused(keyed, group=signing_group, type="RoleChange", original_main=original_main)
+    error = request_error(keyed, group=signing_group, type="RoleChange", original_main=original_main)
     assert (error.code, error.field) == (ErrorCode.INVALID, "original_main")
 
 
-def test_only_a_signing_group_becomes_main(keyed: Site, recovery_group: Group) -> None:
-    error = refused(keyed, group=recovery_group, type="RoleChange", original_main="retired")
+def test_only_a_signing_group_becomes_main(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+    error = request_error(keyed, group=recovery_group, type="RoleChange", original_main="retired")
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
 
 
-def carried_out(site: Site, group: Group | None = None, **changes: Any) -> TssRequest:
+def apply_change(site: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
     request = site.approved(group, **changes)
     run_job(JobKind.START_CEREMONY, request.id)
-    return fresh(request)
+    return reload_request(request)
 
 
-def test_r12_policy_governs_once_its_change_is_approved(keyed: Site) -> None:
+def test_r12_policy_governs_once_its_change_is_approved(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"shared_nodes": False})
     keyed.signers[0].decide(request)
     keyed.vault.refresh_from_db()
@@ -108,9 +118,9 @@ def test_r12_policy_governs_once_its_change_is_approved(keyed: Site) -> None:
     states = RequestEvent.objects.filter(request=request, kind="transition").order_by("version")
     assert list(states.values_list("state", flat=True)) == ["Approved", "Running", "Succeeded"]
     assert not Ceremony.objects.filter(request=request).exists()
-    check_books(request)
+    assert_records_agree(request)
     # The next one builds on it.
-    after = carried_out(keyed, type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
+    after = apply_change(keyed, type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
     assert VaultPolicy.parse(after.new_policy.encode()).predecessor == (
         VaultPolicy.parse(request.new_policy.encode()).hash()
     )
@@ -121,9 +131,9 @@ def test_r12_policy_governs_once_its_change_is_approved(keyed: Site) -> None:
     [("retired", "MainGroup", "Unavailable"), ("signing", "SigningGroup", "Valid")],
 )
 def test_r16_roles_change_once_both_groups_approved(
-    keyed: Site, signing_group: Group, original_main: str, old_type: str, old_status: str
+    keyed: SimulatedCoordinator, signing_group: Group, original_main: str, old_type: str, old_status: str
 ) -> None:
-    request = carried_out(keyed, signing_group, type="RoleChange", original_main=original_main)
+    request = apply_change(keyed, signing_group, type="RoleChange", original_main=original_main)
     assert request.state == "Succeeded"
     signing_group.refresh_from_db()
     keyed.group.refresh_from_db()
@@ -134,35 +144,37 @@ def test_r16_roles_change_once_both_groups_approved(
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Gus", "Hans"))
     keyed.succeeded(target, type="KeyGenFromKeyGroup", source_group_id=str(signing_group.id))
     refresh = keyed.succeeded(signing_group, type="Refresh")
-    assert manifest_of(refresh.manifest).role == "main"
+    assert parse_manifest(refresh.manifest).role == "main"
 
 
 def test_decree_waits_while_a_ceremony_of_the_vault_runs(
-    keyed: Site, django_capture_on_commit_callbacks: Any
+    keyed: SimulatedCoordinator, django_capture_on_commit_callbacks: Any
 ) -> None:
     other = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     ceremony = keyed.started(other, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
-    request = carried_out(keyed, type="PolicyChange", target_group_id="", policy={"shared_nodes": False})
+    request = apply_change(keyed, type="PolicyChange", target_group_id="", policy={"shared_nodes": False})
     assert request.state == "Approved"
     with django_capture_on_commit_callbacks(execute=True):
         keyed.finish(ceremony)
     run_job(JobKind.START_CEREMONY, request.id)
-    assert fresh(request).state == "Succeeded"
+    assert reload_request(request).state == "Succeeded"
 
 
-def test_every_member_is_asked_although_one_is_being_replaced(keyed: Site) -> None:
+def test_every_member_is_asked_although_one_is_being_replaced(keyed: SimulatedCoordinator) -> None:
     """Nodes do not know who is: for them all holders of the set have a vote."""
-    replaced(keyed, keyed.signers[1], keyed.join("Spare")[0])
+    replace_holder(keyed, keyed.signers[1], keyed.join("Spare")[0])
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"erase_grace": 0})
     assert intent(request).eligible == tuple(signer.node_id for signer in keyed.signers)
 
 
 @pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
-def test_r21_nobody_picks_who_may_vote_on_a_decree(keyed: Site, signing_group: Group, type: str) -> None:
+def test_r21_nobody_picks_who_may_vote_on_a_decree(
+    keyed: SimulatedCoordinator, signing_group: Group, type: str
+) -> None:
     wish: dict[str, Any] = {
         "PolicyChange": {"policy": {"erase_grace": 0}},
         "RoleChange": {"group": signing_group, "original_main": "retired"},
     }
     picked = [signer.node_id for signer in keyed.signers[:2]]
-    error = refused(keyed, type=type, source_node_ids=picked, **wish[type])
+    error = request_error(keyed, type=type, source_node_ids=picked, **wish[type])
     assert (error.code, error.field) == (ErrorCode.INVALID, SOURCE_NODES)

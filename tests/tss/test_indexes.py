@@ -5,10 +5,10 @@ from django.apps import apps
 from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 
-from tests.tss.simulation import Site, fresh
-from tss.approval_cache import approvals_of
+from tests.tss.simulation import SimulatedCoordinator, reload_request
+from tss.approval_cache import get_approvals
 from tss.models import Voter
-from tss.reports.verification_documents import names_by_node
+from tss.reports.verification_documents import get_voter_names
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 
@@ -55,19 +55,21 @@ def test_they_come_back_with_the_way_back() -> None:
     assert indexes() == now
 
 
-def test_people_read_voters_and_decisions_in_their_order_and_not_in_that_of_an_index(site: Site) -> None:
-    request = site.request()
-    signers = sorted(site.signers, key=lambda each: each.node_id.lower())
+def test_people_read_voters_and_decisions_in_their_order_and_not_in_that_of_an_index(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    request = coordinator.request()
+    signers = sorted(coordinator.signers, key=lambda each: each.node_id.lower())
     order = [signers[1], signers[2], signers[0]]
     for each in order:
         voter = Voter.objects.get(request=request, node=each.node_id)
         voter.delete()
         voter.save()
     for each in order:
-        each.decide(fresh(request))
+        each.decide(reload_request(request))
     if connection.vendor == "postgresql":
         with connection.cursor() as cursor:
             cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off")
     read = type(request).objects.get(pk=request.pk)
-    assert list(names_by_node(read)) == [each.node_id for each in order]
-    assert [each.node_id for each in approvals_of(read)] == [each.node_id for each in order]
+    assert list(get_voter_names(read)) == [each.node_id for each in order]
+    assert [each.node_id for each in get_approvals(read)] == [each.node_id for each in order]

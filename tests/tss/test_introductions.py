@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from signers.store.identity import Identity
+from signers.store.identity import NodeIdentity
 from signers.store.requests import REFUSED
 from signers.store.undelivered import INTRODUCTION
-from signers.workflow.node import Node
+from signers.workflow.node import SignerNode
 from tests.signers.world import DEMO_POLICY
-from tests.tss.real_nodes import RealSite
+from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tss.models import Introduction, TssRequest
-from tss.reports.timeline import timeline
+from tss.reports.timeline import build_timeline
 from vaults.models import Group
 
 pytestmark = pytest.mark.slow
@@ -20,14 +20,14 @@ pytestmark = pytest.mark.slow
 LETTING = DEMO_POLICY.replace("demo = true", 'demo = true\nintroductions = ["*"]')
 
 
-def refusal(node: Node, request: TssRequest) -> str:
+def refusal_code(node: SignerNode, request: TssRequest) -> str:
     record = node.store.requests.get(request.digest)
     assert record is not None
     return record.code if record.verdict == REFUSED else ""
 
 
 def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, tmp_path: Path) -> None:
-    site = RealSite.keyed(template, tmp_path / "nodes")
+    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     site.join("Dave", pinned=False)
     alice, bob, carol, dave = site.nodes.values()
     vault_id = str(site.vault.id)
@@ -39,18 +39,22 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     request = site.ask("KeyGenFromKeyGroup", group, source_group_id=main)
     for _ in range(2):
         site.step(request)
-    assert [refusal(node, request) for node in (alice, bob, carol)] == ["unpinned_node"] * 3
+    assert [refusal_code(node, request) for node in (alice, bob, carol)] == ["unpinned_node"] * 3
     # That a request names it makes nobody introduce it.
     assert not Introduction.objects.exists()
-    assert refusal(dave, request) == ""
+    assert refusal_code(dave, request) == ""
     site.pin("Alice", "Dave")
     for _ in range(2):
         site.step(request)
-    assert [refusal(node, request) for node in (alice, bob, carol)] == ["", "unpinned_node", "unpinned_node"]
+    assert [refusal_code(node, request) for node in (alice, bob, carol)] == [
+        "",
+        "unpinned_node",
+        "unpinned_node",
+    ]
     # The site keeps what a holder says itself, and about whom the request concerns.
-    (word,) = alice.store.introductions.of(request.digest)
+    (word,) = alice.store.introductions.for_request(request.digest)
     by_bob = replace(word, introducer=bob.identity.node_id)
-    stranger = Identity.generate().card("api")
+    stranger = NodeIdentity.generate().card("api")
     keys = stranger.signing_key, stranger.encryption_key
     other = replace(by_bob, node_id=stranger.node_id, signing_key=keys[0], encryption_key=keys[1])
     assert bob.transport.introduce([word, by_bob, other.signed_by(bob.identity.sign)], []) == ()
@@ -58,8 +62,8 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     assert carol.transport.introduce([], [request.digest]) == (word,)
     # A pin that is taken back at once is not spoken of.
     site.pin("Bob", "Dave")
-    bob.decisions.review(bob.policy())
-    assert len(bob.store.unsent.of(INTRODUCTION)) == 1
+    bob.decisions.recheck_refused(bob.policy())
+    assert len(bob.store.unsent.of_kind(INTRODUCTION)) == 1
     bob.store.pins.remove(dave.identity.node_id)
     bob.sync_once(0)
     assert Introduction.objects.count() == 1
@@ -67,7 +71,7 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     assert site.run(request).state == "Succeeded", site.logs()
     assert "has compared and pinned" in str(site.logs()["Carol"])
     (said,) = {
-        each["detail"]["node"] for each in timeline(request)["entries"] if each["kind"] == "introduced"
+        each["detail"]["node"] for each in build_timeline(request)["entries"] if each["kind"] == "introduced"
     }
     assert said == dave.identity.node_id
     # Bob's rules ask for his own pin, and nobody made one for the others.

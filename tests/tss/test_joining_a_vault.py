@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from quorate.audit import throttle
-from signers.coordinator.responses import Beginning
+from signers.coordinator.responses import VaultOrigin
 from signers.coordinator.transport import ANCHOR_PATH
 from signers.errors import NodeError
-from signers.workflow.anchor_fetch import anchor_of
-from tests.tss.real_nodes import RealSite
+from signers.workflow.anchor_fetch import anchor_from_origin
+from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tss.nodes import handlers
 from tss.services import cancel_request
 from vaults.actors import Actor
@@ -22,41 +22,41 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
-    throttle.forget()
-    made = RealSite.keyed(template, tmp_path / "nodes")
+def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
+    throttle.reset()
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
 
 
-def shown(site: RealSite, name: str, vault_id: str) -> Beginning:
+def fetch_anchor(site: CoordinatorWithRealNodes, name: str, vault_id: str) -> VaultOrigin:
     transport = site.nodes[name].transport
-    return Beginning.from_json(handlers.anchor(transport._call(ANCHOR_PATH, {"vault_id": vault_id})))
+    return VaultOrigin.from_json(handlers.handle_anchor(transport._call(ANCHOR_PATH, {"vault_id": vault_id})))
 
 
-def test_r6_twelve_words_are_enough_to_join(site: RealSite) -> None:
+def test_r6_twelve_words_are_enough_to_join(coordinator: CoordinatorWithRealNodes) -> None:
     """Though the vault has other rules and shares by now than on its first day."""
-    site.succeed("PolicyChange", policy={"required_approvals": 3})
-    site.join("Dave")
-    dave, vault_id = site.nodes["Dave"], str(site.vault.id)
-    group = site.group("Dave", "Alice", type="SigningGroup")
-    main = str(Group.objects.get(vault=site.vault, type="MainGroup").id)
-    asked = site.ask("KeyGenFromKeyGroup", group, source_group_id=main)
-    site.step(asked)
+    coordinator.succeed("PolicyChange", policy={"required_approvals": 3})
+    coordinator.join("Dave")
+    dave, vault_id = coordinator.nodes["Dave"], str(coordinator.vault.id)
+    group = coordinator.group("Dave", "Alice", type="SigningGroup")
+    main = str(Group.objects.get(vault=coordinator.vault, type="MainGroup").id)
+    asked = coordinator.ask("KeyGenFromKeyGroup", group, source_group_id=main)
+    coordinator.step(asked)
     assert dave.store.requests.get(asked.digest).code == "no_anchor"
     cancel_request(actor=Actor.system("test"), request=asked)
-    offered = anchor_of(vault_id, shown(site, "Dave", vault_id))
-    assert {each.anchor(vault_id).vault_words() for each in site.nodes.values() if each is not dave} == {
-        offered.vault_words()
-    }
+    offered = anchor_from_origin(vault_id, fetch_anchor(coordinator, "Dave", vault_id))
+    assert {
+        each.anchor(vault_id).vault_fingerprint() for each in coordinator.nodes.values() if each is not dave
+    } == {offered.vault_fingerprint()}
     dave.pin_anchor(offered, checked_how="telephone", pinned_by="dave")
-    site.succeed("KeyGenFromKeyGroup", group, source_group_id=main)
-    assert dave.anchor(vault_id) == site.nodes["Alice"].anchor(vault_id)
+    coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=main)
+    assert dave.anchor(vault_id) == coordinator.nodes["Alice"].anchor(vault_id)
 
 
-def test_r6_another_beginning_has_other_words_or_is_none(site: RealSite) -> None:
-    vault_id, other = str(site.vault.id), "00000000-0000-4000-8000-000000000001"
-    good = shown(site, "Alice", vault_id)
+def test_r6_another_beginning_has_other_words_or_is_none(coordinator: CoordinatorWithRealNodes) -> None:
+    vault_id, other = str(coordinator.vault.id), "00000000-0000-4000-8000-000000000001"
+    good = fetch_anchor(coordinator, "Alice", vault_id)
     for wrong, vault in (
         (good, other),
         (replace(good, certificate=b""), vault_id),
@@ -64,10 +64,10 @@ def test_r6_another_beginning_has_other_words_or_is_none(site: RealSite) -> None
         (replace(good, intent=good.intent.replace(vault_id, other)), other),
     ):
         with pytest.raises(NodeError) as caught:
-            anchor_of(vault, wrong)
+            anchor_from_origin(vault, wrong)
         assert caught.value.code == "bad_anchor"
-    moved = replace(site.nodes["Alice"].anchor(vault_id), certificate_hash=bytes(32))
-    assert moved.vault_words() != anchor_of(vault_id, good).vault_words()
+    moved = replace(coordinator.nodes["Alice"].anchor(vault_id), certificate_hash=bytes(32))
+    assert moved.vault_fingerprint() != anchor_from_origin(vault_id, good).vault_fingerprint()
     for unknown in (other, "Treasury"):
         with pytest.raises(ServiceError, match="no such vault"):
-            shown(site, "Alice", unknown)
+            fetch_anchor(coordinator, "Alice", unknown)

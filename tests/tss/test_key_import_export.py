@@ -12,11 +12,19 @@ from mpc.curves import curve_named
 from mpc.export import ExportContext, open_export
 from mpc.sealing import public_key
 from mpc.xpub import ExtendedPublicKey
-from tests.tss.request_helpers import TARGET, intent, member, own, policy, refused, sides
-from tests.tss.simulation import Signer, Site, fresh
-from tss.builders.params import Brought
+from tests.tss.request_helpers import (
+    TARGET,
+    assign_nodes,
+    create_member,
+    intent,
+    overwrite_policy,
+    request_error,
+    voter_roles,
+)
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
+from tss.builders.params import ImportedKeys
 from tss.models import Message, TssRequest
-from tss.reports.verification_documents import export_package
+from tss.reports.verification_documents import build_export_package
 from tss.services import scheduled_refresh
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -24,7 +32,7 @@ from vaults.models import Group, Node, NodeKind, Vault
 from vaults.representation import exported_at
 from wire.envelope import Envelope
 from wire.intent import ExpectedKey
-from wire.key_import_export import Importer, Recipient
+from wire.key_import_export import ExportRecipient, Importer
 
 FOR_ONE_EXPORT = b"\x09" * 32
 PRIVATE_KEYS = {"secp256k1": b"\x05" * 32, "ed25519": b"\x06" * 32}
@@ -34,8 +42,8 @@ ALLOWED = {
 }
 
 
-def recipient(site: Site, signer: Signer) -> Recipient:
-    return Recipient.sign(
+def recipient(site: SimulatedCoordinator, signer: SimulatedSigner) -> ExportRecipient:
+    return ExportRecipient.sign(
         signer.sign,
         vault_id=str(site.vault.id),
         signing_key=signer.card.signing_key,
@@ -44,51 +52,55 @@ def recipient(site: Site, signer: Signer) -> Recipient:
     )
 
 
-def exporting(site: Site, **changes: Any) -> dict[str, Any]:
-    """Return the arguments of `Site.request` for an Export to a recipient who is not a holder."""
+def export_params(site: SimulatedCoordinator, **changes: Any) -> dict[str, Any]:
+    """Return the arguments of `SimulatedCoordinator.request` for an Export to a recipient who is not a
+    holder.
+    """
     (dave,) = site.join("Dave")
     return {"type": "Export", "target_group_id": "", "recipient": recipient(site, dave)} | changes
 
 
-def importing(importer: Signer, **changes: Any) -> dict[str, Any]:
+def import_params(importer: SimulatedSigner, **changes: Any) -> dict[str, Any]:
     importer.brought = tuple(PRIVATE_KEYS.values())
     keys = tuple(
         ExpectedKey(name, curve_named(name).base_multiply(secret).encoded, b"\x07" * 32)
         for name, secret in PRIVATE_KEYS.items()
     )
-    return {"type": "Import", "brought": Brought(Importer(importer.node_id), keys)} | changes
+    return {"type": "Import", "brought": ImportedKeys(Importer(importer.node_id), keys)} | changes
 
 
 # Export
 
 
-def test_r11_no_vault_lets_keys_in_or_out_before_its_holders_have_said_so(keyed: Site) -> None:
-    assert refused(keyed, **exporting(keyed)).code == ErrorCode.FORBIDDEN
-    assert refused(keyed, **importing(keyed.signers[0])).code == ErrorCode.FORBIDDEN
+def test_r11_no_vault_lets_keys_in_or_out_before_its_holders_have_said_so(
+    keyed: SimulatedCoordinator,
+) -> None:
+    assert request_error(keyed, **export_params(keyed)).code == ErrorCode.FORBIDDEN
+    assert request_error(keyed, **import_params(keyed.signers[0])).code == ErrorCode.FORBIDDEN
 
 
-def test_the_recipient_opens_what_the_holders_have_approved(keyed: Site) -> None:
-    policy(keyed, **ALLOWED)
-    request = keyed.request(**exporting(keyed))
-    assert sides(request) == {"Holder A": "source", "Holder B": "source", "Holder C": "source"}
+def test_the_recipient_opens_what_the_holders_have_approved(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, **ALLOWED)
+    request = keyed.request(**export_params(keyed))
+    assert voter_roles(request) == {"Holder A": "source", "Holder B": "source", "Holder C": "source"}
     assert (request.approvals_needed, request.protocol_minimum) == (3, 2)
     for signer in keyed.signers[:2]:
         signer.decide(request)
-    assert fresh(request).state == "AwaitingApproval"
+    assert reload_request(request).state == "AwaitingApproval"
     with pytest.raises(ServiceError) as caught:
-        export_package(fresh(request))
+        build_export_package(reload_request(request))
     assert caught.value.code == ErrorCode.WRONG_STATE
     assert exported_at(keyed.vault) is None
 
     keyed.signers[2].decide(request)
-    ceremony = keyed.start(fresh(request))
+    ceremony = keyed.start(reload_request(request))
     # From now on holders may have sent what the recipient can open, whatever becomes of the request.
     marked = exported_at(Vault.objects.get(pk=keyed.vault.pk))
     assert marked is not None
     request = keyed.sign(ceremony)
     assert (request.state, Group.objects.get(pk=keyed.group.pk).epoch) == ("Succeeded", 1)
 
-    package = export_package(request)
+    package = build_export_package(request)
     asked = intent(request)
     assert asked.source is not None
     certificate = Certificate.parse(b64decode(package["certificate"]))
@@ -107,87 +119,93 @@ def test_the_recipient_opens_what_the_holders_have_approved(keyed: Site) -> None
     ]
 
     # R19: for ever, and since the first time.
-    keyed.sign(keyed.started(**exporting(keyed)))
+    keyed.sign(keyed.started(**export_params(keyed)))
     keyed.succeeded(type="Refresh")
     assert exported_at(Vault.objects.get(pk=keyed.vault.pk)) == marked
     Message.objects.all().delete()
     with pytest.raises(ServiceError, match="ask for another Export"):
-        export_package(request)
+        build_export_package(request)
 
 
-def test_r11_somebody_else_than_the_requester_has_to_approve_an_export(keyed: Site) -> None:
-    policy(keyed, **ALLOWED)
-    ann = member(keyed, "ann")
-    own(ann, *keyed.signers)
-    assert refused(keyed, **exporting(keyed, actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
+def test_r11_somebody_else_than_the_requester_has_to_approve_an_export(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, **ALLOWED)
+    ann = create_member(keyed, "ann")
+    assign_nodes(ann, *keyed.signers)
+    assert (
+        request_error(keyed, **export_params(keyed, actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
+    )
 
 
-def test_an_export_that_makes_no_sense_is_not_asked_for(keyed: Site, signing_group: Group) -> None:
-    policy(keyed, **ALLOWED)
-    asked = exporting(keyed)
+def test_an_export_that_makes_no_sense_is_not_asked_for(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
+    overwrite_policy(keyed, **ALLOWED)
+    asked = export_params(keyed)
     forged = replace(asked["recipient"], key=public_key(b"\x08" * 32))
     cases: list[tuple[dict[str, Any], ErrorCode, str]] = [
         ({"recipient": None}, ErrorCode.MISSING, "export"),
         ({"recipient": forged}, ErrorCode.INVALID, "export.signature"),
         ({"target_group_id": str(signing_group.id)}, ErrorCode.INVALID, TARGET),
-        (importing(keyed.signers[0], type="Export"), ErrorCode.INVALID, "import"),
+        (import_params(keyed.signers[0], type="Export"), ErrorCode.INVALID, "import"),
         ({"type": "Refresh", "target_group_id": str(keyed.group.id)}, ErrorCode.INVALID, "export"),
     ]
     for changes, code, field in cases:
-        error = refused(keyed, **(asked | changes))
+        error = request_error(keyed, **(asked | changes))
         assert (error.code, error.field) == (code, field)
 
 
-def test_a_vault_without_a_key_exports_nothing(site: Site) -> None:
-    policy(site, **ALLOWED)
-    assert refused(site, **exporting(site)).code == ErrorCode.WRONG_STATE
+def test_a_vault_without_a_key_exports_nothing(coordinator: SimulatedCoordinator) -> None:
+    overwrite_policy(coordinator, **ALLOWED)
+    assert request_error(coordinator, **export_params(coordinator)).code == ErrorCode.WRONG_STATE
 
 
 # Import
 
 
 @pytest.mark.slow
-def test_an_imported_key_is_the_vaults_and_its_shares_are_replaced_at_once(site: Site) -> None:
-    policy(site, **ALLOWED)
-    asked = importing(site.signers[1])
-    request = site.request(**asked)
+def test_an_imported_key_is_the_vaults_and_its_shares_are_replaced_at_once(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    overwrite_policy(coordinator, **ALLOWED)
+    asked = import_params(coordinator.signers[1])
+    request = coordinator.request(**asked)
     assert request.approvals_needed == 3
-    assert site.finish(site.start(site.approve(request))).state == "Succeeded"
-    assert {key.root_extended_public_key for key in site.vault.root_keys.all()} == {
+    assert coordinator.finish(coordinator.start(coordinator.approve(request))).state == "Succeeded"
+    assert {key.root_extended_public_key for key in coordinator.vault.root_keys.all()} == {
         ExtendedPublicKey(key.curve, key.root_key, key.chain_code).encode() for key in asked["brought"].keys
     }
-    assert exported_at(site.vault) is None
+    assert exported_at(coordinator.vault) is None
 
-    scheduled_refresh.refresh_due()
+    scheduled_refresh.request_due_refreshes()
     refresh = TssRequest.objects.get(type="Refresh")
     # Asked for again every day, until it has been done.
-    due = Group.objects.get(pk=site.group.pk).next_refresh_at
+    due = Group.objects.get(pk=coordinator.group.pk).next_refresh_at
     assert due is not None
     assert due > timezone.now()
-    assert site.finish(site.start(site.approve(refresh))).state == "Succeeded"
-    assert Group.objects.get(pk=site.group.pk).next_refresh_at is None
-    assert refused(site, **asked).code == ErrorCode.WRONG_STATE
+    assert coordinator.finish(coordinator.start(coordinator.approve(refresh))).state == "Succeeded"
+    assert Group.objects.get(pk=coordinator.group.pk).next_refresh_at is None
+    assert request_error(coordinator, **asked).code == ErrorCode.WRONG_STATE
 
 
-def test_an_import_that_makes_no_sense_is_not_asked_for(site: Site) -> None:
-    policy(site, **ALLOWED)
-    (dave,) = site.join("Dave")
-    assert refused(site, **importing(dave)).field == "import.node_id"
-    error = refused(site, **importing(dave, brought=None))
+def test_an_import_that_makes_no_sense_is_not_asked_for(coordinator: SimulatedCoordinator) -> None:
+    overwrite_policy(coordinator, **ALLOWED)
+    (dave,) = coordinator.join("Dave")
+    assert request_error(coordinator, **import_params(dave)).field == "import.node_id"
+    error = request_error(coordinator, **import_params(dave, brought=None))
     assert (error.code, error.field) == (ErrorCode.MISSING, "import")
-    error = refused(site, **importing(site.signers[0], type="KeyGen"))
+    error = request_error(coordinator, **import_params(coordinator.signers[0], type="KeyGen"))
     assert (error.code, error.field) == (ErrorCode.INVALID, "import")
 
 
-def test_r1_no_whole_key_comes_from_a_node_of_the_service(site: Site) -> None:
-    policy(site, **ALLOWED)
-    asked = importing(site.signers[0])
+def test_r1_no_whole_key_comes_from_a_node_of_the_service(coordinator: SimulatedCoordinator) -> None:
+    overwrite_policy(coordinator, **ALLOWED)
+    asked = import_params(coordinator.signers[0])
     Node.objects.update(kind=NodeKind.SERVICE)
-    assert refused(site, **asked).field == "import.node_id"
+    assert request_error(coordinator, **asked).field == "import.node_id"
 
 
-def test_r1_no_whole_key_goes_to_a_node_of_the_service(keyed: Site) -> None:
-    policy(keyed, **ALLOWED)
-    asked = exporting(keyed)
+def test_r1_no_whole_key_goes_to_a_node_of_the_service(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, **ALLOWED)
+    asked = export_params(keyed)
     Node.objects.update(kind=NodeKind.SERVICE)
-    assert refused(keyed, **asked).field == "export.node_id"
+    assert request_error(keyed, **asked).field == "export.node_id"

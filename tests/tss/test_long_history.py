@@ -11,40 +11,40 @@ from django.db import connection
 
 from quorate.audit import throttle
 from signers.backups import backup_restore, file_format
-from signers.store.encryption import password
-from signers.workflow.node import Node, open_store
+from signers.store.encryption import parse_password
+from signers.workflow.node import SignerNode, open_store
 from signers.workflow.policy_sync import PolicySync
 from tests.signers.world import CHEAP, SECRET
-from tests.tss.aging import change_policy_quickly, grow_old, main_group, refresh_quickly
-from tests.tss.real_nodes import NAMES, RealSite
-from tss.documents import policy_of
+from tests.tss.aging import add_history, change_policy_quickly, main_group, refresh_quickly
+from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tss.documents import parse_policy
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.sync import proof_cache
 from vaults.services import HolderChoice
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
-PAYMENT = Batch("ed25519", "none", (BatchItem(b"pay 1"),))
-PASSWORD = password("a password for backups")
+PAYMENT = SignBatch("ed25519", "none", (BatchItem(b"pay 1"),))
+PASSWORD = parse_password("a password for backups")
 
 
 @pytest.fixture
-def vault(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
+def vault(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
     """Three real nodes that hold a key, 2 of 3."""
-    throttle.forget()
-    made = RealSite.keyed(template, tmp_path / "nodes")
+    throttle.reset()
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
 
 
-def age(site: RealSite, refreshes: int, changes: int) -> None:
+def age(site: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
     refresh_quickly(site)
     change_policy_quickly(site, erase_grace=1000)
-    grow_old(site, refreshes - 1, changes - 1)
+    add_history(site, refreshes - 1, changes - 1)
 
 
-def join(site: RealSite, name: str, **anchor: bytes) -> TssRequest:
+def join(site: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> TssRequest:
     """Add a node that pins another node's trust anchor with these changes, and return a request naming it."""
     site.join(name)
     pinned = replace(site.nodes["Alice"].anchor(str(site.vault.id)), **anchor)
@@ -53,7 +53,9 @@ def join(site: RealSite, name: str, **anchor: bytes) -> TssRequest:
     return site.ask("Reshare", main_group(), holders=holders, threshold=2)
 
 
-def test_old_vault_is_shown_in_pages_and_only_once(vault: RealSite, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_vault_is_shown_in_pages_and_only_once(
+    vault: CoordinatorWithRealNodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Who joins is shown everything, who was there what is new."""
     age(vault, 8, 5)
     # One node's store goes back to before the last two changes of policy.
@@ -63,22 +65,22 @@ def test_old_vault_is_shown_in_pages_and_only_once(vault: RealSite, monkeypatch:
         change_policy_quickly(vault, erase_grace=grace)
     store.execute("UPDATE anchors SET anchor = ?, mac = ?", before)
     monkeypatch.setattr(proof_cache, "MAX_CERTIFICATES", 4)
-    monkeypatch.setattr(proof_cache, "_MAX_DECREES", 3)
+    monkeypatch.setattr(proof_cache, "_MAX_GOVERNANCE_CHANGES", 3)
     # Nodes before 0.3.0 learn of changes from requests alone.
     monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
     # The anchor is as old as the vault.
-    first = policy_of(TssRequest.objects.get(type="KeyGen").policy).hash()
+    first = parse_policy(TssRequest.objects.get(type="KeyGen").policy).hash()
     request = join(vault, "Dora", policy_hash=first)
     # Nine sets and seven changes of policy; or only the last change, of which the site has not heard yet that
     # a node knows it.
     everything = [(4, 0), (4, 0), (1, 3), (0, 3), (0, 1)]
-    assert pages(vault, "Dora", request) == everything
-    assert pages(vault, "Alice", request) == [(0, 1)]
-    assert pages(vault, "Bob", request) == [(0, 1), *everything]
+    assert proof_pages(vault, "Dora", request) == everything
+    assert proof_pages(vault, "Alice", request) == [(0, 1)]
+    assert proof_pages(vault, "Bob", request) == [(0, 1), *everything]
     assert request.refusals.count() == 0
 
 
-def pages(site: RealSite, name: str, request: TssRequest) -> list[tuple[int, int]]:
+def proof_pages(site: CoordinatorWithRealNodes, name: str, request: TssRequest) -> list[tuple[int, int]]:
     """Return the number of certificates and governance changes in each response until the node approves."""
     node, found = site.nodes[name], []
     for _ in range(20):
@@ -100,7 +102,7 @@ class Cost:
     seconds: float
 
 
-def cost_of_signing(site: RealSite, times: int = 15) -> Cost:
+def cost_of_signing(site: CoordinatorWithRealNodes, times: int = 15) -> Cost:
     """Measure signing. The first Sign after a change carries the new proofs and is not counted."""
     carried, seconds = [], []
     for _ in range(times + 1):
@@ -111,11 +113,11 @@ def cost_of_signing(site: RealSite, times: int = 15) -> Cost:
     return Cost(statistics.median(carried[1:]), statistics.median(seconds[1:]))
 
 
-def _carried(site: RealSite) -> int:
+def _carried(site: CoordinatorWithRealNodes) -> int:
     return sum(node.transport.carried for node in site.nodes.values())
 
 
-def sign(site: RealSite, *names: str) -> str:
+def sign(site: CoordinatorWithRealNodes, *names: str) -> str:
     """Run a Sign in which only these nodes take part, and return its outcome."""
     everybody, request = site.nodes, site.ask("Sign", batch=PAYMENT)
     site.nodes = {name: everybody[name] for name in names}
@@ -127,19 +129,23 @@ def sign(site: RealSite, *names: str) -> str:
     return request.state
 
 
-def back_up(site: RealSite, name: str) -> Path:
+def back_up(site: CoordinatorWithRealNodes, name: str) -> Path:
     path = site.folder / f"{name}.quorate"
-    backup_restore.make(site.nodes[name], path, PASSWORD, cost=10)
+    backup_restore.create_backup(site.nodes[name], path, PASSWORD, cost=10)
     return path
 
 
-def restore(site: RealSite, name: str, path: Path) -> Node:
+def restore(site: CoordinatorWithRealNodes, name: str, path: Path) -> SignerNode:
     """Delete the node's folder and restore it from a backup."""
     site.nodes[name].store.close()
     (site.folder / name).rename(site.folder / f"{name}-lost")
     store = open_store(site.folder / name)
-    backup_restore.restore(
-        backup_restore.check(file_format.read(path), PASSWORD), store, SECRET, site.folder / name, CHEAP
+    backup_restore.restore_node(
+        backup_restore.verify_backup(file_format.read(path), PASSWORD),
+        store,
+        SECRET,
+        site.folder / name,
+        CHEAP,
     )
     store.close()
     return site.open(name)
@@ -147,7 +153,7 @@ def restore(site: RealSite, name: str, path: Path) -> Node:
 
 @pytest.mark.campaign
 @pytest.mark.timeout(4 * 3600)
-def test_vault_of_two_thousand_refreshes(vault: RealSite) -> None:
+def test_vault_of_two_thousand_refreshes(vault: CoordinatorWithRealNodes) -> None:
     with connection.cursor() as cursor:
         # Who joins verifies a thousand certificates for a minute, and all of this is one transaction.
         cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")

@@ -11,7 +11,13 @@ import pytest
 
 from mpc.ecdsa_messages import SIGNED_SIZE
 from quorate.audit.models import AuditRow
-from tests.tss.simulation import Signer, Site, drive, fresh, submit_envelope
+from tests.tss.simulation import (
+    SimulatedCoordinator,
+    SimulatedSigner,
+    drive_ceremony,
+    reload_request,
+    submit_envelope,
+)
 from tss.ceremonies import mailbox, rounds, supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message
@@ -21,11 +27,11 @@ pytestmark = pytest.mark.embedded
 
 
 @pytest.fixture
-def ceremony(site: Site) -> Ceremony:
-    return site.started()
+def ceremony(coordinator: SimulatedCoordinator) -> Ceremony:
+    return coordinator.started()
 
 
-def refused(signer: Signer, data: bytes) -> str:
+def refusal_code(signer: SimulatedSigner, data: bytes) -> str:
     before = Message.objects.count()
     with pytest.raises((ItemRefused, EnvelopeError)) as caught:
         submit_envelope(node=signer.row, data=data)
@@ -41,44 +47,48 @@ def altered(data: bytes, **changes: Any) -> bytes:
     return replace(Envelope.parse(data), **changes).encode()
 
 
-def test_1_wrong_signature(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
-    mallory = Signer("Mallory", index=1)
-    assert refused(alice, mallory.envelope(ceremony, 0, b"hello")) == "bad_signature"
-    assert refused(alice, altered(alice.envelope(ceremony, 0, b"hello"), body=b"other")) == "bad_signature"
+def test_1_wrong_signature(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
+    mallory = SimulatedSigner("Mallory", index=1)
+    assert refusal_code(alice, mallory.envelope(ceremony, 0, b"hello")) == "bad_signature"
+    assert (
+        refusal_code(alice, altered(alice.envelope(ceremony, 0, b"hello"), body=b"other")) == "bad_signature"
+    )
 
 
-def test_2_9_signer_outside_the_roster(site: Site, ceremony: Ceremony) -> None:
-    outsider = Signer("Outsider", index=1)
-    outsider.enrol(site.organisation)
-    assert refused(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
+def test_2_9_signer_outside_the_roster(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    outsider = SimulatedSigner("Outsider", index=1)
+    outsider.enrol(coordinator.organisation)
+    assert refusal_code(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
-def test_3_altered_header_field(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
+def test_3_altered_header_field(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
-    assert refused(alice, altered(data, type=ABORT)) == "bad_signature"
-    assert refused(alice, altered(data, round=1)) == "bad_signature"
-    assert refused(alice, altered(data, recipient=2)) == "bad_signature"
-    assert refused(alice, altered(data, protocol="keygen/2")) == "bad_signature"
-    assert refused(alice, altered(data, sender=2)) == "foreign_sender"
-    assert refused(alice, altered(data, session_id=bytes(32))) == "unknown_session"
+    assert refusal_code(alice, altered(data, type=ABORT)) == "bad_signature"
+    assert refusal_code(alice, altered(data, round=1)) == "bad_signature"
+    assert refusal_code(alice, altered(data, recipient=2)) == "bad_signature"
+    assert refusal_code(alice, altered(data, protocol="keygen/2")) == "bad_signature"
+    assert refusal_code(alice, altered(data, sender=2)) == "foreign_sender"
+    assert refusal_code(alice, altered(data, session_id=bytes(32))) == "unknown_session"
 
 
-def test_6_11_repeat_is_idempotent(site: Site, ceremony: Ceremony) -> None:
+def test_6_11_repeat_is_idempotent(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     for _ in range(3):
-        for signer in site.signers:
+        for signer in coordinator.signers:
             signer.send(ceremony, 0, b"hello")
     assert Message.objects.count() == 3
     assert Ceremony.objects.get().round == 1
     assert not Evidence.objects.exists()
 
 
-def test_6_second_signature_of_the_same_content_is_no_evidence(site: Site, ceremony: Ceremony) -> None:
+def test_6_second_signature_of_the_same_content_is_no_evidence(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     """Ed25519 signing is deterministic by convention only: the content counts, not the signature."""
     import nacl.bindings as sodium
 
-    alice = site.signers[0]
+    alice = coordinator.signers[0]
     first = alice.envelope(ceremony, 0, b"hello")
     submit_envelope(node=alice.row, data=first)
     # Sign again with another nonce: R = rB, S = r + k*a.
@@ -99,27 +109,32 @@ def test_6_second_signature_of_the_same_content_is_no_evidence(site: Site, cerem
     assert not Evidence.objects.exists()
 
 
-def test_7_message_of_another_session(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
+def test_7_message_of_another_session(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
     old = alice.envelope(ceremony, 0, b"hello")
     Ceremony.objects.update(state="failed")
-    assert refused(alice, old) == "closed"
-    assert refused(alice, alice.envelope(ceremony, 0, b"hello", session_id=b"\x01" * 32)) == "unknown_session"
+    assert refusal_code(alice, old) == "closed"
+    assert (
+        refusal_code(alice, alice.envelope(ceremony, 0, b"hello", session_id=b"\x01" * 32))
+        == "unknown_session"
+    )
 
 
-def test_7_message_of_another_protocol_or_round(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
-    assert refused(alice, alice.envelope(ceremony, 0, b"x", protocol="reshare/1")) == "wrong_protocol"
-    assert refused(alice, alice.envelope(ceremony, ceremony.rounds, b"x")) == "wrong_round"
-    assert refused(alice, alice.envelope(ceremony, 0, b"x", recipient=2)) == "wrong_recipient"
+def test_7_message_of_another_protocol_or_round(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    alice = coordinator.signers[0]
+    assert refusal_code(alice, alice.envelope(ceremony, 0, b"x", protocol="reshare/1")) == "wrong_protocol"
+    assert refusal_code(alice, alice.envelope(ceremony, ceremony.rounds, b"x")) == "wrong_round"
+    assert refusal_code(alice, alice.envelope(ceremony, 0, b"x", recipient=2)) == "wrong_recipient"
 
 
 def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_in(
-    site: Site, ceremony: Ceremony
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
-    alice, bob = site.signers[:2]
-    assert refused(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
-    assert refused(bob, bob.envelope(ceremony, 0, b"hello", sender=1)) == "foreign_sender"
+    alice, bob = coordinator.signers[:2]
+    assert refusal_code(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
+    assert refusal_code(bob, bob.envelope(ceremony, 0, b"hello", sender=1)) == "foreign_sender"
     row = AuditRow.objects.get(act="denied")
     assert (row.actor, row.detail) == (
         f"node:{bob.node_id}",
@@ -128,18 +143,20 @@ def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_
     alice.send(ceremony, 0, b"hello")
 
 
-def test_8_reflected_message(site: Site, ceremony: Ceremony) -> None:
+def test_8_reflected_message(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     """Somebody else's message handed in by another node, and one addressed to its own sender."""
-    alice, bob = site.signers[:2]
-    assert refused(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
-    assert refused(alice, alice.envelope(ceremony, 0, b"hello", recipient=1)) == "malformed"
+    alice, bob = coordinator.signers[:2]
+    assert refusal_code(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
+    assert refusal_code(alice, alice.envelope(ceremony, 0, b"hello", recipient=1)) == "malformed"
 
 
-def test_10_two_messages_in_one_slot_blame_the_sender(site: Site, ceremony: Ceremony) -> None:
-    bob = site.signers[1]
+def test_10_two_messages_in_one_slot_blame_the_sender(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    bob = coordinator.signers[1]
     bob.send(ceremony, 0, b"for Alice")
-    assert refused(bob, bob.envelope(ceremony, 0, b"for Carol")) == "equivocation"
-    stored = fresh(ceremony.request)
+    assert refusal_code(bob, bob.envelope(ceremony, 0, b"for Carol")) == "equivocation"
+    stored = reload_request(ceremony.request)
     assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id])
     assert stored.state_reason == "Holder B signed two different messages for round 1"
     evidence = Evidence.objects.get()
@@ -154,95 +171,105 @@ def test_10_two_messages_in_one_slot_blame_the_sender(site: Site, ceremony: Cere
     assert Envelope.parse(bytes(Message.objects.get().envelope)).body == b"for Alice"
 
 
-def test_10_two_messages_for_one_slot_in_one_call(site: Site, ceremony: Ceremony) -> None:
-    bob = site.signers[1]
+def test_10_two_messages_for_one_slot_in_one_call(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    bob = coordinator.signers[1]
     both = [bob.envelope(ceremony, 0, body) for body in (b"for Alice", b"for Carol")]
-    refusals = mailbox.take([(bob.row, data) for data in both])
+    refusals = mailbox.accept_messages([(bob.row, data) for data in both])
     assert {place: refusal.code for place, refusal in refusals.items()} == {1: "equivocation"}
     assert Evidence.objects.count() == 1
-    assert fresh(ceremony.request).failed_node_ids == [bob.node_id]
+    assert reload_request(ceremony.request).failed_node_ids == [bob.node_id]
 
 
-def test_11_order_of_arrival_does_not_matter(site: Site, ceremony: Ceremony) -> None:
-    for signer in reversed(site.signers):
+def test_11_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    for signer in reversed(coordinator.signers):
         assert Ceremony.objects.get().round == 0
         signer.send(ceremony, 0, b"hello")
     assert Ceremony.objects.get().round == 1
 
 
-def test_14_oversize(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
+def test_14_oversize(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
     alice.send(ceremony, 0, bytes(MAX_BODY))
-    assert refused(alice, bytes(MAX_ENVELOPE + 1)) == "too_large"
+    assert refusal_code(alice, bytes(MAX_ENVELOPE + 1)) == "too_large"
 
 
-def test_15_anything_but_the_one_encoding(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
+def test_15_anything_but_the_one_encoding(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
-    assert refused(alice, b"") == "malformed"
-    assert refused(alice, data[:-1]) == "malformed"
-    assert refused(alice, data + b"\x00") == "malformed"
-    assert refused(alice, b"\x02" + data[1:]) == "unknown_version"
-    assert refused(alice, data[:1] + b"\x07" + data[2:]) == "unknown_type"
+    assert refusal_code(alice, b"") == "malformed"
+    assert refusal_code(alice, data[:-1]) == "malformed"
+    assert refusal_code(alice, data + b"\x00") == "malformed"
+    assert refusal_code(alice, b"\x02" + data[1:]) == "unknown_version"
+    assert refusal_code(alice, data[:1] + b"\x07" + data[2:]) == "unknown_type"
 
 
-def test_roster_is_the_manifest_and_not_the_rows(site: Site, ceremony: Ceremony) -> None:
+def test_roster_is_the_manifest_and_not_the_rows(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     """A node put into the group's rows behind the manifest's back stays outside."""
-    outsider = Signer("Outsider", index=3)
-    outsider.enrol(site.organisation)
-    site.group.holders.filter(index=3).update(node=outsider.row)
-    assert refused(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
+    outsider = SimulatedSigner("Outsider", index=3)
+    outsider.enrol(coordinator.organisation)
+    coordinator.group.holders.filter(index=3).update(node=outsider.row)
+    assert refusal_code(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
-def test_abort_ends_the_ceremony_in_the_leavers_words(site: Site, ceremony: Ceremony) -> None:
+def test_abort_ends_the_ceremony_in_the_leavers_words(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     """Only who signs can name nobody for an echo, or prove two announcements."""
-    alice, bob = site.signers[:2]
+    alice, bob = coordinator.signers[:2]
     said = {"code": "echo_mismatch", "message": "another roster", "proof": (bytes(SIGNED_SIZE),)}
     alice.abort(ceremony, 1, **said, blamed=bob.place(ceremony))
-    stored = fresh(ceremony.request)
+    stored = reload_request(ceremony.request)
     assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id])
     assert stored.state_reason == (
         "Holder A left in round 2 of 4: another roster (echo_mismatch), which blames Holder B"
     )
 
 
-def test_abort_that_blames_nobody(site: Site, ceremony: Ceremony) -> None:
-    site.signers[0].abort(ceremony, 0, code="restarted", message="the node was restarted")
-    stored = fresh(ceremony.request)
+def test_abort_that_blames_nobody(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    coordinator.signers[0].abort(ceremony, 0, code="restarted", message="the node was restarted")
+    stored = reload_request(ceremony.request)
     assert (stored.state, stored.failed_node_ids) == ("Failed", [])
     assert stored.state_reason == "Holder A left in round 1 of 4: the node was restarted (restarted)"
 
 
 @pytest.mark.slow
-def test_t01_abort_whose_consequence_was_lost(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_t01_abort_whose_consequence_was_lost(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The site is killed between storing an abort and failing the request: a repeat or the driver goes on."""
     for recover in ("repeat", "driver"):
-        ceremony = site.started(site.new_group())
-        alice, bob = site.signers[:2]
-        drive(ceremony)
-        assert fresh(ceremony.request).state == "Running", "who left another one has not left this one"
+        ceremony = coordinator.started(coordinator.new_group())
+        alice, bob = coordinator.signers[:2]
+        drive_ceremony(ceremony)
+        assert reload_request(ceremony.request).state == "Running", (
+            "who left another one has not left this one"
+        )
         with monkeypatch.context() as patch:
-            patch.setattr(supervisor, "fail", _killed)
+            patch.setattr(supervisor, "fail_ceremony", _killed)
             with pytest.raises(SystemExit):
                 alice.abort(ceremony, 0, code="bad_notes", message="unknown", blamed=bob.place(ceremony))
-        assert fresh(ceremony.request).state == "Running"
+        assert reload_request(ceremony.request).state == "Running"
         if recover == "repeat":
             alice.abort(ceremony, 0, code="bad_notes", message="unknown", blamed=bob.place(ceremony))
         else:
-            drive(ceremony)
-        stored = fresh(ceremony.request)
+            drive_ceremony(ceremony)
+        stored = reload_request(ceremony.request)
         assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id]), recover
 
 
 def test_t01_last_message_of_a_round_that_was_not_counted(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ceremony = site.started()
-    *others, last = site.signers
+    ceremony = coordinator.started()
+    *others, last = coordinator.signers
     for signer in others:
         signer.send(ceremony, 0, b"hello")
     with monkeypatch.context() as patch:
-        patch.setattr(rounds, "advanced", _killed)
+        patch.setattr(rounds, "store_and_advance", _killed)
         with pytest.raises(SystemExit):
             last.send(ceremony, 0, b"hello")
     assert Ceremony.objects.get().round == 0
@@ -255,7 +282,7 @@ def _killed(*_: Any, **__: Any) -> None:
     raise SystemExit
 
 
-def test_malformed_abort_blames_its_sender(site: Site, ceremony: Ceremony) -> None:
-    alice = site.signers[0]
+def test_malformed_abort_blames_its_sender(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    alice = coordinator.signers[0]
     alice.send(ceremony, 0, b"not canonical JSON", type=ABORT)
-    assert fresh(ceremony.request).failed_node_ids == [alice.node_id]
+    assert reload_request(ceremony.request).failed_node_ids == [alice.node_id]

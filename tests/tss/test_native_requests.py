@@ -18,21 +18,21 @@ from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
 from quorate.audit import throttle
 from quorate.webhooks.models import OutboxEvent
-from tests.chains.eip712_builders import data, permit
-from tests.chains.evm_builders import tokens
+from tests.chains.eip712_builders import encode_document, permit
+from tests.chains.evm_builders import usdc_transfer
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_solana import TRANSFER
-from tests.fixture_cache import standing
-from tests.tss.request_helpers import policy
-from tests.tss.simulation import SYSTEM, Site, fresh, run_job
-from tests.vaults.client import Client, Reply
+from tests.fixture_cache import cached_setup
+from tests.tss.request_helpers import overwrite_policy
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request, run_job
+from tests.vaults.client import ApiReply, Client
 from tss import selectors
 from tss.ceremonies import supervisor
 from tss.jobs import JobKind
 from tss.models import TssRequest
 from tss.representation import serialize_request
 from vaults import services
-from vaults.api.pagination import page_without_total
+from vaults.api.pagination import paginate_without_total
 from vaults.scopes import ALL_SCOPES
 from verifier.quorate_verify import verify
 
@@ -41,10 +41,10 @@ pytestmark = pytest.mark.slow
 
 
 @dataclass
-class World:
+class KeyedApi:
     """An organisation whose Main group has a key, and a client with every right."""
 
-    site: Site
+    site: SimulatedCoordinator
     client: Client
 
     @property
@@ -64,70 +64,70 @@ class World:
         return self.ask(type="Refresh", target_group_id=str(self.site.group.id))
 
     def row(self, shown: dict[str, Any]) -> TssRequest:
-        return fresh(TssRequest(pk=shown["tss_request_id"]))
+        return reload_request(TssRequest(pk=shown["tss_request_id"]))
 
 
 @pytest.fixture
-def world(transactional_db: None) -> World:
-    throttle.forget()
-    site = standing(Site.with_key)
+def keyed_api(transactional_db: None) -> KeyedApi:
+    throttle.reset()
+    site = cached_setup(SimulatedCoordinator.with_key)
     key = services.generate_api_key(
         actor=SYSTEM, organisation=site.organisation, name="client", scopes=ALL_SCOPES
     )
-    return World(site, Client(key.secret))
+    return KeyedApi(site, Client(key.secret))
 
 
-def test_refresh_from_its_making_to_its_success(world: World) -> None:
-    made = world.refresh()
+def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
+    made = keyed_api.refresh()
     assert (made["type"], made["state"], made["status"]) == (
         "Refresh",
         "AwaitingApproval",
         "PendingKeyHolderConfirmation",
     )
     path = f"/requests/{made['tss_request_id']}"
-    assert world.client.get(path).json == made
-    assert world.client.get(f"{path}/explain").json["waiting_for"][0]["code"] == "approval_missing"
-    site = world.site
-    site.finish(site.start(site.approve(world.row(made))))
-    assert world.client.get(path).json["status"] == "Success"
-    timeline = world.client.get(f"{path}/timeline").json
+    assert keyed_api.client.get(path).json == made
+    assert keyed_api.client.get(f"{path}/explain").json["waiting_for"][0]["code"] == "approval_missing"
+    site = keyed_api.site
+    site.finish(site.start(site.approve(keyed_api.row(made))))
+    assert keyed_api.client.get(path).json["status"] == "Success"
+    timeline = keyed_api.client.get(f"{path}/timeline").json
     assert timeline["entries"][0]["kind"] == "created"
-    intent = world.client.get(f"{path}/intent").json
+    intent = keyed_api.client.get(f"{path}/intent").json
     assert intent["digest"] == made["digest"]
     assert intent["intent"]["type"] == "Refresh"
     assert intent["certificate"]
-    approvals = world.client.get(f"{path}/approvals").json
+    approvals = keyed_api.client.get(f"{path}/approvals").json
     assert [entry["name"] for entry in approvals["decisions"]] == ["Holder A", "Holder B", "Holder C"]
-    assert world.client.get(f"{path}/evidence").json == {"evidence": []}
+    assert keyed_api.client.get(f"{path}/evidence").json == {"evidence": []}
 
 
-def test_every_type_is_asked_for(world: World) -> None:
-    site = world.site
+def test_every_type_is_asked_for(keyed_api: KeyedApi) -> None:
+    site = keyed_api.site
     dora, erin = site.join("Dora", "Erin")
     signing = site.new_group(type="SigningGroup", signers=[dora, site.signers[0]])
     main = str(site.group.id)
-    sharing = world.ask(type="KeyGenFromKeyGroup", target_group_id=str(signing.id), source_group_id=main)
-    site.finish(site.start(site.approve(world.row(sharing))))
-    reshare = world.ask(
+    sharing = keyed_api.ask(type="KeyGenFromKeyGroup", target_group_id=str(signing.id), source_group_id=main)
+    site.finish(site.start(site.approve(keyed_api.row(sharing))))
+    reshare = keyed_api.ask(
         type="Reshare",
         target_group_id=main,
         threshold=3,
         holders=[{"tss_node_id": each.node_id, "signer": True} for each in (*site.signers, erin)],
     )
-    site.finish(site.start(site.approve(world.row(reshare))))
-    policy = world.ask(type="PolicyChange", policy={"erase_grace": 0})
-    site.approve(world.row(policy))
+    site.finish(site.start(site.approve(keyed_api.row(reshare))))
+    policy = keyed_api.ask(type="PolicyChange", policy={"erase_grace": 0})
+    site.approve(keyed_api.row(policy))
     run_job(JobKind.START_CEREMONY, policy["tss_request_id"])
-    role = world.ask(type="RoleChange", target_group_id=str(signing.id), original_main="signing")
-    site.approve(world.row(role))
+    role = keyed_api.ask(type="RoleChange", target_group_id=str(signing.id), original_main="signing")
+    site.approve(keyed_api.row(role))
     run_job(JobKind.START_CEREMONY, role["tss_request_id"])
     states = {
-        entry["type"]: entry["state"] for entry in world.client.get("/requests", "limit=50").json["data"]
+        entry["type"]: entry["state"] for entry in keyed_api.client.get("/requests", "limit=50").json["data"]
     }
     assert states == dict.fromkeys(
         ("KeyGen", "KeyGenFromKeyGroup", "Reshare", "PolicyChange", "RoleChange"), "Succeeded"
     )
-    group = world.client.get(f"/wallets/mpc/vaults/{site.vault.id}/key_share_holder_groups/{signing.id}")
+    group = keyed_api.client.get(f"/wallets/mpc/vaults/{site.vault.id}/key_share_holder_groups/{signing.id}")
     assert group.json["type"] == "MainGroup"
 
 
@@ -166,11 +166,11 @@ def test_every_type_is_asked_for(world: World) -> None:
     ],
 )
 def test_errors_name_the_native_fields(
-    world: World, body: dict[str, Any], error: tuple[int, int, str]
+    keyed_api: KeyedApi, body: dict[str, Any], error: tuple[int, int, str]
 ) -> None:
-    main = str(world.site.group.id)
+    main = str(keyed_api.site.group.id)
     body = {name: main if value == "MAIN" else value for name, value in body.items()}
-    assert world.client.post(world.requests, body).error == error
+    assert keyed_api.client.post(keyed_api.requests, body).error == error
 
 
 KEY = {"curve": "secp256k1", "root_key": f"02{1:064x}", "chain_code": "07" * 32}
@@ -194,31 +194,33 @@ KEY = {"curve": "secp256k1", "root_key": f"02{1:064x}", "chain_code": "07" * 32}
     ],
 )
 def test_private_keys_in_and_out_are_named_as_the_commands_print_it(
-    world: World, type: str, value: Any, error: tuple[int, int, str]
+    keyed_api: KeyedApi, type: str, value: Any, error: tuple[int, int, str]
 ) -> None:
     creators = {"Import": ["robot"], "Export": ["robot"]}
-    policy(world.site, creators=creators, export_approvals=2)
+    overwrite_policy(keyed_api.site, creators=creators, export_approvals=2)
     body = {"type": type, type.lower(): value}
-    assert world.client.post(world.requests, body).error == error
+    assert keyed_api.client.post(keyed_api.requests, body).error == error
 
 
-def test_what_is_no_export_has_no_package(world: World) -> None:
-    made = world.refresh()
-    assert world.client.get(f"/requests/{made['tss_request_id']}/export").error == (400, 2029, "")
+def test_what_is_no_export_has_no_package(keyed_api: KeyedApi) -> None:
+    made = keyed_api.refresh()
+    assert keyed_api.client.get(f"/requests/{made['tss_request_id']}/export").error == (400, 2029, "")
 
 
-def test_compatible_calls_show_the_vendors_types_only(world: World) -> None:
-    made = world.refresh()
-    listed = world.client.get(world.compatible, f"key_share_holder_group_id={world.site.group.id}").json
+def test_compatible_calls_show_the_vendors_types_only(keyed_api: KeyedApi) -> None:
+    made = keyed_api.refresh()
+    listed = keyed_api.client.get(
+        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.site.group.id}"
+    ).json
     assert [entry["type"] for entry in listed["data"]] == ["KeyGen"]
     assert listed["pagination"]["total_count"] == 1
-    path = f"{world.compatible}/{made['tss_request_id']}"
-    assert world.client.get(path).error == (404, 2028, "")
-    assert world.client.post(f"{path}/cancel").error == (404, 2028, "")
+    path = f"{keyed_api.compatible}/{made['tss_request_id']}"
+    assert keyed_api.client.get(path).error == (404, 2028, "")
+    assert keyed_api.client.post(f"{path}/cancel").error == (404, 2028, "")
 
 
-def test_compatible_key_gen_from_key_group(world: World) -> None:
-    site = world.site
+def test_compatible_key_gen_from_key_group(keyed_api: KeyedApi) -> None:
+    site = keyed_api.site
     target = site.new_group(type="SigningGroup", signers=site.join("Dora", "Erin"))
     named = [signer.node_id for signer in site.signers[1:]]
     body = {
@@ -229,15 +231,15 @@ def test_compatible_key_gen_from_key_group(world: World) -> None:
             "tss_node_ids": named,
         },
     }
-    made = world.client.post(world.compatible, body)
+    made = keyed_api.client.post(keyed_api.compatible, body)
     assert made.status == 201
     assert made.json["source_key_share_holder_group"] == body["source_key_share_holder_group"]
     assert made.json["approvals"]["votes"][0]["of"] == named
-    assert world.client.get(f"{world.compatible}/{made.json['tss_request_id']}").json == made.json
+    assert keyed_api.client.get(f"{keyed_api.compatible}/{made.json['tss_request_id']}").json == made.json
 
 
-def test_r29_compatible_call_carries_our_override(world: World) -> None:
-    site = world.site
+def test_r29_compatible_call_carries_our_override(keyed_api: KeyedApi) -> None:
+    site = keyed_api.site
     nearly_main = [*site.join("Dora"), *site.signers[:2]]
     target = site.new_group(type="RecoveryGroup", signers=nearly_main)
     body = {
@@ -245,18 +247,20 @@ def test_r29_compatible_call_carries_our_override(world: World) -> None:
         "target_key_share_holder_group_id": str(target.id),
         "source_key_share_holder_group": {"key_share_holder_group_id": str(site.group.id)},
     }
-    assert world.client.post(world.compatible, body).error[:2] == (400, 2006)
-    assert world.client.post(world.compatible, body | {"accept_overlap": True}).status == 201
+    assert keyed_api.client.post(keyed_api.compatible, body).error[:2] == (400, 2006)
+    assert keyed_api.client.post(keyed_api.compatible, body | {"accept_overlap": True}).status == 201
 
 
-def test_lists_are_pages_without_a_total(world: World) -> None:
+def test_lists_are_pages_without_a_total(keyed_api: KeyedApi) -> None:
     for _ in range(3):
-        made = world.refresh()
-        assert world.client.post(f"/requests/{made['tss_request_id']}/cancel").json["state"] == "Cancelled"
+        made = keyed_api.refresh()
+        assert (
+            keyed_api.client.post(f"/requests/{made['tss_request_id']}/cancel").json["state"] == "Cancelled"
+        )
     seen: list[str] = []
     query = "limit=2"
     while True:
-        found = world.client.get("/requests", query).json
+        found = keyed_api.client.get("/requests", query).json
         assert set(found["pagination"]) == {"before", "after"}
         seen += [entry["tss_request_id"] for entry in found["data"]]
         if not found["pagination"]["after"]:
@@ -276,41 +280,41 @@ def test_lists_are_pages_without_a_total(world: World) -> None:
         ("state=Succeeded", ["KeyGen"]),
     ],
 )
-def test_filters(world: World, query: str, types: list[str]) -> None:
-    world.refresh()
-    for path in (world.requests, "/requests"):
-        assert [entry["type"] for entry in world.client.get(path, query).json["data"]] == types
+def test_filters(keyed_api: KeyedApi, query: str, types: list[str]) -> None:
+    keyed_api.refresh()
+    for path in (keyed_api.requests, "/requests"):
+        assert [entry["type"] for entry in keyed_api.client.get(path, query).json["data"]] == types
 
 
-def test_filters_by_group_and_vault(world: World) -> None:
-    world.refresh()
-    other = world.site.new_group(type="SigningGroup")
-    get = world.client.get
-    assert len(get(world.requests, f"group={world.site.group.id}").json["data"]) == 2
-    assert get(world.requests, f"group={other.id}").json["data"] == []
-    assert len(get("/requests", f"vault_id={world.site.vault.id}").json["data"]) == 2
+def test_filters_by_group_and_vault(keyed_api: KeyedApi) -> None:
+    keyed_api.refresh()
+    other = keyed_api.site.new_group(type="SigningGroup")
+    get = keyed_api.client.get
+    assert len(get(keyed_api.requests, f"group={keyed_api.site.group.id}").json["data"]) == 2
+    assert get(keyed_api.requests, f"group={other.id}").json["data"] == []
+    assert len(get("/requests", f"vault_id={keyed_api.site.vault.id}").json["data"]) == 2
     unknown = "00000000-0000-4000-8000-000000000002"
     assert get("/requests", f"vault_id={unknown}").error == (404, 2028, "")
     for path, query, field in (
         ("/requests", "vault_id=x", "vault_id"),
         ("/requests", "type=Destroy", "type"),
         ("/requests", "state=Done", "state"),
-        (world.requests, "group=x", "group"),
+        (keyed_api.requests, "group=x", "group"),
     ):
         assert get(path, query).error == (400, 2006, field)
 
 
-def test_retry_and_cancel(world: World) -> None:
-    made = world.refresh()
+def test_retry_and_cancel(keyed_api: KeyedApi) -> None:
+    made = keyed_api.refresh()
     path = f"/requests/{made['tss_request_id']}"
-    assert world.client.post(f"{path}/retry").error == (400, 2029, "")
-    ceremony = world.site.start(world.site.approve(world.row(made)))
-    assert world.client.post(f"{path}/cancel").error == (400, 2029, "")
-    supervisor.fail(ceremony, actor=SYSTEM, reason="timed out", blamed=[])
-    assert world.client.get(f"{path}/explain").json["retry"]["possible"] is True
-    retried = world.client.post(f"{path}/retry")
+    assert keyed_api.client.post(f"{path}/retry").error == (400, 2029, "")
+    ceremony = keyed_api.site.start(keyed_api.site.approve(keyed_api.row(made)))
+    assert keyed_api.client.post(f"{path}/cancel").error == (400, 2029, "")
+    supervisor.fail_ceremony(ceremony, actor=SYSTEM, reason="timed out", blamed=[])
+    assert keyed_api.client.get(f"{path}/explain").json["retry"]["possible"] is True
+    retried = keyed_api.client.post(f"{path}/retry")
     assert (retried.status, retried.json["state"], retried.json["attempt"]) == (201, "Approved", 2)
-    cancelled = world.client.post(f"{path}/cancel")
+    cancelled = keyed_api.client.post(f"{path}/cancel")
     assert (cancelled.status, cancelled.json["status"]) == (201, "KeyHolderConfirmationFailed")
 
 
@@ -326,44 +330,44 @@ def test_retry_and_cancel(world: World) -> None:
     ],
 )
 def test_scopes(
-    world: World, scopes: list[str], call: Callable[[World, str, Client], Reply], status: int
+    keyed_api: KeyedApi, scopes: list[str], call: Callable[[KeyedApi, str, Client], ApiReply], status: int
 ) -> None:
-    made = world.refresh()
+    made = keyed_api.refresh()
     key = services.generate_api_key(
-        actor=SYSTEM, organisation=world.site.organisation, name="other", scopes=scopes
+        actor=SYSTEM, organisation=keyed_api.site.organisation, name="other", scopes=scopes
     )
-    assert call(world, made["tss_request_id"], Client(key.secret)).status == status
+    assert call(keyed_api, made["tss_request_id"], Client(key.secret)).status == status
 
 
-def test_a_list_costs_the_same_however_long_it_is(world: World) -> None:
+def test_a_list_costs_the_same_however_long_it_is(keyed_api: KeyedApi) -> None:
     """Three queries: the requests, their approvals, their voters."""
 
     class Query:
         @staticmethod
-        def query(name: str) -> str:
+        def query_value(name: str) -> str:
             return ""
 
         @staticmethod
-        def number(name: str, default: int, **limits: int) -> int:
+        def query_int(name: str, default: int, **limits: int) -> int:
             return default
 
     def queries() -> int:
-        rows = selectors.requests(world.site.organisation)
+        rows = selectors.select_requests(keyed_api.site.organisation)
         with CaptureQueriesContext(
             connection,
         ) as captured:
-            page_without_total(rows, Query(), shape=serialize_request)  # type: ignore[arg-type]
+            paginate_without_total(rows, Query(), shape=serialize_request)  # type: ignore[arg-type]
         return len(captured)
 
     before = queries()
     for number in range(5):
-        target = world.site.new_group(
-            type="SigningGroup", signers=world.site.join(f"{number} a", f"{number} b")
+        target = keyed_api.site.new_group(
+            type="SigningGroup", signers=keyed_api.site.join(f"{number} a", f"{number} b")
         )
-        request = world.site.request(
-            target, type="KeyGenFromKeyGroup", source_group_id=str(world.site.group.id)
+        request = keyed_api.site.request(
+            target, type="KeyGenFromKeyGroup", source_group_id=str(keyed_api.site.group.id)
         )
-        world.site.signers[0].decide(request)
+        keyed_api.site.signers[0].decide(request)
     assert queries() == before == 3
 
 
@@ -373,86 +377,86 @@ ITEM = {"message": "00ff", "path": "m/0/7"}
 TWEAK = {"scalar": "01" * 32, "x_only": True}
 
 
-def test_a_sign_request_and_its_signatures(world: World) -> None:
+def test_a_sign_request_and_its_signatures(keyed_api: KeyedApi) -> None:
     sign = {"scheme": "bip340", "hash": "sha256", "items": [ITEM | {"tweaks": [TWEAK]}, {"message": ""}]}
-    asked = world.ask(type="Sign", sign=sign)
+    asked = keyed_api.ask(type="Sign", sign=sign)
     assert (asked["type"], asked["state"]) == ("Sign", "AwaitingApproval")
     path = f"/requests/{asked['tss_request_id']}"
-    assert world.client.get(path).json["signatures"] == []
-    assert world.client.get(f"{path}/receipt").error == (400, 2029, "")
-    world.site.sign(world.site.start(world.site.approve(world.row(asked))))
-    made = world.client.get(path).json["signatures"]
-    receipt = world.client.get(f"{path}/receipt").json
+    assert keyed_api.client.get(path).json["signatures"] == []
+    assert keyed_api.client.get(f"{path}/receipt").error == (400, 2029, "")
+    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    made = keyed_api.client.get(path).json["signatures"]
+    receipt = keyed_api.client.get(f"{path}/receipt").json
     assert receipt["signatures"] == made
-    assert world.client.get(f"{path}/intent").json.items() <= receipt.items()
+    assert keyed_api.client.get(f"{path}/intent").json.items() <= receipt.items()
     assert [each["path"] for each in made] == ["m/0/7", "m"]
     # Thin everywhere else.
-    assert "signatures" not in world.client.get(world.requests).json["data"][0]
+    assert "signatures" not in keyed_api.client.get(keyed_api.requests).json["data"][0]
     assert "signatures" not in OutboxEvent.objects.filter(type__endswith="succeeded").latest("sequence").data
 
 
-def test_a_transaction_comes_ready_to_send(world: World) -> None:
-    (sol,) = world.client.get(f"/vaults/{world.site.vault.id}/addresses", "chain=sol&count=1").json[
+def test_a_transaction_comes_ready_to_send(keyed_api: KeyedApi) -> None:
+    (sol,) = keyed_api.client.get(f"/vaults/{keyed_api.site.vault.id}/addresses", "chain=sol&count=1").json[
         "addresses"
     ]
     message = TRANSFER.replace(b"\1" * 32, b58decode(sol["address"]))
     items = [{"message": message.hex(), "path": sol["path"]}, ITEM]
-    asked = world.ask(type="Sign", sign={"scheme": "ed25519", "hash": "none", "items": items})
+    asked = keyed_api.ask(type="Sign", sign={"scheme": "ed25519", "hash": "none", "items": items})
     path = f"/requests/{asked['tss_request_id']}"
-    assert world.client.get(path).json["signed"] == []
-    world.site.sign(world.site.start(world.site.approve(world.row(asked))))
-    answer = world.client.get(path).json
+    assert keyed_api.client.get(path).json["signed"] == []
+    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    answer = keyed_api.client.get(path).json
     signature = answer["signatures"][0]["signature"]
     assert answer["signed"] == [{"transaction": f"01{signature}{message.hex()}"}, {}]
 
 
-def test_payloads_become_what_is_signed_for_them(world: World) -> None:
+def test_payloads_become_what_is_signed_for_them(keyed_api: KeyedApi) -> None:
     path = "m/44/60/0/0/0"
-    payment = {"as": "evm", "data": tokens().hex(), "path": path}
-    typed = {"as": "evm-typed", "data": data(permit()).hex(), "path": None}
+    payment = {"as": "evm", "data": usdc_transfer().hex(), "path": path}
+    typed = {"as": "evm-typed", "data": encode_document(permit()).hex(), "path": None}
 
     def sign(*payloads: dict[str, Any]) -> Any:
-        asked = world.ask(type="Sign", sign={"scheme": "ecdsa", "payloads": payloads})
-        return world.client.get(f"/requests/{asked['tss_request_id']}/intent").json["intent"]["sign"]
+        asked = keyed_api.ask(type="Sign", sign={"scheme": "ecdsa", "payloads": payloads})
+        return keyed_api.client.get(f"/requests/{asked['tss_request_id']}/intent").json["intent"]["sign"]
 
     item = {"message": payment["data"], "path": [44, 60, 0, 0, 0], "tweaks": []}
     assert sign(payment) == {"scheme": "ecdsa", "hash": "keccak256", "items": [item]}
     # As wallets have it.
-    assert sign(typed | {"data": data(permit()).decode()}) == sign(typed)
+    assert sign(typed | {"data": encode_document(permit()).decode()}) == sign(typed)
     assert sign(payment | {"data": f"0x{payment['data']}"}) == sign(payment)
     both = sign(typed, payment)
     assert both["payloads"] == [typed | {"path": []}, payment | {"path": item["path"]}]
     assert (both["hash"], len(both["items"]), both["items"][1]) == ("keccak256", 2, item)
 
 
-def test_a_psbt_comes_back_finished(world: World) -> None:
+def test_a_psbt_comes_back_finished(keyed_api: KeyedApi) -> None:
     """Given in Base64, as wallets save it, without a scheme, by somebody who knows the address alone."""
     root = ExtendedPublicKey.parse(
-        world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
+        keyed_api.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
     )
     psbt = payment(root, [Coin(10**8, "p2tr")], [(10**7, PAYEE)])
     psbt.inputs[0].taproot_bip32_derivations.clear()
     payload = {"as": "psbt", "data": f" {psbt.to_base64()}\n"}
-    asked = world.ask(type="Sign", sign={"payloads": [payload]})
+    asked = keyed_api.ask(type="Sign", sign={"payloads": [payload]})
     path = f"/requests/{asked['tss_request_id']}"
-    (kept,) = world.client.get(f"{path}/intent").json["intent"]["sign"]["payloads"]
+    (kept,) = keyed_api.client.get(f"{path}/intent").json["intent"]["sign"]["payloads"]
     # Nobody needs what taproot signs for anyway.
     assert len(kept["data"]) < 2 * len(psbt.serialize())
-    world.site.sign(world.site.start(world.site.approve(world.row(asked))))
-    answer = world.client.get(path).json
+    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    answer = keyed_api.client.get(path).json
     (finished,) = answer["signed"]
     sent = finalize_psbt(PSBT.from_base64(finished["psbt"]))
     assert sent.serialize().hex() == finished["transaction"]
     assert [each.hex() for each in sent.vin[0].witness.items] == [answer["signatures"][0]["signature"]]
 
 
-def test_a_psbt_with_too_much_to_check_says_what_to_do(world: World) -> None:
+def test_a_psbt_with_too_much_to_check_says_what_to_do(keyed_api: KeyedApi) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(bytes(31) + b"\1").encoded, bytes(32))
     psbt = payment(root, [Coin(10**8)], [(10**7, PAYEE)])
     psbt.inputs[0].non_witness_utxo.vout += [TransactionOutput(1, Script(bytes(50_000)))] * 2
     payload = {"as": "psbt", "data": psbt.to_base64()}
-    reply = world.client.post(
-        world.requests, {"type": "Sign", "sign": {"scheme": "ecdsa", "payloads": [payload]}}
+    reply = keyed_api.client.post(
+        keyed_api.requests, {"type": "Sign", "sign": {"scheme": "ecdsa", "payloads": [payload]}}
     )
     assert (reply.json["error_code"], reply.json["field"]) == (2006, "sign.payloads[0].data")
     assert "spend fewer coins at once" in reply.json["error_message"]
@@ -478,41 +482,45 @@ PAYLOAD = {"as": "evm-typed", "data": "7b7d"}
     ],
     ids=lambda value: str(value)[:50],
 )
-def test_what_no_payload_is_is_named(world: World, changes: dict[str, Any], error: tuple[int, str]) -> None:
+def test_what_no_payload_is_is_named(
+    keyed_api: KeyedApi, changes: dict[str, Any], error: tuple[int, str]
+) -> None:
     sign = {"scheme": "ecdsa", "payloads": [PAYLOAD]} | changes
-    reply = world.client.post(world.requests, {"type": "Sign", "sign": sign})
+    reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign", "sign": sign})
     assert (reply.json["error_code"], reply.json["field"]) == error
 
 
-def test_r3_who_pays_in_checks_addresses_by_one_holders_node(world: World) -> None:
-    path = f"/vaults/{world.site.vault.id}/addresses"
-    answer = world.client.get(path, "chain=eth&count=1&attest=1").json
-    assert "attested" not in world.client.get(path, "chain=eth&attest=0").json
-    _, fault = verify(json.dumps(answer), None, node_id=world.site.signers[0].node_id)
+def test_r3_who_pays_in_checks_addresses_by_one_holders_node(keyed_api: KeyedApi) -> None:
+    path = f"/vaults/{keyed_api.site.vault.id}/addresses"
+    answer = keyed_api.client.get(path, "chain=eth&count=1&attest=1").json
+    assert "attested" not in keyed_api.client.get(path, "chain=eth&attest=0").json
+    _, fault = verify(json.dumps(answer), None, node_id=keyed_api.site.signers[0].node_id)
     assert fault is None, fault
 
 
-def test_a_payment_that_is_stuck_is_replaced(world: World) -> None:
-    items = [{"message": tokens().hex(), "path": "m/0"}]
-    asked = world.ask(type="Sign", sign={"scheme": "ecdsa", "hash": "keccak256", "items": items})
+def test_a_payment_that_is_stuck_is_replaced(keyed_api: KeyedApi) -> None:
+    items = [{"message": usdc_transfer().hex(), "path": "m/0"}]
+    asked = keyed_api.ask(type="Sign", sign={"scheme": "ecdsa", "hash": "keccak256", "items": items})
     path = f"/requests/{asked['tss_request_id']}/replace"
-    assert world.client.post(path, {}).json["error_code"] == 2029
+    assert keyed_api.client.post(path, {}).json["error_code"] == 2029
     TssRequest.objects.filter(pk=asked["tss_request_id"]).update(state="Succeeded")
-    assert world.client.post(path, {"rise": 5}).json["field"] == "rise"
+    assert keyed_api.client.post(path, {"rise": 5}).json["field"] == "rise"
     body = {"call_off": True, "description": "Too late"}
-    calls = [world.client.sign("POST", path, body=body, idempotency_key="k") for _ in range(2)]
-    made, again = map(world.client.send, calls)
+    calls = [keyed_api.client.sign("POST", path, body=body, idempotency_key="k") for _ in range(2)]
+    made, again = map(keyed_api.client.send, calls)
     assert again.json == made.json
     assert (made.status, made.json["replaces"]) == (201, asked["tss_request_id"])
     assert made.json["description"] == "Too late"
 
 
-def test_the_vendors_lists_show_no_sign_request(world: World) -> None:
+def test_the_vendors_lists_show_no_sign_request(keyed_api: KeyedApi) -> None:
     sign = {"scheme": "ed25519", "hash": "none", "items": [ITEM]}
-    request_id = world.ask(type="Sign", sign=sign)["tss_request_id"]
-    listed = world.client.get(world.compatible, f"key_share_holder_group_id={world.site.group.id}").json
+    request_id = keyed_api.ask(type="Sign", sign=sign)["tss_request_id"]
+    listed = keyed_api.client.get(
+        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.site.group.id}"
+    ).json
     assert request_id not in [each["tss_request_id"] for each in listed["data"]]
-    assert world.client.get(f"{world.compatible}/{request_id}").status == 404
+    assert keyed_api.client.get(f"{keyed_api.compatible}/{request_id}").status == 404
 
 
 @pytest.mark.parametrize(
@@ -532,9 +540,9 @@ def test_the_vendors_lists_show_no_sign_request(world: World) -> None:
     ],
     ids=lambda value: str(value)[:50],
 )
-def test_n18_what_cannot_be_signed_is_named(world: World, changes: dict[str, Any], field: str) -> None:
+def test_n18_what_cannot_be_signed_is_named(keyed_api: KeyedApi, changes: dict[str, Any], field: str) -> None:
     sign = {"scheme": "ecdsa", "hash": "sha256", "items": [ITEM]} | changes
-    reply = world.client.post(world.requests, {"type": "Sign", "sign": sign})
+    reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign", "sign": sign})
     assert (reply.status, reply.json["field"]) == (400, field)
 
 
@@ -567,25 +575,25 @@ RULES = {"erase_grace": 0}
     ids=lambda value: str(value)[:60],
 )
 def test_inside_native_calls_a_misspelt_field_is_refused(
-    world: World, body: dict[str, Any], error: tuple[int, str]
+    keyed_api: KeyedApi, body: dict[str, Any], error: tuple[int, str]
 ) -> None:
     if "sign" in body:
         body = {"type": "Sign", "sign": {"scheme": "bip340", "hash": "sha256"} | body["sign"]}
-    assert world.client.post(world.requests, body).error == (400, *error)
+    assert keyed_api.client.post(keyed_api.requests, body).error == (400, *error)
     assert not TssRequest.objects.exclude(type="KeyGen").exists()
 
 
-def test_fields_that_say_nothing_are_none(world: World) -> None:
+def test_fields_that_say_nothing_are_none(keyed_api: KeyedApi) -> None:
     """null counts as absent inside too; what has a default may be left out."""
     item = {"message": "", "path": None, "tweaks": [{"scalar": "01" * 32}], "derivation_path": None}
     longest = {"message": "", "path": "m" + "/2147483647" * 255}
     sign = {"scheme": "bip340", "hash": "sha256", "items": [item, longest]}
-    asked = world.ask(type="Sign", sign=sign, more=1)
-    intent = world.client.get(f"/requests/{asked['tss_request_id']}/intent").json["intent"]
+    asked = keyed_api.ask(type="Sign", sign=sign, more=1)
+    intent = keyed_api.client.get(f"/requests/{asked['tss_request_id']}/intent").json["intent"]
     signed = {"message": "", "path": [], "tweaks": [{"scalar": "01" * 32, "x_only": False}]}
     assert intent["sign"]["items"][0] == signed
 
 
-def test_a_sign_request_says_what_to_sign(world: World) -> None:
-    reply = world.client.post(world.requests, {"type": "Sign"})
+def test_a_sign_request_says_what_to_sign(keyed_api: KeyedApi) -> None:
+    reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign"})
     assert (reply.status, reply.json["field"]) == (400, "sign")

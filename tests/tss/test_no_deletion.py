@@ -7,8 +7,8 @@ from django.contrib.auth.models import User
 from django.db.models import ProtectedError
 from django.test import Client, RequestFactory
 
-from tests.tss.simulation import Site
-from tests.vaults.test_tenants import filled, routes
+from tests.tss.simulation import SimulatedCoordinator
+from tests.vaults.test_tenants import routes, with_unknown_ids
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import services
 from vaults.models import Group, Holder, KeyShareGroup, RootKey, Vault
@@ -21,7 +21,7 @@ def test_d08_no_route_knows_how_to_delete() -> None:
     paths = {path for _, path in routes()}
     assert len(paths) > 15
     for path in paths:
-        assert Client().delete(f"/v2{filled(path)}").status_code == 405, path
+        assert Client().delete(f"/v2{with_unknown_ids(path)}").status_code == 405, path
 
 
 @pytest.mark.django_db
@@ -40,18 +40,18 @@ def test_d08_no_page_of_the_admin_deletes() -> None:
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.django_db
 @pytest.mark.slow
-def test_d08_a_vault_with_a_key_stays_whole(site: Site) -> None:
+def test_d08_a_vault_with_a_key_stays_whole(coordinator: SimulatedCoordinator) -> None:
     before = stored()
     assert all(before.values())
     for row in (*Vault.objects.all(), *Group.objects.all()):
         with pytest.raises(ProtectedError):
             row.delete()
-    group = site.new_group(type="SigningGroup", signers=site.signers)
-    services.retire_group(actor=site.actor, group=group)
+    group = coordinator.new_group(type="SigningGroup", signers=coordinator.signers)
+    services.retire_group(actor=coordinator.actor, group=group)
     after = stored()
     assert all(kept <= after[name] for name, kept in before.items())
     assert Group.objects.get(pk=group.pk).retired_at is not None
-    assert Holder.objects.filter(group=group).count() == len(site.signers)
+    assert Holder.objects.filter(group=group).count() == len(coordinator.signers)
 
 
 def stored() -> dict[str, set[object]]:

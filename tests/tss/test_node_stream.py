@@ -12,8 +12,8 @@ import pytest
 from django.test import AsyncClient
 
 from quorate.runtime import pubsub, shutdown
-from tests.tss.node_api_client import SYNC, body, call
-from tests.tss.simulation import Signer, Site, and_close
+from tests.tss.node_api_client import SYNC, post_as_node, sync_body
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, closing_connection
 from tss.models import Approval, TssRequest
 from tss.nodes import stream
 from tss.sync import push_events
@@ -27,7 +27,7 @@ PATIENCE = 10
 LOOK = {"look": True}
 
 
-async def listen(signer: Signer) -> AsyncIterator[Any]:
+async def listen(signer: SimulatedSigner) -> AsyncIterator[Any]:
     """Open the signer's stream and read its pushed events."""
     now = time.time_ns() // 1_000_000
     headers = sign_request(
@@ -41,17 +41,19 @@ async def listen(signer: Signer) -> AsyncIterator[Any]:
             yield json.loads(line)
 
 
-def test_a_node_is_told_to_look_first_and_then_what_happens(site: Site) -> None:
-    alice = site.signers[0]
+def test_a_node_is_told_to_look_first_and_then_what_happens(coordinator: SimulatedCoordinator) -> None:
+    alice = coordinator.signers[0]
 
     async def run() -> list[Any]:
         async with asyncio.timeout(PATIENCE):
             lines = listen(alice)
             first = await anext(lines)
             # Without a letter, as of what the site cannot put into one.
-            await asyncio.to_thread(and_close(site.request))
+            await asyncio.to_thread(closing_connection(coordinator.request))
             second = await anext(lines)
-            await asyncio.to_thread(and_close(lambda: pubsub.send({alice.node_id: '{"closed":[]}'})))
+            await asyncio.to_thread(
+                closing_connection(lambda: pubsub.publish({alice.node_id: '{"closed":[]}'}))
+            )
             # The site's first subscription to Redis rings everybody, too.
             async for third in lines:
                 if third != LOOK:
@@ -62,14 +64,14 @@ def test_a_node_is_told_to_look_first_and_then_what_happens(site: Site) -> None:
 
 
 def test_a_silent_stream_gives_signs_of_life_and_ends(
-    site: Site, settings: Any, monkeypatch: pytest.MonkeyPatch
+    coordinator: SimulatedCoordinator, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_S": 0.2}
-    monkeypatch.setattr(stream, "_ALIVE_S", 0.01)
+    monkeypatch.setattr(stream, "_HEARTBEAT_S", 0.01)
 
     async def run() -> list[Any]:
         async with asyncio.timeout(PATIENCE):
-            return [line async for line in listen(site.signers[0])]
+            return [line async for line in listen(coordinator.signers[0])]
 
     first, *others = asyncio.run(run())
     assert first == LOOK
@@ -77,20 +79,20 @@ def test_a_silent_stream_gives_signs_of_life_and_ends(
     assert all(each in ({}, LOOK) for each in others)
 
 
-def test_a_site_that_is_told_to_stop_ends_its_streams(site: Site) -> None:
+def test_a_site_that_is_told_to_stop_ends_its_streams(coordinator: SimulatedCoordinator) -> None:
     """The server waits for them, and would for minutes."""
     heard: list[int] = []
     before = signal.signal(signal.SIGTERM, lambda number, _frame: heard.append(number))
 
     async def run() -> None:
-        shutdown.watch()
+        shutdown.install_signal_handlers()
         async with asyncio.timeout(PATIENCE):
-            lines = listen(site.signers[0])
+            lines = listen(coordinator.signers[0])
             assert await anext(lines) == LOOK
             os.kill(os.getpid(), signal.SIGTERM)
             assert [line async for line in lines if line not in ({}, LOOK)] == []
             # Whoever waits in a call is answered.
-            assert (await call(site.signers[1], SYNC, body(wait_ms=20_000)))[0] == 200
+            assert (await post_as_node(coordinator.signers[1], SYNC, sync_body(wait_ms=20_000)))[0] == 200
 
     interrupt = signal.getsignal(signal.SIGINT)
     try:
@@ -98,26 +100,29 @@ def test_a_site_that_is_told_to_stop_ends_its_streams(site: Site) -> None:
     finally:
         signal.signal(signal.SIGTERM, before)
         signal.signal(signal.SIGINT, interrupt)
-        shutdown._told.clear()
+        shutdown._requested.clear()
     assert heard == [signal.SIGTERM]
 
 
-def test_strangers_hear_nothing(site: Site) -> None:
-    assert asyncio.run(call(Signer("Nobody"), STREAM, b"{}"))[0] == 401
-    assert asyncio.run(call(site.signers[0], STREAM, b"{}", path=ITEMS))[0] == 401
-    assert asyncio.run(call(site.signers[0], STREAM, canonical_bytes({"since": 1})))[1]["field"] == "since"
+def test_strangers_hear_nothing(coordinator: SimulatedCoordinator) -> None:
+    assert asyncio.run(post_as_node(SimulatedSigner("Nobody"), STREAM, b"{}"))[0] == 401
+    assert asyncio.run(post_as_node(coordinator.signers[0], STREAM, b"{}", path=ITEMS))[0] == 401
+    assert (
+        asyncio.run(post_as_node(coordinator.signers[0], STREAM, canonical_bytes({"since": 1})))[1]["field"]
+        == "since"
+    )
 
 
-def test_several_nodes_hand_in_at_once(site: Site) -> None:
+def test_several_nodes_hand_in_at_once(coordinator: SimulatedCoordinator) -> None:
     """One bad item is told to whom it is from, and stops nobody."""
-    request = site.request()
-    alice, _, carol = site.signers
-    said = [each.decision(request) for each in site.signers]
+    request = coordinator.request()
+    alice, _, carol = coordinator.signers
+    said = [each.decision(request) for each in coordinator.signers]
     said[1] |= {"signature": said[0]["signature"]}
 
     async def run() -> list[Any]:
         bodies = [canonical_bytes({"decisions": [each], "messages": []}) for each in said]
-        return await asyncio.gather(*map(call, site.signers, [ITEMS] * 3, bodies))
+        return await asyncio.gather(*map(post_as_node, coordinator.signers, [ITEMS] * 3, bodies))
 
     answers = asyncio.run(run())
     assert [status for status, _ in answers] == [204, 200, 204]
@@ -130,18 +135,18 @@ def test_several_nodes_hand_in_at_once(site: Site) -> None:
 def test_the_end_of_a_signature_goes_with_what_follows_or_soon_by_itself(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    end = push_events.succeeded("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]
+    end = push_events.build_success_events("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]
 
     async def taken(first: str, *later: str) -> list[str]:
-        letterbox = pubsub.Letterbox()
-        letterbox.ring(first)
-        taking = asyncio.create_task(stream._next(letterbox, PATIENCE))
+        letterbox = pubsub.PayloadSubscription()
+        letterbox.wake(first)
+        taking = asyncio.create_task(stream._wait_for_events(letterbox, PATIENCE))
         for each in later:
             await asyncio.sleep(0.01)
-            letterbox.ring(each)
+            letterbox.wake(each)
         return await asyncio.wait_for(taking, PATIENCE)
 
     assert asyncio.run(taken(end)) == [end]
-    monkeypatch.setattr(stream, "_HELD_S", 2 * PATIENCE)
+    monkeypatch.setattr(stream, "_MAX_DELAY_S", 2 * PATIENCE)
     assert asyncio.run(taken(end, end, '{"requests":[]}')) == [end, end, '{"requests":[]}']
     assert asyncio.run(taken("")) == [""]

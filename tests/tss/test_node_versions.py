@@ -6,22 +6,22 @@ import pytest
 from pytest_django import Settings
 
 from mpc.signing import SCHEMES
-from tests.chains.eip712_builders import data, permit
-from tests.chains.evm_builders import BOOK, tokens
+from tests.chains.eip712_builders import encode_document, permit
+from tests.chains.evm_builders import BOOK, usdc_transfer
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.tss.request_helpers import intent, policy, refused
-from tests.tss.simulation import Site
-from tests.tss.test_signing import signing
+from tests.tss.request_helpers import intent, overwrite_policy, request_error
+from tests.tss.simulation import SimulatedCoordinator
+from tests.tss.test_signing import sign_params
 from tests.wire import builders as wire
 from tss.builders import node_versions
 from vaults.models import Node
 from wire.canonical_json import Json
-from wire.ceremony_context import DEALING_PROTOCOLS, protocols_of
-from wire.intent import TYPES
+from wire.ceremony_context import DEALING_PROTOCOLS, allowed_protocols
+from wire.intent import REQUEST_TYPES
 from wire.passkey_credential import RS256
-from wire.sign_batch import Batch, Payload
-from wire.vault_policy import Spending
+from wire.sign_batch import SignBatch, SignPayload
+from wire.vault_policy import SpendingTier
 
 OLD, NEW = "sign-bip340/1", "sign-bip340/99"
 
@@ -29,14 +29,14 @@ OLD, NEW = "sign-bip340/1", "sign-bip340/99"
 @pytest.fixture
 def newer_protocol(monkeypatch: pytest.MonkeyPatch) -> None:
     """A second version of BIP 340's protocol, which nodes know since 0.9.0."""
-    monkeypatch.setitem(node_versions.SINCE, NEW, "0.9.0")
+    monkeypatch.setitem(node_versions.FEATURE_VERSIONS, NEW, "0.9.0")
     monkeypatch.setattr(
-        "tss.services.creation.protocols_of",
-        lambda type, batch=None: (NEW, OLD) if batch else protocols_of(type),
+        "tss.services.creation.allowed_protocols",
+        lambda type, batch=None: (NEW, OLD) if batch else allowed_protocols(type),
     )
 
 
-def report(site: Site, *versions: str) -> None:
+def set_versions(site: SimulatedCoordinator, *versions: str) -> None:
     for signer, version in zip(site.signers, versions, strict=True):
         Node.objects.filter(pk=signer.node_id).update(software=version)
 
@@ -50,110 +50,122 @@ def report(site: Site, *versions: str) -> None:
 )
 @pytest.mark.usefixtures("newer_protocol")
 def test_the_newest_protocol_that_all_know(
-    keyed: Site, versions: tuple[str, ...], protocol: str, needed: str
+    keyed: SimulatedCoordinator, versions: tuple[str, ...], protocol: str, needed: str
 ) -> None:
-    report(keyed, *versions)
-    asked = intent(keyed.request(**signing()))
+    set_versions(keyed, *versions)
+    asked = intent(keyed.request(**sign_params()))
     assert (asked.protocol, asked.min_software) == (protocol, needed)
 
 
-def test_enough_new_nodes_go_on_without_the_old_one(keyed: Site, settings: Settings) -> None:
+def test_enough_new_nodes_go_on_without_the_old_one(keyed: SimulatedCoordinator, settings: Settings) -> None:
     settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.2.0"}
-    report(keyed, "0.2.0", "0.1.0", "0.2.0")
-    assert intent(keyed.request(**signing())).min_software == "0.2.0"
+    set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
+    assert intent(keyed.request(**sign_params())).min_software == "0.2.0"
 
 
 @pytest.mark.parametrize(
     ("changes", "versions", "old"),
     [
-        (signing(), ("0.2.0", "0.1.0", ""), "Holder B (0.1.0), Holder C (unknown)"),
+        (sign_params(), ("0.2.0", "0.1.0", ""), "Holder B (0.1.0), Holder C (unknown)"),
         # Every member has a vote.
         ({"type": "Refresh"}, ("0.2.0", "0.1.0", "0.2.0"), "Holder B (0.1.0)"),
     ],
 )
 def test_too_few_new_nodes_are_told_by_name(
-    keyed: Site, settings: Settings, changes: dict[str, Any], versions: tuple[str, ...], old: str
+    keyed: SimulatedCoordinator,
+    settings: Settings,
+    changes: dict[str, Any],
+    versions: tuple[str, ...],
+    old: str,
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.2.0"}
-    report(keyed, *versions)
-    assert refused(keyed, **changes).message == (
+    set_versions(keyed, *versions)
+    assert request_error(keyed, **changes).message == (
         f"software_too_old: it needs 0.2.0 or newer on the holders' nodes: {old}"
     )
 
 
-def test_a_passkey_of_windows_hello_waits_for_old_nodes(keyed: Site) -> None:
+def test_a_passkey_of_windows_hello_waits_for_old_nodes(keyed: SimulatedCoordinator) -> None:
     """0.1.0 refuses a roster in which it stands."""
-    report(keyed, "0.2.0", "0.1.0", "0.2.0")
+    set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
     keyed.signers[0].new_card("passkey", Authenticator(RS256))
-    assert refused(keyed, type="Refresh").message == (
+    assert request_error(keyed, type="Refresh").message == (
         "software_too_old: it needs 0.2.0 or newer on the holders' nodes: Holder B (0.1.0)"
         "; or take the passkey of the kind RS256 off its holder's card"
     )
     # The roster that has the shares is as it was, so they can sign.
-    assert intent(keyed.request(**signing())).min_software == "0.1.0"
-    report(keyed, "0.2.0", "0.2.0", "0.2.0")
+    assert intent(keyed.request(**sign_params())).min_software == "0.1.0"
+    set_versions(keyed, "0.2.0", "0.2.0", "0.2.0")
     assert intent(keyed.request(type="Refresh")).min_software == "0.2.0"
 
 
-def test_keys_of_cobos_rule_need_nodes_that_know_it(keyed: Site) -> None:
-    report(keyed, "0.2.0", "0.1.0", "0.1.0")
-    assert refused(keyed, **signing("ed25519-cobo")).message.startswith("software_too_old: it needs 0.2.0")
-    report(keyed, "0.2.0", "0.1.0", "0.2.0")
-    assert intent(keyed.request(**signing("ed25519-cobo"))).min_software == "0.2.0"
+def test_keys_of_cobos_rule_need_nodes_that_know_it(keyed: SimulatedCoordinator) -> None:
+    set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
+    assert request_error(keyed, **sign_params("ed25519-cobo")).message.startswith(
+        "software_too_old: it needs 0.2.0"
+    )
+    set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
+    assert intent(keyed.request(**sign_params("ed25519-cobo"))).min_software == "0.2.0"
 
 
-def test_typed_data_needs_nodes_that_read_it(keyed: Site) -> None:
-    report(keyed, "0.2.0", "0.1.0", "0.1.0")
-    readable = Batch("ecdsa", "", (), (Payload("evm", tokens(), (0,)),))
-    assert intent(keyed.request(**signing(batch=readable))).min_software == "0.1.0"
-    hidden = Batch("ecdsa", "", (), (Payload("evm-typed", data(permit()), (0,)),))
-    assert refused(keyed, **signing(batch=hidden)).message == (
+def test_typed_data_needs_nodes_that_read_it(keyed: SimulatedCoordinator) -> None:
+    set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
+    readable = SignBatch("ecdsa", "", (), (SignPayload("evm", usdc_transfer(), (0,)),))
+    assert intent(keyed.request(**sign_params(batch=readable))).min_software == "0.1.0"
+    hidden = SignBatch("ecdsa", "", (), (SignPayload("evm-typed", encode_document(permit()), (0,)),))
+    assert request_error(keyed, **sign_params(batch=hidden)).message == (
         "software_too_old: it needs 0.2.0 or newer on the holders' nodes: Holder B (0.1.0), Holder C (0.1.0)"
     )
 
 
-def test_r35_old_nodes_are_told_by_name_before_a_policy_has_what_they_refuse(keyed: Site) -> None:
-    report(keyed, "0.2.0", "0.1.0", "0.1.0")
+def test_r35_old_nodes_are_told_by_name_before_a_policy_has_what_they_refuse(
+    keyed: SimulatedCoordinator,
+) -> None:
+    set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
     asked = {"type": "PolicyChange", "target_group_id": "", "policy": {"book": BOOK.to_json()}}
-    assert refused(keyed, **asked).message == (
+    assert request_error(keyed, **asked).message == (
         "software_too_old: it needs 0.2.0 or newer on the holders' nodes: Holder B (0.1.0), Holder C (0.1.0)"
         "; or leave `book` out of the vault's policy"
     )
-    policy(keyed, spending=[{"above": {"ETH": "1"}, "approvals": 2}])
-    assert "`spending`" in refused(keyed, **signing()).message
-    report(keyed, "0.2.0", "0.1.0", "0.2.0")
-    assert intent(keyed.request(**signing())).min_software == "0.2.0"
+    overwrite_policy(keyed, spending=[{"above": {"ETH": "1"}, "approvals": 2}])
+    assert "`spending`" in request_error(keyed, **sign_params()).message
+    set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
+    assert intent(keyed.request(**sign_params())).min_software == "0.2.0"
 
 
 TIER = [{"above": {"ETH": "10", "SOL": "10"}, "approvals": 3}]
 
 
-def test_r35_nodes_that_count_too_few_approvals_are_left_out(keyed: Site) -> None:
-    hidden_fee = signing(batch=UNDERSTATED["priority fee"])
-    report(keyed, "0.3.0", "0.2.0", "0.3.0")
-    policy(keyed, spending=[{**TIER[0], "approvals": 2}])
+def test_r35_nodes_that_count_too_few_approvals_are_left_out(keyed: SimulatedCoordinator) -> None:
+    hidden_fee = sign_params(batch=UNDERSTATED["priority fee"])
+    set_versions(keyed, "0.3.0", "0.2.0", "0.3.0")
+    overwrite_policy(keyed, spending=[{**TIER[0], "approvals": 2}])
     assert intent(keyed.request(**hidden_fee)).min_software == "0.2.0"
-    policy(keyed, spending=TIER)
-    assert refused(keyed, **hidden_fee).message == (
+    overwrite_policy(keyed, spending=TIER)
+    assert request_error(keyed, **hidden_fee).message == (
         "software_too_old: it needs 0.3.0 or newer on the holders' nodes: Holder B (0.2.0)"
         "; older nodes decode this transaction wrongly, and would demand too few approvals"
     )
-    report(keyed, "0.3.0", "0.3.0", "0.3.0")
+    set_versions(keyed, "0.3.0", "0.3.0", "0.3.0")
     request = keyed.request(**hidden_fee)
     assert (intent(request).min_software, request.approvals_needed) == ("0.3.0", 3)
 
 
-def test_r35_nodes_that_count_too_many_approvals_still_take_part(keyed: Site) -> None:
-    policy(keyed, spending=TIER)
+def test_r35_nodes_that_count_too_many_approvals_still_take_part(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, spending=TIER)
     for oldest, approvals in (("0.2.0", 3), ("0.3.0", 2)):
-        report(keyed, "0.3.0", oldest, "0.3.0")
-        request = keyed.request(**signing(batch=OVERSTATED["Safe 1.5.0"]))
+        set_versions(keyed, "0.3.0", oldest, "0.3.0")
+        request = keyed.request(**sign_params(batch=OVERSTATED["Safe 1.5.0"]))
         assert (intent(request).min_software, request.approvals_needed) == (oldest, approvals)
 
 
 def test_every_protocol_has_its_version() -> None:
-    names = {*SCHEMES, *DEALING_PROTOCOLS, *(name for type in TYPES for name in protocols_of(type))}
-    assert names <= set(node_versions.SINCE)
+    names = {
+        *SCHEMES,
+        *DEALING_PROTOCOLS,
+        *(name for type in REQUEST_TYPES for name in allowed_protocols(type)),
+    }
+    assert names <= set(node_versions.FEATURE_VERSIONS)
 
 
 # By name, what 0.1.0 knew of each document that nodes judge.
@@ -187,13 +199,13 @@ def members(value: Json, known: set[str]) -> set[str]:
 def test_what_0_1_0_does_not_know_has_its_version() -> None:
     """R8: an older node refuses the whole document."""
     documents = {
-        "intent": [wire.intent(type).to_json() for type in TYPES],
+        "intent": [wire.intent(type).to_json() for type in REQUEST_TYPES],
         "policy": [
             wire.policy(
-                creators=dict.fromkeys(TYPES, ("admin",)),
+                creators=dict.fromkeys(REQUEST_TYPES, ("admin",)),
                 export_approvals=2,
                 book=BOOK,
-                spending=(Spending({"ETH": 1}, 2),),
+                spending=(SpendingTier({"ETH": 1}, 2),),
             ).to_json()
         ],
         "manifest": [wire.main_group().to_json()],
@@ -203,4 +215,4 @@ def test_what_0_1_0_does_not_know_has_its_version() -> None:
         known = set(words.split())
         new |= {f"{name}.{each}" for each in members(documents[name], known) - known}
     assert new == {"policy.book", "policy.spending", "policy.Erase"}
-    assert new <= set(node_versions.SINCE)
+    assert new <= set(node_versions.FEATURE_VERSIONS)

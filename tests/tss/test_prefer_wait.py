@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from quorate.runtime import long_poll, prefer_wait, pubsub
-from tests.fixture_cache import standing
-from tests.tss.simulation import SYSTEM, Site, fresh
-from tests.vaults.client import Client, Reply, SignedCall
+from tests.fixture_cache import cached_setup
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tss.api import native
 from tss.models import TssRequest
 from vaults import services
@@ -26,27 +26,27 @@ PATIENCE = 20
 
 
 @dataclass
-class World:
-    site: Site
+class WaitingApi:
+    site: SimulatedCoordinator
     client: Client
     pool: ThreadPoolExecutor
     waits: threading.Semaphore
 
-    def asking(self, prefer: str = "wait=600") -> SignedCall:
-        return preferring(
+    def asking(self, prefer: str = "wait=600") -> SignedApiRequest:
+        return with_prefer_header(
             self.client.sign("POST", f"/vaults/{self.site.vault.id}/requests", body=SIGN), prefer
         )
 
-    def reading(self, request: TssRequest, prefer: str = "wait=600") -> SignedCall:
-        return preferring(self.client.sign("GET", f"/requests/{request.id}"), prefer)
+    def reading(self, request: TssRequest, prefer: str = "wait=600") -> SignedApiRequest:
+        return with_prefer_header(self.client.sign("GET", f"/requests/{request.id}"), prefer)
 
-    def held(self, call: SignedCall) -> Future[Reply]:
+    def held(self, call: SignedApiRequest) -> Future[ApiReply]:
         """Its answer to come, once it waits."""
         answer = self.pool.submit(self.client.send, call)
         assert self.waits.acquire(timeout=PATIENCE)
         return answer
 
-    def at_once(self, call: SignedCall) -> Reply:
+    def at_once(self, call: SignedApiRequest) -> ApiReply:
         reply = self.pool.submit(self.client.send, call).result(PATIENCE)
         assert not self.waits.acquire(blocking=False)
         return reply
@@ -55,15 +55,15 @@ class World:
         self.site.sign(self.site.start(self.site.approve(newest())))
 
 
-def preferring(call: SignedCall, prefer: str) -> SignedCall:
+def with_prefer_header(call: SignedApiRequest, prefer: str) -> SignedApiRequest:
     return replace(call, headers=call.headers | {"Prefer": prefer})
 
 
 def newest() -> TssRequest:
-    return fresh(TssRequest.objects.latest("created_at"))
+    return reload_request(TssRequest.objects.latest("created_at"))
 
 
-def client_with(site: Site, *scopes: str) -> Client:
+def client_with(site: SimulatedCoordinator, *scopes: str) -> Client:
     key = services.generate_api_key(
         actor=SYSTEM, organisation=site.organisation, name=str(len(scopes)), scopes=scopes
     )
@@ -71,78 +71,80 @@ def client_with(site: Site, *scopes: str) -> Client:
 
 
 @pytest.fixture
-def world(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
+def waiting_api(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[WaitingApi]:
     """An API with long time-outs, so that only a notification can end a wait during the test."""
     settings.QUORATE = settings.QUORATE | {"LONG_POLL_S": 2 * PATIENCE}
     monkeypatch.setattr(long_poll, "_RECHECK_S", 2 * PATIENCE)
-    waits, wait = threading.Semaphore(0), long_poll.wait
+    waits, wait = threading.Semaphore(0), long_poll.run_long_poll
 
     async def counted(*args: Any, **how: Any) -> Any:
         # After it has its place among the caller's.
         asyncio.get_running_loop().call_soon(waits.release)
         return await wait(*args, **how)
 
-    monkeypatch.setattr(long_poll, "wait", counted)
-    site = standing(Site.with_key)
+    monkeypatch.setattr(long_poll, "run_long_poll", counted)
+    site = cached_setup(SimulatedCoordinator.with_key)
     with ThreadPoolExecutor(3) as pool:
-        yield World(site, client_with(site, *ALL_SCOPES), pool, waits)
+        yield WaitingApi(site, client_with(site, *ALL_SCOPES), pool, waits)
 
 
-def test_one_call_asks_for_a_signature_and_gets_it(world: World) -> None:
-    call = world.asking()
-    answer = world.held(call)
-    world.sign()
+def test_one_call_asks_for_a_signature_and_gets_it(waiting_api: WaitingApi) -> None:
+    call = waiting_api.asking()
+    answer = waiting_api.held(call)
+    waiting_api.sign()
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["state"], len(reply.json["signatures"])) == (201, "Succeeded", 1)
-    assert reply.json == world.at_once(world.reading(newest())).json
+    assert reply.json == waiting_api.at_once(waiting_api.reading(newest())).json
     # A repeat makes nothing, and is told what the first would have been without waiting.
-    again = world.at_once(call).json
+    again = waiting_api.at_once(call).json
     assert (again["tss_request_id"], again["state"]) == (newest().id, "AwaitingApproval")
     assert TssRequest.objects.filter(type="Sign").count() == 1
 
 
-def test_a_read_waits_for_any_end_and_not_for_a_step_on_the_way(world: World) -> None:
-    world.at_once(world.asking(""))
-    answer = world.held(world.reading(newest(), 'respond-async, Wait = "600"; x'))
-    world.site.signers[0].decide(newest())
-    pubsub.ring_everybody()
-    world.site.signers[1].decide(newest(), "reject")
+def test_a_read_waits_for_any_end_and_not_for_a_step_on_the_way(waiting_api: WaitingApi) -> None:
+    waiting_api.at_once(waiting_api.asking(""))
+    answer = waiting_api.held(waiting_api.reading(newest(), 'respond-async, Wait = "600"; x'))
+    waiting_api.site.signers[0].decide(newest())
+    pubsub.wake_all()
+    waiting_api.site.signers[1].decide(newest(), "reject")
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["state"]) == (200, "Rejected")
-    assert reply.headers["etag"] == world.at_once(world.reading(newest())).headers["etag"]
-    assert not pubsub._hub._doorbells
+    assert reply.headers["etag"] == waiting_api.at_once(waiting_api.reading(newest())).headers["etag"]
+    assert not pubsub._registry._subscriptions
 
 
 def test_an_end_right_after_the_first_look_is_not_missed(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world.at_once(world.asking(""))
+    waiting_api.at_once(waiting_api.asking(""))
     wait = native._wait
 
     def late(*args: Any) -> None:
-        world.site.signers[1].decide(newest(), "reject")
+        waiting_api.site.signers[1].decide(newest(), "reject")
         wait(*args)
 
     monkeypatch.setattr(native, "_wait", late)
-    assert world.held(world.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
+    assert waiting_api.held(waiting_api.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
 
 
-def test_when_the_time_is_over_it_is_told_where_the_request_stands(world: World, settings: Any) -> None:
+def test_when_the_time_is_over_it_is_told_where_the_request_stands(
+    waiting_api: WaitingApi, settings: Any
+) -> None:
     settings.QUORATE = settings.QUORATE | {"LONG_POLL_S": 0.05}
-    reply = world.held(world.asking()).result(PATIENCE)
+    reply = waiting_api.held(waiting_api.asking()).result(PATIENCE)
     assert (reply.status, reply.json["state"]) == (201, "AwaitingApproval")
 
 
 @pytest.mark.parametrize(
     "prefer", ["wait=0", "wait=-1", "wait=soon", "wait", "await=5", "wait=" + "9" * 5000]
 )
-def test_what_is_not_understood_is_passed_over(world: World, prefer: str) -> None:
-    assert world.at_once(world.asking(prefer)).status == 201
+def test_what_is_not_understood_is_passed_over(waiting_api: WaitingApi, prefer: str) -> None:
+    assert waiting_api.at_once(waiting_api.asking(prefer)).status == 201
 
 
-def test_who_may_not_read_is_given_no_signature(world: World) -> None:
-    world.client = client_with(world.site, "mpc_key_group.create")
-    assert "signatures" not in world.at_once(world.asking()).json
+def test_who_may_not_read_is_given_no_signature(waiting_api: WaitingApi) -> None:
+    waiting_api.client = client_with(waiting_api.site, "mpc_key_group.create")
+    assert "signatures" not in waiting_api.at_once(waiting_api.asking()).json
 
 
 def _revoke(key: ApiKey) -> None:
@@ -154,35 +156,35 @@ def _narrow(key: ApiKey) -> None:
 
 
 @pytest.mark.parametrize("change", [_revoke, _narrow])
-def test_nor_who_may_not_any_more(world: World, change: Callable[[ApiKey], None]) -> None:
-    answer = world.held(world.asking())
-    change(ApiKey.objects.get(public_key=world.client.public_key))
-    world.sign()
+def test_nor_who_may_not_any_more(waiting_api: WaitingApi, change: Callable[[ApiKey], None]) -> None:
+    answer = waiting_api.held(waiting_api.asking())
+    change(ApiKey.objects.get(public_key=waiting_api.client.public_key))
+    waiting_api.sign()
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["state"]) == (201, "AwaitingApproval")
     assert not reply.json.get("signatures")
 
 
 def test_a_fault_while_it_waits_does_not_deny_what_was_made(
-    world: World, monkeypatch: pytest.MonkeyPatch
+    waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answer = world.held(world.asking())
+    answer = waiting_api.held(waiting_api.asking())
     monkeypatch.setattr(native, "_load_request", None)
-    world.sign()
+    waiting_api.sign()
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["tss_request_id"]) == (201, newest().id)
 
 
-def test_an_error_does_not_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert world.at_once(world.reading(TssRequest(id="1"))).status == 404
+def test_an_error_does_not_wait(waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert waiting_api.at_once(waiting_api.reading(TssRequest(id="1"))).status == 404
     monkeypatch.setattr(native, "_serialize_with_notes", None)
-    assert world.at_once(world.asking()).status == 500
+    assert waiting_api.at_once(waiting_api.asking()).status == 500
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_of_too_many_the_oldest_is_answered(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_of_too_many_the_oldest_is_answered(waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prefer_wait, "MAX_WAITING", 1)
-    first, second = world.held(world.asking()), world.held(world.reading(newest()))
+    first, second = waiting_api.held(waiting_api.asking()), waiting_api.held(waiting_api.reading(newest()))
     assert first.result(PATIENCE).json["state"] == "AwaitingApproval"
-    world.sign()
+    waiting_api.sign()
     assert second.result(PATIENCE).json["state"] == "Succeeded"

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from quorate.audit import throttle
 from quorate.db.pipeline import SEPARATOR
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss import jobs, selectors, tasks
 from tss.models import Ceremony, TssRequest
 from tss.nodes import sync_response
@@ -37,12 +37,12 @@ def copy(table: str, pk: Any, **changes: str) -> None:
 
 
 @pytest.fixture
-def crowd(db: None) -> Site:
+def many_pending_requests(db: None) -> SimulatedCoordinator:
     """MANY requests that await the approval of Holder C, each for a group of its own."""
     with connection.cursor() as cursor:
         # Filling tables, and checking all their constraints at the end, is not what the site's limit is for.
         cursor.execute("SET LOCAL statement_timeout = 0")
-    site = Site.make()
+    site = SimulatedCoordinator.make()
     request = site.request()
     _, bob, carol = site.signers
     bob.decide(request)
@@ -62,7 +62,7 @@ def analyse() -> None:
         cursor.execute("ANALYZE")
 
 
-def scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
+def count_queries_and_scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
     """Return how many queries `act` makes, and which large tables it scans in full."""
     with CaptureQueriesContext(connection) as captured:
         act()
@@ -86,19 +86,22 @@ def _scanned(plan: Any) -> set[str]:
 
 
 @pytest.mark.story
-def test_t07_everything_that_runs_all_the_time(crowd: Site) -> None:
+def test_t07_everything_that_runs_all_the_time(many_pending_requests: SimulatedCoordinator) -> None:
     """One test, since the rows take the time."""
-    assert scans(lambda: list(TssRequest.objects.filter(description="no index"))) == (1, {"tss_tssrequest"})
-    sweep_with_nothing_to_do()
-    call_of_a_node(crowd)
-    page_of_a_groups_requests(crowd)
-    life_of_a_request(crowd)
-    sweep_of_many_that_are_due()
+    assert count_queries_and_scans(lambda: list(TssRequest.objects.filter(description="no index"))) == (
+        1,
+        {"tss_tssrequest"},
+    )
+    check_idle_sweep()
+    check_node_sync(many_pending_requests)
+    check_request_page(many_pending_requests)
+    check_request_lifecycle(many_pending_requests)
+    check_busy_sweep()
 
 
-def test_t07_call_of_a_node_that_has_signed_for_years(site: Site) -> None:
+def test_t07_call_of_a_node_that_has_signed_for_years(coordinator: SimulatedCoordinator) -> None:
     """It is told of the one ceremony that is open."""
-    ceremony = site.started()
+    ceremony = coordinator.started()
     columns = "request_id, vault_id, protocol, changes_shares, dealers, participants, rounds, round, reason,"
     columns += (
         " blamed_node_ids, proven, accuser_node_id, early, started_at, progress_at, deadline, finished_at"
@@ -116,51 +119,72 @@ def test_t07_call_of_a_node_that_has_signed_for_years(site: Site) -> None:
             WHERE past.state = 'succeeded'"""
         )
     analyse()
-    ask = sync_response.Ask(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
+    ask = sync_response.SyncCursor(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
     large = {"tss_ceremony", "tss_participant"}
-    assert scans(lambda: sync_response.read(site.signers[0].row, ask), large)[1] == set()
-    assert scans(tasks.sweep, large)[1] == scans(jobs.count, large)[1] == set()
+    assert (
+        count_queries_and_scans(
+            lambda: sync_response.build_sync_response(coordinator.signers[0].row, ask), large
+        )[1]
+        == set()
+    )
+    assert (
+        count_queries_and_scans(tasks.sweep, large)[1]
+        == count_queries_and_scans(jobs.count_open_jobs, large)[1]
+        == set()
+    )
     Ceremony.objects.filter(pk=ceremony.pk).update(state="failed")
     analyse()
-    assert scans(lambda: reported_epochs.compare(site.signers[0].row, {}), large)[1] == set()
+    assert (
+        count_queries_and_scans(
+            lambda: reported_epochs.compare_epochs(coordinator.signers[0].row, {}), large
+        )[1]
+        == set()
+    )
 
 
-def sweep_with_nothing_to_do() -> None:
-    queries, scanned = scans(tasks.sweep)
+def check_idle_sweep() -> None:
+    queries, scanned = count_queries_and_scans(tasks.sweep)
     assert (scanned, queries <= 5) == (set(), True)
 
 
-def call_of_a_node(site: Site) -> None:
+def check_node_sync(site: SimulatedCoordinator) -> None:
     """Check the sync of a node that votes on all requests, and of a node that votes on few."""
     alice, _, carol = site.signers
     for signer in (alice, carol):
         for known in (frozenset[str](), frozenset(f"{n:064d}" for n in range(1, 1000))):
-            ask = sync_response.Ask(known, {}, {})
-            throttle.forget()
-            queries, scanned = scans(lambda: sync_response.read(signer.row, ask))  # noqa: B023
+            ask = sync_response.SyncCursor(known, {}, {})
+            throttle.reset()
+            queries, scanned = count_queries_and_scans(
+                lambda: sync_response.build_sync_response(signer.row, ask)  # noqa: B023
+            )
             assert (scanned, queries <= 10) == (set(), True), signer.name
 
 
-def page_of_a_groups_requests(site: Site) -> None:
-    rows = selectors.compatible_requests(vault=site.vault, group_id=site.group.id)
-    queries, scanned = scans(lambda: list(rows.order_by("-created_at", "-id")[:50]))
+def check_request_page(site: SimulatedCoordinator) -> None:
+    rows = selectors.select_compatible_requests(vault=site.vault, group_id=site.group.id)
+    queries, scanned = count_queries_and_scans(lambda: list(rows.order_by("-created_at", "-id")[:50]))
     assert (scanned, queries) == (set(), 3)
 
 
-def life_of_a_request(site: Site) -> None:
+def check_request_lifecycle(site: SimulatedCoordinator) -> None:
     request = site.group.tss_requests.get()
-    assert scans(lambda: site.approve(request))[1] == set()
-    assert scans(lambda: site.start_job(request))[1] == set()
-    assert scans(lambda: reported_epochs.problem(site.vault.id))[1] == set()
+    assert count_queries_and_scans(lambda: site.approve(request))[1] == set()
+    assert count_queries_and_scans(lambda: site.start_job(request))[1] == set()
+    assert count_queries_and_scans(lambda: reported_epochs.explain_database_behind(site.vault.id))[1] == set()
     ceremony = Ceremony.objects.select_related("request").get()
-    assert scans(lambda: site.signers[0].abort(ceremony, 0, code="operator", message="stop"))[1] == set()
+    assert (
+        count_queries_and_scans(lambda: site.signers[0].abort(ceremony, 0, code="operator", message="stop"))[
+            1
+        ]
+        == set()
+    )
 
 
-def sweep_of_many_that_are_due() -> None:
+def check_busy_sweep() -> None:
     """Check that each sweep handles a part, and that the next sweep continues."""
     overdue = TssRequest.objects.filter(state="AwaitingApproval")
     overdue.update(expires_at=timezone.now())
     analyse()
     before = overdue.count()
-    assert scans(tasks.sweep)[1] == set()
+    assert count_queries_and_scans(tasks.sweep)[1] == set()
     assert overdue.count() == before - 200

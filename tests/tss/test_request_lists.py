@@ -21,7 +21,7 @@ BEGAN = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 @dataclass
-class World:
+class RequestList:
     """A tenant with one request by API and twelve more like it, numbered from 0; the first is the oldest."""
 
     tenant: Tenant
@@ -38,7 +38,7 @@ class World:
 
 
 @pytest.fixture
-def world(tenant: Tenant) -> World:
+def request_list(tenant: Tenant) -> RequestList:
     vault_id = tenant.vault()
     group_id = tenant.group(vault_id)
     made = TssRequest.objects.get(pk=tenant.request(vault_id, group_id))
@@ -57,7 +57,7 @@ def world(tenant: Tenant) -> World:
         rows.append(row)
     made.delete()
     TssRequest.objects.bulk_create(rows)
-    return World(tenant, vault_id, group_id, rows)
+    return RequestList(tenant, vault_id, group_id, rows)
 
 
 def hours(number: int) -> int:
@@ -103,47 +103,49 @@ FILTERS: list[tuple[str, list[int]]] = [
 ]
 
 
-def test_filters_and_orders(world: World) -> None:
+def test_filters_and_orders(request_list: RequestList) -> None:
     for query, numbers in FILTERS:
-        assert world.numbers(query) == numbers, query
-        assert world.numbers(query, f"/vaults/{world.vault_id}/requests") == numbers, query
-    assert world.numbers(f"state=Rejected&group={world.group_id}&vault_id={world.vault_id}") == [10, 7, 4, 1]
+        assert request_list.numbers(query) == numbers, query
+        assert request_list.numbers(query, f"/vaults/{request_list.vault_id}/requests") == numbers, query
+    assert request_list.numbers(
+        f"state=Rejected&group={request_list.group_id}&vault_id={request_list.vault_id}"
+    ) == [10, 7, 4, 1]
 
 
-def test_text_inside_a_description(world: World) -> None:
+def test_text_inside_a_description(request_list: RequestList) -> None:
     """Postgres has an index for it; SQLite looks at the beginning only."""
-    numbers = world.numbers("text=03%20of%20100%25")
+    numbers = request_list.numbers("text=03%20of%20100%25")
     assert numbers == ([3] if connection.vendor == "postgresql" else [])
 
 
-def test_a_number_inside_a_description(world: World) -> None:
+def test_a_number_inside_a_description(request_list: RequestList) -> None:
     """Postgres finds it by its digits; what stands around them must fit as well."""
     if connection.vendor != "postgresql":
         pytest.skip("SQLite looks at the beginning only")
     for row, words in zip(
-        world.rows, ("Order 0012345-B", "order 0012345-A", "12 345", "5432100"), strict=False
+        request_list.rows, ("Order 0012345-B", "order 0012345-A", "12 345", "5432100"), strict=False
     ):
         TssRequest.objects.filter(pk=row.pk).update(description=words)
     found = {
-        text: sorted(world.numbers(f"text={text}"))
+        text: sorted(request_list.numbers(f"text={text}"))
         for text in ("12345", "ORDER%200012345", "12345-a", "01234")
     }
     assert found == {"12345": [0, 1], "ORDER%200012345": [0, 1], "12345-a": [1], "01234": [0, 1]}
-    assert world.numbers("text=order%2012345") == []
+    assert request_list.numbers("text=order%2012345") == []
 
 
-def test_groups_and_vaults_of_nobody(world: World) -> None:
-    other_group = world.tenant.group(world.tenant.vault())
-    assert world.numbers(f"group={other_group}") == []
-    assert world.numbers("", f"/vaults/{world.tenant.vault()}/requests") == []
+def test_groups_and_vaults_of_nobody(request_list: RequestList) -> None:
+    other_group = request_list.tenant.group(request_list.tenant.vault())
+    assert request_list.numbers(f"group={other_group}") == []
+    assert request_list.numbers("", f"/vaults/{request_list.tenant.vault()}/requests") == []
 
 
-def test_pages_forth_and_back_in_every_order(world: World) -> None:
+def test_pages_forth_and_back_in_every_order(request_list: RequestList) -> None:
     for sort_by, direction in itertools.product(SORT_BY, DIRECTIONS):
-        forth_and_back(world, f"sort_by={sort_by}&direction={direction}")
+        check_paging(request_list, f"sort_by={sort_by}&direction={direction}")
 
 
-def forth_and_back(world: World, order: str) -> None:
+def check_paging(world: RequestList, order: str) -> None:
     expected = world.numbers(order)
     known = {row.pk: number for number, row in enumerate(world.rows)}
 
@@ -162,16 +164,16 @@ def forth_and_back(world: World, order: str) -> None:
     assert walk("before", f"before={second['before']}") == [expected[:5]]
 
 
-def test_a_page_is_the_same_while_new_requests_come(world: World) -> None:
-    first = world.tenant.client.get("/requests", "limit=4").json
-    new = world.rows[0]
+def test_a_page_is_the_same_while_new_requests_come(request_list: RequestList) -> None:
+    first = request_list.tenant.client.get("/requests", "limit=4").json
+    new = request_list.rows[0]
     new.pk, new.digest, new.created_at = f"{99:032d}", "9" * 64, BEGAN + timedelta(days=1)
     TssRequest.objects.bulk_create([new])
-    after = world.tenant.client.get("/requests", f"limit=4&after={first['pagination']['after']}").json
+    after = request_list.tenant.client.get("/requests", f"limit=4&after={first['pagination']['after']}").json
     assert [each["tss_request_id"] for each in after["data"]] == [f"{n:032d}" for n in (7, 6, 5, 4)]
 
 
-def bend(cursor: str) -> list[str]:
+def tampered_cursors(cursor: str) -> list[str]:
     position, _, signature = cursor.rpartition(":")
     return [
         "x",
@@ -187,10 +189,10 @@ def bend(cursor: str) -> list[str]:
     ]
 
 
-def test_a14_cursors_fit_one_list_in_one_order(world: World) -> None:
-    get = world.tenant.client.get
+def test_a14_cursors_fit_one_list_in_one_order(request_list: RequestList) -> None:
+    get = request_list.tenant.client.get
     cursor = get("/requests", "limit=5").json["pagination"]["after"]
-    for text in bend(cursor):
+    for text in tampered_cursors(cursor):
         for field in ("after", "before"):
             assert get("/requests", f"{field}={text}").error == (400, 2006, field)
     for order in ("direction=ASC", "sort_by=updated_timestamp", "sort_by=expires_timestamp&direction=ASC"):
@@ -198,9 +200,11 @@ def test_a14_cursors_fit_one_list_in_one_order(world: World) -> None:
     assert get("/wallets/mpc/projects", f"after={cursor}").error == (400, 2006, "after")
 
 
-def test_a14_a_cursor_of_another_tenant_opens_nothing(world: World, other: Tenant) -> None:
-    cursor = world.tenant.client.get("/requests", "limit=5").json["pagination"]["after"]
-    assert other.client.get("/requests", f"after={cursor}").json["data"] == []
+def test_a14_a_cursor_of_another_tenant_opens_nothing(
+    request_list: RequestList, other_tenant: Tenant
+) -> None:
+    cursor = request_list.tenant.client.get("/requests", "limit=5").json["pagination"]["after"]
+    assert other_tenant.client.get("/requests", f"after={cursor}").json["data"] == []
 
 
 BAD: list[tuple[str, str]] = [
@@ -236,13 +240,13 @@ def test_a14_bad_input_names_its_parameter(tenant: Tenant) -> None:
         assert tenant.client.get("/requests", query).error == (400, 2006, field), query
 
 
-def test_a01_another_tenants_vault_in_the_query(world: World, other: Tenant) -> None:
-    assert other.client.get("/requests", f"vault_id={world.vault_id}").error == (404, 2028, "")
-    assert other.client.get("/requests", f"group={world.group_id}").json["data"] == []
-    assert other.client.get("/requests", "text=Invoice").json["data"] == []
+def test_a01_another_tenants_vault_in_the_query(request_list: RequestList, other_tenant: Tenant) -> None:
+    assert other_tenant.client.get("/requests", f"vault_id={request_list.vault_id}").error == (404, 2028, "")
+    assert other_tenant.client.get("/requests", f"group={request_list.group_id}").json["data"] == []
+    assert other_tenant.client.get("/requests", "text=Invoice").json["data"] == []
 
 
-ETAG_PATHS: dict[str, Callable[[World], tuple[str, str]]] = {
+ETAG_PATHS: dict[str, Callable[[RequestList], tuple[str, str]]] = {
     "a list": lambda world: ("/requests", "limit=5"),
     "a list of the vendor": lambda world: ("/wallets/mpc/vaults", "vault_type=Org-Controlled"),
     "one request": lambda world: (f"/requests/{world.rows[0].pk}", ""),
@@ -250,33 +254,33 @@ ETAG_PATHS: dict[str, Callable[[World], tuple[str, str]]] = {
 }
 
 
-def conditional(world: World, path: str, query: str, tags: str, method: str = "GET") -> Any:
+def conditional_request(world: RequestList, path: str, query: str, tags: str, method: str = "GET") -> Any:
     call = world.tenant.client.sign(method, path, query=query)
     call.headers["If-None-Match"] = tags
     return world.tenant.client.send(call)
 
 
-def test_an_answer_that_the_caller_has_is_not_sent_again(world: World) -> None:
+def test_an_answer_that_the_caller_has_is_not_sent_again(request_list: RequestList) -> None:
     """304, signed like every answer (CONTRACT); the client checks that."""
-    for path, query in (case(world) for case in ETAG_PATHS.values()):
-        full = world.tenant.client.get(path, query)
+    for path, query in (case(request_list) for case in ETAG_PATHS.values()):
+        full = request_list.tenant.client.get(path, query)
         etag = full.headers["etag"]
         for tags in (etag, f"W/{etag}", f'"x", {etag}', "*"):
-            reply = conditional(world, path, query, tags)
+            reply = conditional_request(request_list, path, query, tags)
             assert (reply.status, reply.body, reply.headers["etag"]) == (304, b"", etag)
         for tags in ('"x"', etag.strip('"'), "", f'"{"x" * 2000}", {etag}'):
-            assert conditional(world, path, query, tags).body == full.body
-        assert conditional(world, path, query, etag, "HEAD").status == 304
+            assert conditional_request(request_list, path, query, tags).body == full.body
+        assert conditional_request(request_list, path, query, etag, "HEAD").status == 304
 
 
-def test_a_change_has_another_tag(world: World) -> None:
-    path = f"/requests/{world.rows[0].pk}"
-    etag = world.tenant.client.get(path).headers["etag"]
-    TssRequest.objects.filter(pk=world.rows[0].pk).update(state_reason="changed")
-    reply = conditional(world, path, "", etag)
+def test_a_change_has_another_tag(request_list: RequestList) -> None:
+    path = f"/requests/{request_list.rows[0].pk}"
+    etag = request_list.tenant.client.get(path).headers["etag"]
+    TssRequest.objects.filter(pk=request_list.rows[0].pk).update(state_reason="changed")
+    reply = conditional_request(request_list, path, "", etag)
     assert (reply.status, reply.json["state_reason"]) == (200, "changed")
 
 
-def test_errors_and_writes_have_no_tag(world: World) -> None:
-    assert conditional(world, "/requests/nothing", "", "*").status == 404
-    assert "etag" not in world.tenant.client.post("/wallets/mpc/projects", {"name": ""}).headers
+def test_errors_and_writes_have_no_tag(request_list: RequestList) -> None:
+    assert conditional_request(request_list, "/requests/nothing", "", "*").status == 404
+    assert "etag" not in request_list.tenant.client.post("/wallets/mpc/projects", {"name": ""}).headers

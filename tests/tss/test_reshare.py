@@ -4,9 +4,9 @@ import pytest
 
 from mpc.certificate import Certificate
 from quorate.audit import services as audit
-from tests.tss.simulation import Signer, Site, drive, fresh
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
 from tss import proofs
-from tss.documents import context_of, intent_of, manifest_of
+from tss.documents import get_dealing_context, parse_intent, parse_manifest
 from tss.models import Ceremony, RequestEvent, ShareSet
 from tss.services import group_changes
 from vaults import row_counts, selectors
@@ -16,7 +16,7 @@ from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, RootKey
 pytestmark = pytest.mark.embedded
 
 
-def root_keys(site: Site) -> dict[str, str]:
+def root_keys(site: SimulatedCoordinator) -> dict[str, str]:
     return dict(RootKey.objects.filter(vault=site.vault).values_list("curve", "root_extended_public_key"))
 
 
@@ -25,25 +25,25 @@ def share_keys(group: Group) -> dict[str, str]:
     return dict(rows.values_list("curve", "root_extended_public_key"))
 
 
-def from_main(site: Site, group: Group) -> dict[str, str]:
+def from_main(site: SimulatedCoordinator, group: Group) -> dict[str, str]:
     return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
 
 
-def active(group: Group) -> ShareSet:
+def active_share_set(group: Group) -> ShareSet:
     return ShareSet.objects.get(group=group, active=True)
 
 
-def recovery_group(site: Site) -> Group:
+def recovery_group(site: SimulatedCoordinator) -> Group:
     group = site.new_group(type="RecoveryGroup", signers=site.join("Vault E", "Vault F", "Vault G"))
     site.succeeded(group, **from_main(site, group))
     return group
 
 
-def test_key_gen_from_key_group(keyed: Site) -> None:
+def test_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
     before = root_keys(keyed)
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     ceremony = keyed.started(group, **from_main(keyed, group))
-    context = context_of(ceremony)
+    context = get_dealing_context(ceremony)
     # Two of the three Main holders deal, the two new ones receive, and all four sign.
     assert (len(ceremony.dealers), context.receivers, context.pure_dealers) == (2, 2, 2)
     request = keyed.finish(ceremony)
@@ -51,19 +51,19 @@ def test_key_gen_from_key_group(keyed: Site) -> None:
     group.refresh_from_db()
     assert (group.status, group.epoch) == ("Valid", 1)
     assert share_keys(group) == root_keys(keyed) == before
-    made = active(group)
-    assert made.previous_hash == active(keyed.group).certificate_hash
-    assert manifest_of(made.manifest).group_id == str(group.id)
+    made = active_share_set(group)
+    assert made.previous_hash == active_share_set(keyed.group).certificate_hash
+    assert parse_manifest(made.manifest).group_id == str(group.id)
     assert audit.verify() is None
 
 
-def test_refresh_makes_a_new_epoch_of_the_same_keys(keyed: Site) -> None:
-    before, old, names = root_keys(keyed), active(keyed.group), share_keys(keyed.group)
+def test_refresh_makes_a_new_epoch_of_the_same_keys(keyed: SimulatedCoordinator) -> None:
+    before, old, names = root_keys(keyed), active_share_set(keyed.group), share_keys(keyed.group)
     ids = set(KeyShareGroup.objects.values_list("pk", flat=True))
     keyed.succeeded(type="Refresh")
     keyed.group.refresh_from_db()
     assert (keyed.group.status, keyed.group.epoch) == ("Valid", 2)
-    new = active(keyed.group)
+    new = active_share_set(keyed.group)
     old.refresh_from_db()
     assert (old.active, old.superseded_at is not None) == (False, True)
     assert (new.epoch, new.previous_hash) == (2, old.certificate_hash)
@@ -71,16 +71,16 @@ def test_refresh_makes_a_new_epoch_of_the_same_keys(keyed: Site) -> None:
     # The vendor's name for the group's shares on a curve stays.
     assert share_keys(keyed.group) == names
     assert set(KeyShareGroup.objects.values_list("pk", flat=True)) == ids
-    assert keyed.group.manifest_hash == manifest_of(new.manifest).hash().hex()
+    assert keyed.group.manifest_hash == parse_manifest(new.manifest).hash().hex()
     keyed.succeeded(type="Refresh")
-    assert active(keyed.group).epoch == 3
+    assert active_share_set(keyed.group).epoch == 3
 
 
-def test_reshare_changes_members_threshold_names_and_totals(keyed: Site) -> None:
+def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoordinator) -> None:
     alice, bob, carol = keyed.signers
     dave, erin = keyed.join("Holder D", "Holder E")
     scope = selectors.holders_scope(keyed.vault.id)
-    total = row_counts.total(scope)
+    total = row_counts.get_total(scope)
     choice = vaults.HolderChoice
     holders = [
         choice(alice.node_id),
@@ -98,14 +98,14 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: Site) -> None
         (dave.node_id, "Holder D", True, "Valid"),
         (erin.node_id, "Holder E", False, "Valid"),
     ]
-    assert row_counts.total(scope) == total + 1
+    assert row_counts.get_total(scope) == total + 1
     # The new set deals the next one; the node that left is asked no more.
     ceremony = keyed.started(type="Refresh")
-    assert bob.node_id not in [each.node_id for each in context_of(ceremony).participants]
+    assert bob.node_id not in [each.node_id for each in get_dealing_context(ceremony).participants]
     assert keyed.finish(ceremony).state == "Succeeded"
 
 
-def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Site) -> None:
+def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
     """The lost node takes no part; n > t."""
     alice, bob, lost = keyed.signers
     source = recovery_group(keyed)
@@ -117,7 +117,7 @@ def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Site) ->
     # R17: the lost holder's node is told, too.
     assert request.voters.filter(node=lost.node_id, source=False, target=False).exists()
     group = Group.objects.get(pk=keyed.group.pk)
-    assert (group.epoch, group.status, active(group).epoch) == (2, "Valid", 2)
+    assert (group.epoch, group.status, active_share_set(group).epoch) == (2, "Valid", 2)
     rows = Holder.objects.filter(group=group).order_by("index")
     # The spare node has the lost one's place and name.
     found: list[tuple[object, ...]] = list(rows.values_list("node", "name", "status", "replacement"))
@@ -127,15 +127,15 @@ def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Site) ->
         (spare.node_id, "Holder C", "Valid", None),
     ]
     assert root_keys(keyed) == before
-    assert active(group).previous_hash == active(source).certificate_hash
+    assert active_share_set(group).previous_hash == active_share_set(source).certificate_hash
 
 
-def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: Site) -> None:
+def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
     """n - t + 1 Main nodes are lost for good: nobody of the old Main group takes part."""
     source = recovery_group(keyed)
     before = root_keys(keyed)
     new_main = keyed.new_group(signers=keyed.join("New A", "New B", "New C"))
-    old = active(keyed.group)
+    old = active_share_set(keyed.group)
     keyed.succeeded(new_main, type="Recovery", source_group_id=str(source.id))
     retired = Group.objects.get(pk=keyed.group.pk)
     assert (retired.status, retired.retired_at is not None) == ("Unavailable", True)
@@ -146,21 +146,21 @@ def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: Site) -
     assert share_keys(new_main) == root_keys(keyed) == before
 
 
-def test_47_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: Site) -> None:
+def test_47_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     waiting = keyed.request(group, **from_main(keyed, group))
     approved_group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk 2", "Server 2"))
     approved = keyed.approved(approved_group, **from_main(keyed, approved_group))
     keyed.succeeded(type="Refresh")
     for request in (waiting, approved):
-        stored = fresh(request)
+        stored = reload_request(request)
         assert (stored.state, stored.state_reason) == (
             "Unsatisfiable",
             "the source group has another share set meanwhile",
         )
 
 
-def test_r3_set_of_another_root_key_is_never_published(keyed: Site) -> None:
+def test_r3_set_of_another_root_key_is_never_published(keyed: SimulatedCoordinator) -> None:
     """Somebody has changed the stored root key: it is not overwritten, and the request says why it failed."""
     ceremony = keyed.started(type="Refresh")
     RootKey.objects.filter(curve="ED25519").update(root_extended_public_key="other")
@@ -168,23 +168,23 @@ def test_r3_set_of_another_root_key_is_never_published(keyed: Site) -> None:
     assert (stored.state, stored.retryable) == ("Failed", False)
     assert stored.state_reason == "the certificate is not of the vault's root keys"
     assert root_keys(keyed)["ED25519"] == "other"
-    assert active(keyed.group).epoch == 1
+    assert active_share_set(keyed.group).epoch == 1
 
 
-def test_r25_the_certificate_of_a_reshare_is_made_from_the_messages(keyed: Site) -> None:
+def test_r25_the_certificate_of_a_reshare_is_made_from_the_messages(keyed: SimulatedCoordinator) -> None:
     ceremony = keyed.started(type="Refresh")
     keyed.run(ceremony)
     Ceremony.objects.filter(pk=ceremony.pk).update(
         progress_at=ceremony.request.created_at, deadline=ceremony.request.created_at
     )
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Succeeded"
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Succeeded"
     certificate = keyed.signers[1].certificate
     assert certificate is not None
-    assert bytes(active(keyed.group).certificate) == certificate.encode()
+    assert bytes(active_share_set(keyed.group).certificate) == certificate.encode()
 
 
-class Defector(Signer):
+class Defector(SimulatedSigner):
     """A source holder who deals other values than it committed to."""
 
     def begin(self, ceremony: Ceremony) -> None:
@@ -194,7 +194,7 @@ class Defector(Signer):
         self.machine._secrets = kept._replace(constants=one)
 
 
-def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: Site) -> None:
+def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     ceremony = keyed.started(group, **from_main(keyed, group))
     bad = next(each for each in keyed.signers if each.node_id == ceremony.dealers[0])
@@ -211,13 +211,15 @@ def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: Site) -> None:
     assert stored.reason.startswith(f"{bad.name} broke the protocol: ")
 
 
-def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(keyed: Site) -> None:
+def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
+    keyed: SimulatedCoordinator,
+) -> None:
     source = recovery_group(keyed)
     keyed.succeeded(type="Refresh")
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, **from_main(keyed, side))
     request = keyed.request(type="Refresh")
-    encoded = proofs.certificates([intent_of(request.intent)])
+    encoded = proofs.load_certificates_for([parse_intent(request.intent)])
     chain = [Certificate.parse(each) for each in encoded]
     # The KeyGen's first; neither the Recovery nor the Signing group is an ancestor.
     assert [each.statement.context.epoch for each in chain] == [1, 2]
@@ -226,7 +228,7 @@ def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(keyed
     assert recovery.status == GroupStatus.VALID
 
 
-def test_events_of_a_reshare_tell_its_whole_life(keyed: Site) -> None:
+def test_events_of_a_reshare_tell_its_whole_life(keyed: SimulatedCoordinator) -> None:
     request = keyed.succeeded(type="Refresh")
     events = RequestEvent.objects.filter(request=request, kind="transition").order_by("version")
     assert [event.state for event in events] == ["Approved", "Running", "Succeeded"]

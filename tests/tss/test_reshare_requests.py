@@ -5,25 +5,35 @@ from typing import Any
 
 import pytest
 
-from tests.tss.request_helpers import SOURCE, TARGET, ids, intent, policy, refused, replaced, set_of, sides
-from tests.tss.simulation import SYSTEM, Site
+from tests.tss.request_helpers import (
+    SOURCE,
+    TARGET,
+    active_set_hash,
+    intent,
+    node_ids_of,
+    overwrite_policy,
+    replace_holder,
+    request_error,
+    voter_roles,
+)
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tests.vaults.conftest import enrol
-from tss.documents import manifest_of
+from tss.documents import parse_manifest
 from vaults import services as vaults
 from vaults.errors import ErrorCode
 from vaults.models import Group
 from vaults.services import HolderChoice
 
 
-def test_refresh_keeps_members_and_threshold(keyed: Site) -> None:
+def test_refresh_keeps_members_and_threshold(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="Refresh")
-    asked, before = intent(request), manifest_of(keyed.group.manifest)
-    after = manifest_of(request.manifest)
+    asked, before = intent(request), parse_manifest(keyed.group.manifest)
+    after = parse_manifest(request.manifest)
     assert (after.node_ids, after.threshold, after.epoch) == (before.node_ids, before.threshold, 2)
     assert asked.source is not None
-    assert asked.source.certificate_hash == asked.target.certificate_hash == set_of(keyed.group)
-    assert [each.certificate_hash for each in asked.retires] == [set_of(keyed.group)]
-    assert sides(request) == dict.fromkeys(("Holder A", "Holder B", "Holder C"), "target")
+    assert asked.source.certificate_hash == asked.target.certificate_hash == active_set_hash(keyed.group)
+    assert [each.certificate_hash for each in asked.retires] == [active_set_hash(keyed.group)]
+    assert voter_roles(request) == dict.fromkeys(("Holder A", "Holder B", "Holder C"), "target")
     assert request.approvals_needed == 3
 
 
@@ -31,39 +41,43 @@ def test_refresh_keeps_members_and_threshold(keyed: Site) -> None:
     "change",
     [{"threshold": 3}, {"threshold": 2}, {"holders": [HolderChoice("x")]}, {"source_node_ids": ["x"]}],
 )
-def test_37_refresh_changes_nothing_else(keyed: Site, change: dict[str, Any]) -> None:
-    assert refused(keyed, type="Refresh", **change).code is ErrorCode.INVALID
+def test_37_refresh_changes_nothing_else(keyed: SimulatedCoordinator, change: dict[str, Any]) -> None:
+    assert request_error(keyed, type="Refresh", **change).code is ErrorCode.INVALID
 
 
-def test_refresh_while_a_holder_is_being_replaced(keyed: Site) -> None:
+def test_refresh_while_a_holder_is_being_replaced(keyed: SimulatedCoordinator) -> None:
     (spare,) = keyed.join("Spare")
-    replaced(keyed, keyed.signers[0], spare)
-    assert refused(keyed, type="Refresh").code is ErrorCode.WRONG_STATE
+    replace_holder(keyed, keyed.signers[0], spare)
+    assert request_error(keyed, type="Refresh").code is ErrorCode.WRONG_STATE
 
 
 @pytest.mark.parametrize("type", ["Refresh", "Reshare"])
-def test_group_without_shares_is_not_reshared(site: Site, type: str) -> None:
-    holders = [HolderChoice(node_id) for node_id in ids(*site.signers[:2])] if type == "Reshare" else []
+def test_group_without_shares_is_not_reshared(coordinator: SimulatedCoordinator, type: str) -> None:
+    holders = (
+        [HolderChoice(node_id) for node_id in node_ids_of(*coordinator.signers[:2])]
+        if type == "Reshare"
+        else []
+    )
     threshold = 2 if holders else None
-    error = refused(site, type=type, holders=holders, threshold=threshold)
+    error = request_error(coordinator, type=type, holders=holders, threshold=threshold)
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
 
 
-def test_reshare_names_the_new_roster(keyed: Site) -> None:
+def test_reshare_names_the_new_roster(keyed: SimulatedCoordinator) -> None:
     a, b, c = keyed.signers
     dora, erin = keyed.join("Dora", "Erin")
-    replaced(keyed, b, dora)
+    replace_holder(keyed, b, dora)
     holders = [
         HolderChoice(dora.node_id),
         HolderChoice(c.node_id, "Carol"),
         HolderChoice(erin.node_id, signer=True),
     ]
     request = keyed.request(type="Reshare", holders=holders, threshold=3)
-    asked, roster = intent(request), manifest_of(request.manifest)
-    assert (roster.node_ids, roster.threshold, roster.epoch) == (tuple(ids(dora, c, erin)), 3, 2)
+    asked, roster = intent(request), parse_manifest(request.manifest)
+    assert (roster.node_ids, roster.threshold, roster.epoch) == (tuple(node_ids_of(dora, c, erin)), 3, 2)
     assert [(each.old, each.new) for each in asked.replaces] == [(b.node_id, dora.node_id)]
     # The lost holder does not deal; the one who leaves does.
-    assert list(asked.eligible) == ids(a, c)
+    assert list(asked.eligible) == node_ids_of(a, c)
     rows = {row.node_id: (row.name, row.signer) for row in request.voters.filter(target=True)}
     assert rows == {
         dora.node_id: ("Holder B", False),
@@ -111,56 +125,63 @@ def test_reshare_names_the_new_roster(keyed: Site) -> None:
     ],
 )
 def test_reshare_names_what_is_wrong(
-    keyed: Site, change: Callable[[dict[str, Any]], Any], code: ErrorCode, field: str
+    keyed: SimulatedCoordinator, change: Callable[[dict[str, Any]], Any], code: ErrorCode, field: str
 ) -> None:
     (dora,) = keyed.join("Dora")
     changes = {"holders": [HolderChoice(each.node_id) for each in (*keyed.signers, dora)], "threshold": 2}
     change(changes)
-    error = refused(keyed, type="Reshare", **changes)
+    error = request_error(keyed, type="Reshare", **changes)
     assert (error.code, error.field) == (code, field)
 
 
-def test_reshare_does_not_keep_a_lost_node(keyed: Site) -> None:
+def test_reshare_does_not_keep_a_lost_node(keyed: SimulatedCoordinator) -> None:
     (spare,) = keyed.join("Spare")
-    replaced(keyed, keyed.signers[0], spare)
+    replace_holder(keyed, keyed.signers[0], spare)
     holders = [HolderChoice(each.node_id) for each in (*keyed.signers, spare)]
-    assert refused(keyed, type="Reshare", holders=holders, threshold=2).field == "holders[0].tss_node_id"
+    assert (
+        request_error(keyed, type="Reshare", holders=holders, threshold=2).field == "holders[0].tss_node_id"
+    )
 
 
-def test_source_of_a_reshare_is_its_target(keyed: Site, signing_group: Group) -> None:
-    error = refused(keyed, type="Refresh", source_group_id=str(signing_group.id))
+def test_source_of_a_reshare_is_its_target(keyed: SimulatedCoordinator, signing_group: Group) -> None:
+    error = request_error(keyed, type="Refresh", source_group_id=str(signing_group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, SOURCE)
 
 
-def test_replacement_that_got_a_place_of_its_own_meanwhile(keyed: Site, recovery_group: Group) -> None:
+def test_replacement_that_got_a_place_of_its_own_meanwhile(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     """It was named while the Reshare that seats it ran; one node cannot take two places."""
     (spare,) = keyed.join("Spare")
     holders = [HolderChoice(each.node_id) for each in (*keyed.signers, spare)]
     ceremony = keyed.started(type="Reshare", holders=holders, threshold=2)
-    replaced(keyed, keyed.signers[0], spare)
+    replace_holder(keyed, keyed.signers[0], spare)
     assert keyed.finish(ceremony).state == "Succeeded"
     assert not keyed.group.holders.exclude(status="Valid", replacement=None).exists()
-    error = refused(keyed, type="Recovery", source_group_id=str(recovery_group.id))
+    error = request_error(keyed, type="Recovery", source_group_id=str(recovery_group.id))
     assert error.code is ErrorCode.WRONG_STATE
 
 
-def test_r12_main_group_stays_able_to_decide(keyed: Site) -> None:
+def test_r12_main_group_stays_able_to_decide(keyed: SimulatedCoordinator) -> None:
     """The policy asks for three approvals; two holders could not even change it again."""
-    policy(keyed, required_approvals=3)
+    overwrite_policy(keyed, required_approvals=3)
     holders = [HolderChoice(each.node_id) for each in keyed.signers[:2]]
-    error = refused(keyed, type="Reshare", holders=holders, threshold=2)
+    error = request_error(keyed, type="Reshare", holders=holders, threshold=2)
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
     pair = keyed.join("Dora", "Erin")
     wish: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(keyed.group.id)}
-    assert refused(keyed, group=keyed.new_group(type="RecoveryGroup", signers=pair), **wish).field == TARGET
+    assert (
+        request_error(keyed, group=keyed.new_group(type="RecoveryGroup", signers=pair), **wish).field
+        == TARGET
+    )
     assert keyed.request(keyed.new_group(type="SigningGroup", signers=pair), **wish).state
 
 
-def test_a01_nodes_of_another_organisation_do_not_exist(keyed: Site) -> None:
+def test_a01_nodes_of_another_organisation_do_not_exist(keyed: SimulatedCoordinator) -> None:
     elsewhere = enrol("elsewhere", vaults.create_organisation(actor=SYSTEM, name="Globex"))
     own = HolderChoice(keyed.signers[0].node_id)
     errors = [
-        refused(keyed, type="Reshare", threshold=2, holders=[own, HolderChoice(node_id)])
+        request_error(keyed, type="Reshare", threshold=2, holders=[own, HolderChoice(node_id)])
         for node_id in (elsewhere.tss_node_id, "quoNobody")
     ]
     assert [error.field for error in errors] == ["holders[1].tss_node_id"] * 2

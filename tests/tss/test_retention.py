@@ -7,7 +7,7 @@ from django.utils import timezone
 
 from quorate.webhooks import event_feed
 from quorate.webhooks.models import OutboxEvent
-from tests.tss.simulation import Site, submit_envelope
+from tests.tss.simulation import SimulatedCoordinator, submit_envelope
 from tss import retention
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message, RequestEvent
@@ -16,13 +16,15 @@ from vaults.models import SignedRequest
 pytestmark = pytest.mark.embedded
 
 
-def test_mailbox_of_an_ended_ceremony(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_mailbox_of_an_ended_ceremony(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(retention, "_BATCH", 2)
-    ceremony = site.started()
-    for signer in site.signers:
+    ceremony = coordinator.started()
+    for signer in coordinator.signers:
         signer.send(ceremony, 0, b"hello")
     assert retention.prune()["messages"] == 0
-    alice = site.signers[0]
+    alice = coordinator.signers[0]
     with pytest.raises(ItemRefused):
         submit_envelope(node=alice.row, data=alice.envelope(ceremony, 0, b"other"))
     assert retention.prune()["messages"] == 0
@@ -34,15 +36,17 @@ def test_mailbox_of_an_ended_ceremony(site: Site, monkeypatch: pytest.MonkeyPatc
     assert RequestEvent.objects.count() == events
 
 
-def test_messages_of_an_open_ceremony_stay(site: Site) -> None:
-    ceremony = site.started()
-    site.signers[0].send(ceremony, 0, b"hello")
+def test_messages_of_an_open_ceremony_stay(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    coordinator.signers[0].send(ceremony, 0, b"hello")
     Message.objects.update(received_at=timezone.now() - timedelta(days=30))
     assert retention.prune()["messages"] == 0
 
 
-def test_stored_answers_outlive_the_window_in_which_a_replay_is_accepted(site: Site) -> None:
-    api_key = site.actor.api_key
+def test_stored_answers_outlive_the_window_in_which_a_replay_is_accepted(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    api_key = coordinator.actor.api_key
     assert api_key is not None
     for number, age in enumerate((0, 239, 300)):
         SignedRequest.objects.create(
@@ -56,9 +60,9 @@ def test_stored_answers_outlive_the_window_in_which_a_replay_is_accepted(site: S
     assert SignedRequest.objects.count() == 2
 
 
-def test_old_events_go_but_the_newest(site: Site) -> None:
+def test_old_events_go_but_the_newest(coordinator: SimulatedCoordinator) -> None:
     """A stream whose reader knows its number goes on after a silent month."""
-    site.request()
+    coordinator.request()
     OutboxEvent.objects.update(created_at=timezone.now() - timedelta(days=31))
     newest = event_feed.newest_sequence()
     assert retention.prune()["events"] >= 1

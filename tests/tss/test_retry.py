@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from tests.tss.consistency import check_books
-from tests.tss.request_helpers import policy
-from tests.tss.simulation import Site, fresh, run_job
+from tests.tss.consistency import assert_records_agree
+from tests.tss.request_helpers import overwrite_policy
+from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss import services
 from tss.ceremonies import supervisor
 from tss.jobs import JobKind
@@ -17,97 +17,97 @@ from vaults.errors import ErrorCode, ServiceError
 pytestmark = pytest.mark.embedded
 
 
-def failed(site: Site, *blamed: int) -> TssRequest:
+def failed_request(site: SimulatedCoordinator, *blamed: int) -> TssRequest:
     """A KeyGen whose first attempt timed out."""
     ceremony = site.started()
-    supervisor.fail(ceremony, actor=site.actor, reason="timed out", blamed=blamed)
-    request = fresh(ceremony.request)
+    supervisor.fail_ceremony(ceremony, actor=site.actor, reason="timed out", blamed=blamed)
+    request = reload_request(ceremony.request)
     assert (request.state, request.retryable) == ("Failed", True)
     return request
 
 
-def refused(site: Site, request: TssRequest) -> str:
-    version = fresh(request).version
+def retry_error(site: SimulatedCoordinator, request: TssRequest) -> str:
+    version = reload_request(request).version
     with pytest.raises(ServiceError) as caught:
         services.retry_request(actor=site.actor, request=request)
     assert caught.value.code is ErrorCode.WRONG_STATE
-    assert fresh(request).version == version
+    assert reload_request(request).version == version
     return caught.value.message
 
 
 @pytest.mark.slow
-def test_r20_retry_is_a_new_attempt_with_a_new_session(site: Site) -> None:
-    request = failed(site, 2)
-    retried = services.retry_request(actor=site.actor, request=request)
+def test_r20_retry_is_a_new_attempt_with_a_new_session(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator, 2)
+    retried = services.retry_request(actor=coordinator.actor, request=request)
     assert (retried.state, retried.attempt, retried.failed_node_ids) == ("Approved", 2, [])
-    ceremony = site.start(retried)
+    ceremony = coordinator.start(retried)
     assert ceremony.attempt == 2
     assert Ceremony.objects.filter(request=request).values("session_id").distinct().count() == 2
-    assert site.finish(ceremony).state == "Succeeded"
-    check_books(request)
+    assert coordinator.finish(ceremony).state == "Succeeded"
+    assert_records_agree(request)
 
 
 @pytest.mark.parametrize("state", ["AwaitingApproval", "Approved", "Running", "Succeeded", "Cancelled"])
-def test_only_a_failed_request_is_retried(site: Site, state: str) -> None:
-    request = site.request()
+def test_only_a_failed_request_is_retried(coordinator: SimulatedCoordinator, state: str) -> None:
+    request = coordinator.request()
     TssRequest.objects.update(state=state, retryable=True)
-    assert state in refused(site, request)
+    assert state in retry_error(coordinator, request)
 
 
-def test_final_failure_is_not_retried(site: Site) -> None:
-    request = failed(site)
+def test_final_failure_is_not_retried(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator)
     TssRequest.objects.update(retryable=False)
-    assert "a retry cannot help: timed out" in refused(site, request)
+    assert "a retry cannot help: timed out" in retry_error(coordinator, request)
 
 
 @pytest.mark.slow
-def test_r20_five_attempts_are_all(site: Site) -> None:
-    request = failed(site)
+def test_r20_five_attempts_are_all(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator)
     for attempt in range(2, 6):
-        services.retry_request(actor=site.actor, request=request)
-        ceremony = site.start(fresh(request))
+        services.retry_request(actor=coordinator.actor, request=request)
+        ceremony = coordinator.start(reload_request(request))
         assert ceremony.attempt == attempt
-        supervisor.fail(ceremony, actor=site.actor, reason="timed out", blamed=[])
-    assert not fresh(request).retryable
-    refused(site, request)
+        supervisor.fail_ceremony(ceremony, actor=coordinator.actor, reason="timed out", blamed=[])
+    assert not reload_request(request).retryable
+    retry_error(coordinator, request)
 
 
-def test_expired_request_is_not_retried(site: Site) -> None:
-    request = failed(site)
+def test_expired_request_is_not_retried(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator)
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
-    assert "expired" in refused(site, request)
+    assert "expired" in retry_error(coordinator, request)
 
 
-def test_p12_intent_that_no_longer_holds_is_not_retried(site: Site) -> None:
-    request = failed(site)
-    policy(site, erase_grace=0)
-    assert "the vault's policy changed meanwhile" in refused(site, request)
+def test_p12_intent_that_no_longer_holds_is_not_retried(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator)
+    overwrite_policy(coordinator, erase_grace=0)
+    assert "the vault's policy changed meanwhile" in retry_error(coordinator, request)
 
 
-def test_group_with_another_open_request(site: Site) -> None:
-    request = failed(site)
-    site.request()
-    assert "another open request" in refused(site, request)
+def test_group_with_another_open_request(coordinator: SimulatedCoordinator) -> None:
+    request = failed_request(coordinator)
+    coordinator.request()
+    assert "another open request" in retry_error(coordinator, request)
 
 
 @pytest.mark.slow
-def test_r26_retry_goes_on_with_what_all_have_prepared(site: Site) -> None:
+def test_r26_retry_goes_on_with_what_all_have_prepared(coordinator: SimulatedCoordinator) -> None:
     """It is no new attempt, and neither policy, expiry nor a cancel stops it."""
-    ceremony = site.started()
-    site.play(ceremony, rounds=2)
-    site.signers[0].receive(ceremony)
+    ceremony = coordinator.started()
+    coordinator.play(ceremony, rounds=2)
+    coordinator.signers[0].receive(ceremony)
     ceremony.refresh_from_db()
-    supervisor.fail(ceremony, actor=site.actor, reason="reached its deadline", blamed=[])
-    request = fresh(ceremony.request)
+    supervisor.fail_ceremony(ceremony, actor=coordinator.actor, reason="reached its deadline", blamed=[])
+    request = reload_request(ceremony.request)
     assert (request.state, request.retryable) == ("Failed", True)
-    policy(site, erase_grace=0)
+    overwrite_policy(coordinator, erase_grace=0)
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
-    retried = services.retry_request(actor=site.actor, request=request)
+    retried = services.retry_request(actor=coordinator.actor, request=request)
     assert (retried.state, retried.attempt) == ("Approved", 1)
     with pytest.raises(ServiceError, match="can only be completed"):
-        services.cancel_request(actor=site.actor, request=request)
+        services.cancel_request(actor=coordinator.actor, request=request)
     services.expire_overdue()
-    assert fresh(request).state == "Approved"
+    assert reload_request(request).state == "Approved"
     run_job(JobKind.START_CEREMONY, request.id)
-    assert fresh(request).state == "Running"
+    assert reload_request(request).state == "Running"
     assert Ceremony.objects.get(request=request).state == "open"

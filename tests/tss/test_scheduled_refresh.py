@@ -8,10 +8,10 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from quorate.audit.models import AuditRow
-from tests.tss.request_helpers import intent, policy
-from tests.tss.simulation import Site, fresh
+from tests.tss.request_helpers import intent, overwrite_policy
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss import tasks
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.models import TssRequest
 from tss.services import create_request, scheduled_refresh
 from vaults import services as vaults
@@ -19,7 +19,7 @@ from vaults.models import Group
 
 
 @pytest.fixture
-def due(keyed: Site) -> Site:
+def group_due_for_refresh(keyed: SimulatedCoordinator) -> SimulatedCoordinator:
     """A Main group whose Refresh is due since a second."""
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=30)
     Group.objects.update(next_refresh_at=timezone.now() - timedelta(seconds=1))
@@ -30,86 +30,94 @@ def refreshes() -> list[TssRequest]:
     return list(TssRequest.objects.filter(type="Refresh").order_by("created_at"))
 
 
-def test_due_refresh_is_asked_for_once(due: Site) -> None:
+def test_due_refresh_is_asked_for_once(group_due_for_refresh: SimulatedCoordinator) -> None:
     tasks.sweep()
     (request,) = refreshes()
     requester = intent(request).requester
     assert (requester.kind, requester.id, requester.api_key) == ("robot", "schedule", "")
     assert request.requester_member is None
-    group = Group.objects.get(pk=due.group.pk)
+    group = Group.objects.get(pk=group_due_for_refresh.group.pk)
     assert group.next_refresh_at is not None
     assert timedelta(days=29) < group.next_refresh_at - timezone.now() <= timedelta(days=30)
     tasks.sweep()
     assert refreshes() == [request]
-    due.finish(due.start(due.approve(request)))
-    assert fresh(request).state == "Succeeded"
+    group_due_for_refresh.finish(group_due_for_refresh.start(group_due_for_refresh.approve(request)))
+    assert reload_request(request).state == "Succeeded"
 
 
-def test_the_vault_is_held_before_the_group(due: Site) -> None:
+def test_the_vault_is_held_before_the_group(group_due_for_refresh: SimulatedCoordinator) -> None:
     """As by whoever changes the group's shares: else each would wait for the other."""
     with CaptureQueriesContext(connection) as queries:
-        scheduled_refresh.refresh_due()
+        scheduled_refresh.request_due_refreshes()
     tables = [each["sql"].split('"')[1] for each in queries if each["sql"].startswith("UPDATE")]
     assert tables.index("vaults_vault") < tables.index("vaults_group")
     assert len(refreshes()) == 1
 
 
-def test_nothing_is_asked_for_before_it_is_due(keyed: Site) -> None:
+def test_nothing_is_asked_for_before_it_is_due(keyed: SimulatedCoordinator) -> None:
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=1)
     tasks.sweep()
     assert refreshes() == []
 
 
 def test_t06_sweeper_that_read_the_group_before_another_moved_on(
-    due: Site, monkeypatch: pytest.MonkeyPatch
+    group_due_for_refresh: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    stale = Group.objects.select_related("vault__organisation").get(pk=due.group.pk)
-    scheduled_refresh.refresh_due()
-    scheduled_refresh._refresh(stale)
+    stale = Group.objects.select_related("vault__organisation").get(pk=group_due_for_refresh.group.pk)
+    scheduled_refresh.request_due_refreshes()
+    scheduled_refresh._request_refresh(stale)
     assert len(refreshes()) == 1
 
 
-def test_t06_long_stop_asks_for_one_refresh(due: Site) -> None:
+def test_t06_long_stop_asks_for_one_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
     Group.objects.update(next_refresh_at=timezone.now() - timedelta(days=300))
     for _ in range(3):
         tasks.sweep()
     assert len(refreshes()) == 1
 
 
-def test_group_with_an_open_request_waits_for_the_next_period(due: Site) -> None:
-    open_request = due.request(type="Refresh")
+def test_group_with_an_open_request_waits_for_the_next_period(
+    group_due_for_refresh: SimulatedCoordinator,
+) -> None:
+    open_request = group_due_for_refresh.request(type="Refresh")
     tasks.sweep()
     assert refreshes() == [open_request]
     (note,) = AuditRow.objects.filter(act="group.refresh_skipped")
-    assert (note.subject, note.actor) == (f"group:{due.group.id}", "system:schedule")
+    assert (note.subject, note.actor) == (f"group:{group_due_for_refresh.group.id}", "system:schedule")
     assert "another open request" in note.detail
-    assert Group.objects.get(pk=due.group.pk).next_refresh_at > timezone.now()  # type: ignore[operator]
+    assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at > timezone.now()  # type: ignore[operator]
 
 
-def test_r12_policy_that_forbids_robots_to_ask(due: Site) -> None:
-    policy(due, creators={"Refresh": ["admin"]})
+def test_r12_policy_that_forbids_robots_to_ask(group_due_for_refresh: SimulatedCoordinator) -> None:
+    overwrite_policy(group_due_for_refresh, creators={"Refresh": ["admin"]})
     tasks.sweep()
     assert refreshes() == []
     assert AuditRow.objects.filter(act="group.refresh_skipped").count() == 1
 
 
-def test_retired_group_is_left_alone(due: Site) -> None:
-    Group.objects.filter(pk=due.group.pk).update(retired_at=timezone.now())
+def test_retired_group_is_left_alone(group_due_for_refresh: SimulatedCoordinator) -> None:
+    Group.objects.filter(pk=group_due_for_refresh.group.pk).update(retired_at=timezone.now())
     tasks.sweep()
     assert refreshes() == []
 
 
-def test_fault_with_one_group_does_not_stop_the_others(due: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    other = due.new_group(type="SigningGroup", signers=due.join("Dora", "Erin"))
-    due.succeeded(other, type="KeyGenFromKeyGroup", source_group_id=str(due.group.id))
+def test_fault_with_one_group_does_not_stop_the_others(
+    group_due_for_refresh: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    other = group_due_for_refresh.new_group(
+        type="SigningGroup", signers=group_due_for_refresh.join("Dora", "Erin")
+    )
+    group_due_for_refresh.succeeded(
+        other, type="KeyGenFromKeyGroup", source_group_id=str(group_due_for_refresh.group.id)
+    )
     other.refresh_from_db()
-    vaults.schedule_refresh(actor=due.actor, group=other, every_days=1)
+    vaults.schedule_refresh(actor=group_due_for_refresh.actor, group=other, every_days=1)
     past = timezone.now() - timedelta(days=2)
     Group.objects.filter(pk=other.pk).update(next_refresh_at=past + timedelta(days=1))
-    Group.objects.filter(pk=due.group.pk).update(next_refresh_at=past)
+    Group.objects.filter(pk=group_due_for_refresh.group.pk).update(next_refresh_at=past)
 
-    def broken(wish: Wish) -> TssRequest:
-        if wish.target_group_id == str(due.group.id):
+    def broken(wish: RequestParams) -> TssRequest:
+        if wish.target_group_id == str(group_due_for_refresh.group.id):
             raise RuntimeError("the database is away")
         return create_request(wish)
 
@@ -117,4 +125,4 @@ def test_fault_with_one_group_does_not_stop_the_others(due: Site, monkeypatch: p
     tasks.sweep()
     assert [request.target_group_id for request in refreshes()] == [other.pk]
     # What failed left nothing behind: it is still due.
-    assert Group.objects.get(pk=due.group.pk).next_refresh_at == past
+    assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at == past

@@ -10,46 +10,55 @@ from mpc.curves import SECP256K1
 from mpc.ecdsa_messages import announced_bytes
 from mpc.errors import UnknownFault
 from mpc.signing import Tweak
-from tests.tss.consistency import check_books
-from tests.tss.request_helpers import ids, intent, member, own, policy, refused, set_of, sides
-from tests.tss.simulation import Signer, Site, drive, fresh
+from tests.tss.consistency import assert_records_agree
+from tests.tss.request_helpers import (
+    active_set_hash,
+    assign_nodes,
+    create_member,
+    intent,
+    node_ids_of,
+    overwrite_policy,
+    request_error,
+    voter_roles,
+)
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
 from tss import jobs
 from tss.ceremonies import blame, signatures, startup, supervisor
-from tss.ceremonies.attempts import Blamed, dealers_for
+from tss.ceremonies.attempts import BlameHistory, choose_next_dealers
 from tss.ceremonies.supervisor import conclude_signing
-from tss.documents import intent_of, signing_context_of
+from tss.documents import get_signing_context, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Ceremony, TssRequest
-from tss.reports.explanation import explain
+from tss.reports.explanation import explain_request
 from tss.voting import node_decisions
 from vaults.actors import Actor
 from vaults.errors import ErrorCode
 from vaults.models import Group
-from wire.sign_batch import PROTOCOLS, Batch, BatchItem
+from wire.sign_batch import PROTOCOLS, BatchItem, SignBatch
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
 MESSAGES = (b"pay 1", b"pay 2", b"")
 
 
-def batch(scheme: str = "bip340") -> Batch:
+def batch(scheme: str = "bip340") -> SignBatch:
     items = tuple(BatchItem(message, (0, number)) for number, message in enumerate(MESSAGES))
-    return Batch(scheme, hash_of(scheme), items)
+    return SignBatch(scheme, hash_of(scheme), items)
 
 
-def signing(scheme: str = "bip340", **changes: Any) -> dict[str, Any]:
-    """Return the arguments of `Site.request` for a Sign request."""
+def sign_params(scheme: str = "bip340", **changes: Any) -> dict[str, Any]:
+    """Return the arguments of `SimulatedCoordinator.request` for a Sign request."""
     return {"type": "Sign", "batch": batch(scheme), "target_group_id": ""} | changes
 
 
 @pytest.mark.many
 @pytest.mark.parametrize("scheme", PROTOCOLS)
-def test_what_was_approved_is_signed(keyed: Site, scheme: str) -> None:
-    ceremony = keyed.started(**signing(scheme))
+def test_what_was_approved_is_signed(keyed: SimulatedCoordinator, scheme: str) -> None:
+    ceremony = keyed.started(**sign_params(scheme))
     assert (ceremony.protocol, ceremony.changes_shares) == (PROTOCOLS[scheme], False)
     request = keyed.sign(ceremony)
     assert (request.state, request.attempt) == ("Succeeded", 1)
-    made = signatures.represent(request)
+    made = signatures.serialize_signatures(request)
     assert [each["path"] for each in made] == ["m/0/0", "m/0/1", "m/0/2"]
     assert len({each["public_key"] for each in made}) == 3
     for message, signed in zip(MESSAGES, made, strict=True):
@@ -59,37 +68,39 @@ def test_what_was_approved_is_signed(keyed: Site, scheme: str) -> None:
     assert {message.recipient for message in ceremony.messages.all()} == {0}
 
 
-def test_r27_the_intent_names_the_set_that_signs_and_who_may(keyed: Site) -> None:
-    request = keyed.request(**signing(source_node_ids=ids(*keyed.signers[1:])))
+def test_r27_the_intent_names_the_set_that_signs_and_who_may(keyed: SimulatedCoordinator) -> None:
+    request = keyed.request(**sign_params(source_node_ids=node_ids_of(*keyed.signers[1:])))
     asked = intent(request)
     assert asked.source == asked.target
     assert asked.source is not None
-    assert asked.source.certificate_hash == set_of(keyed.group)
-    assert asked.eligible == tuple(ids(*keyed.signers[1:]))
-    assert sides(request) == {"Holder B": "source", "Holder C": "source"}
+    assert asked.source.certificate_hash == active_set_hash(keyed.group)
+    assert asked.eligible == tuple(node_ids_of(*keyed.signers[1:]))
+    assert voter_roles(request) == {"Holder B": "source", "Holder C": "source"}
     assert (request.approvals_needed, request.protocol_minimum) == (2, 2)
 
 
-def test_a_policy_may_ask_for_more_approvals_than_signers(keyed: Site) -> None:
-    policy(keyed, required_approvals=3)
-    request = keyed.request(**signing())
+def test_a_policy_may_ask_for_more_approvals_than_signers(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, required_approvals=3)
+    request = keyed.request(**sign_params())
     for signer in keyed.signers[:2]:
         signer.decide(request)
-    assert fresh(request).state == "AwaitingApproval"
+    assert reload_request(request).state == "AwaitingApproval"
     keyed.signers[2].decide(request)
-    assert len(keyed.start(fresh(request)).dealers) == 2
+    assert len(keyed.start(reload_request(request)).dealers) == 2
 
 
-def test_the_signing_group_signs_where_there_is_one(keyed: Site, signing_group: Group) -> None:
-    request = keyed.request(**signing())
+def test_the_signing_group_signs_where_there_is_one(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
+    request = keyed.request(**sign_params())
     assert request.target_group == signing_group
-    error = refused(keyed, **signing(target_group_id=str(keyed.group.id)))
+    error = request_error(keyed, **sign_params(target_group_id=str(keyed.group.id)))
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, "target_key_share_holder_group_id")
     assert keyed.sign(keyed.start(keyed.approve(request))).state == "Succeeded"
 
 
-def test_a_vault_without_a_key_signs_nothing(site: Site) -> None:
-    assert refused(site, **signing()).code == ErrorCode.WRONG_STATE
+def test_a_vault_without_a_key_signs_nothing(coordinator: SimulatedCoordinator) -> None:
+    assert request_error(coordinator, **sign_params()).code == ErrorCode.WRONG_STATE
 
 
 ORDER = SECP256K1.order.to_bytes(32, "big")
@@ -98,30 +109,33 @@ ORDER = SECP256K1.order.to_bytes(32, "big")
 @pytest.mark.parametrize(
     ("asked", "field"),
     [
-        (Batch("bip340", "sha256", (BatchItem(b"a", (), (Tweak(ORDER, True),)),)), "sign.items[0].tweaks"),
-        (Batch("ecdsa", "none", (BatchItem(b"a" * 32), BatchItem(bytes(32)))), "sign.items[1].message"),
-        (Batch("ecdsa", "none", (BatchItem(ORDER),)), "sign.items[0].message"),
+        (
+            SignBatch("bip340", "sha256", (BatchItem(b"a", (), (Tweak(ORDER, True),)),)),
+            "sign.items[0].tweaks",
+        ),
+        (SignBatch("ecdsa", "none", (BatchItem(b"a" * 32), BatchItem(bytes(32)))), "sign.items[1].message"),
+        (SignBatch("ecdsa", "none", (BatchItem(ORDER),)), "sign.items[0].message"),
     ],
     ids=["a tweak that is no scalar", "a digest of zeros", "a digest that is the order"],
 )
 def test_what_cannot_be_signed_is_refused_before_anybody_is_asked(
-    keyed: Site, asked: Batch, field: str
+    keyed: SimulatedCoordinator, asked: SignBatch, field: str
 ) -> None:
-    error = refused(keyed, **signing(batch=asked))
+    error = request_error(keyed, **sign_params(batch=asked))
     assert (error.code, error.field) == (ErrorCode.INVALID, field)
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_r14_who_asks_does_not_approve_alone(keyed: Site) -> None:
-    ann = member(keyed, "ann")
-    own(ann, keyed.signers[0], keyed.signers[1])
-    assert refused(keyed, **signing(actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
+def test_r14_who_asks_does_not_approve_alone(keyed: SimulatedCoordinator) -> None:
+    ann = create_member(keyed, "ann")
+    assign_nodes(ann, keyed.signers[0], keyed.signers[1])
+    assert request_error(keyed, **sign_params(actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
 
 
-def test_r24_many_sign_at_once_and_beside_a_refresh(keyed: Site) -> None:
-    first, second = (keyed.started(**signing()) for _ in range(2))
+def test_r24_many_sign_at_once_and_beside_a_refresh(keyed: SimulatedCoordinator) -> None:
+    first, second = (keyed.started(**sign_params()) for _ in range(2))
     refresh = keyed.started(type="Refresh")
-    third = keyed.started(**signing("ed25519"))
+    third = keyed.started(**sign_params("ed25519"))
     open_now = Ceremony.objects.filter(state="open").order_by("started_at")
     assert list(open_now) == [first, second, refresh, third]
     for ceremony in (third, first, second):
@@ -129,12 +143,12 @@ def test_r24_many_sign_at_once_and_beside_a_refresh(keyed: Site) -> None:
     assert keyed.finish(refresh).state == "Succeeded"
 
 
-def test_the_last_approval_begins_it(keyed: Site) -> None:
-    request, (first, second, third) = keyed.request(**signing()), keyed.signers
+def test_the_last_approval_begins_it(keyed: SimulatedCoordinator) -> None:
+    request, (first, second, third) = keyed.request(**sign_params()), keyed.signers
     first.decide(request)
-    assert fresh(request).state == "AwaitingApproval"
+    assert reload_request(request).state == "AwaitingApproval"
     second.decide(request)
-    assert fresh(request).state == "Running"
+    assert reload_request(request).state == "Running"
     third.decide(request)
     happened = request.events.order_by("version").values_list("kind", "state")
     assert list(happened) == [
@@ -144,41 +158,41 @@ def test_the_last_approval_begins_it(keyed: Site) -> None:
         ("transition", "Running"),
         ("approved", "Running"),
     ]
-    assert jobs.due() == []
-    check_books(request)
+    assert jobs.list_due_jobs() == []
+    assert_records_agree(request)
 
 
-@pytest.mark.parametrize("step", ["_open", "approvals_of"], ids=["first", "last"])
+@pytest.mark.parametrize("step", ["_open_ceremony", "get_approvals"], ids=["first", "last"])
 def test_t01_an_approval_counts_whatever_keeps_the_ceremony_from_beginning(
-    keyed: Site, monkeypatch: pytest.MonkeyPatch, step: str
+    keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
     def fail(*_: object) -> None:
         raise RuntimeError("a fault of ours")
 
     with monkeypatch.context() as patch:
         patch.setattr(startup, step, fail)
-        request = keyed.approved(**signing())
+        request = keyed.approved(**sign_params())
     assert (request.state, request.approvals.count()) == ("Approved", 2)
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
 
 
-def test_r27_a_set_that_was_superseded_signs_nothing(keyed: Site) -> None:
-    waiting, retried = keyed.request(**signing()), keyed.started(**signing())
-    supervisor.fail(retried, actor=keyed.actor, reason="once more", blamed=[])
-    assert fresh(retried.request).state == "Approved"
+def test_r27_a_set_that_was_superseded_signs_nothing(keyed: SimulatedCoordinator) -> None:
+    waiting, retried = keyed.request(**sign_params()), keyed.started(**sign_params())
+    supervisor.fail_ceremony(retried, actor=keyed.actor, reason="once more", blamed=[])
+    assert reload_request(retried.request).state == "Approved"
     keyed.succeeded(type="Refresh")
     for request in (waiting, retried.request):
-        assert fresh(request).state == "Unsatisfiable"
-        assert "another share set" in fresh(request).state_reason
+        assert reload_request(request).state == "Unsatisfiable"
+        assert "another share set" in reload_request(request).state_reason
 
 
-def test_r21_one_bad_holder_does_not_keep_the_others_from_signing(keyed: Site) -> None:
+def test_r21_one_bad_holder_does_not_keep_the_others_from_signing(keyed: SimulatedCoordinator) -> None:
     """It leaves each session and blames its partner: no one proves it, and the others can do without it."""
-    policy(keyed, required_approvals=3)
-    request, cheat = keyed.approve(keyed.request(**signing())), keyed.signers[0]
+    overwrite_policy(keyed, required_approvals=3)
+    request, cheat = keyed.approve(keyed.request(**sign_params())), keyed.signers[0]
     partners = []
     for _ in range(3):
-        ceremony = keyed.start(fresh(request))
+        ceremony = keyed.start(reload_request(request))
         if cheat.node_id not in ceremony.dealers:
             break
         (partner,) = set(ceremony.dealers) - {cheat.node_id}
@@ -190,25 +204,27 @@ def test_r21_one_bad_holder_does_not_keep_the_others_from_signing(keyed: Site) -
     assert keyed.sign(ceremony).state == "Succeeded"
 
 
-def test_r21_a_session_that_failed_for_nobody_knows_whose_fault_is_tried_with_others(keyed: Site) -> None:
-    policy(keyed, required_approvals=3)
-    request, tried = keyed.approve(keyed.request(**signing("ecdsa"))), []
+def test_r21_a_session_that_failed_for_nobody_knows_whose_fault_is_tried_with_others(
+    keyed: SimulatedCoordinator,
+) -> None:
+    overwrite_policy(keyed, required_approvals=3)
+    request, tried = keyed.approve(keyed.request(**sign_params("ecdsa"))), []
     for _ in range(3):
-        ceremony = keyed.start(fresh(request))
+        ceremony = keyed.start(reload_request(request))
         tried.append(frozenset(ceremony.dealers))
         first, second = map(keyed.signer, ceremony.dealers)
         words = {"code": "echo_mismatch", "message": "has seen other announcements"}
         first.abort(ceremony, 0, **words, blamed=second.place(ceremony))
-        assert fresh(request).failed_node_ids == [], "nobody is named"
+        assert reload_request(request).failed_node_ids == [], "nobody is named"
     assert len(set(tried)) == 3
 
 
-def test_r21_two_announcements_prove_whose_fault_it_was(keyed: Site) -> None:
-    policy(keyed, required_approvals=3)
-    request = keyed.approve(keyed.request(**signing("ecdsa")))
+def test_r21_two_announcements_prove_whose_fault_it_was(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, required_approvals=3)
+    request = keyed.approve(keyed.request(**sign_params("ecdsa")))
     ceremony = keyed.start(request)
     honest, liar = map(keyed.signer, ceremony.dealers)
-    context, place = signing_context_of(ceremony), liar.place(ceremony)
+    context, place = get_signing_context(ceremony), liar.place(ceremony)
 
     def announced(said: bytes) -> bytes:
         return said + liar.sign(announced_bytes(context, place, said))
@@ -218,26 +234,26 @@ def test_r21_two_announcements_prove_whose_fault_it_was(keyed: Site) -> None:
     honest.abort(ceremony, 1, **said, proof=proof)
     failed = Ceremony.objects.get(pk=ceremony.pk)
     assert (failed.blamed_node_ids, failed.proven) == ([liar.node_id], True)
-    second = keyed.start(fresh(request))
+    second = keyed.start(reload_request(request))
     assert liar.node_id not in second.dealers
     assert keyed.sign(second).state == "Succeeded"
 
 
-def test_r21_whom_the_next_attempt_leaves_out(keyed: Site) -> None:
+def test_r21_whom_the_next_attempt_leaves_out(keyed: SimulatedCoordinator) -> None:
     """guilty: never again; unreliable: last; apart: not together, while others are left."""
-    policy(keyed, required_approvals=3)
-    request = keyed.approve(keyed.request(**signing()))
-    holders = dict(zip("abc", intent_of(request.intent).eligible, strict=True))
+    overwrite_policy(keyed, required_approvals=3)
+    request = keyed.approve(keyed.request(**sign_params()))
+    holders = dict(zip("abc", parse_intent(request.intent).eligible, strict=True))
     names = {node_id: name for name, node_id in holders.items()}
 
     def chosen(guilty: str = "", unreliable: str = "", apart: str = "") -> str | None:
         pairs = frozenset(frozenset(map(holders.__getitem__, pair)) for pair in apart.split())
-        blamed = Blamed(
+        blamed = BlameHistory(
             frozenset(map(holders.__getitem__, guilty)),
             frozenset(map(holders.__getitem__, unreliable)),
             pairs,
         )
-        dealers = dealers_for(request, blamed)
+        dealers = choose_next_dealers(request, blamed)
         return None if dealers is None else "".join(map(names.__getitem__, dealers))
 
     assert chosen() == "ab"
@@ -247,16 +263,16 @@ def test_r21_whom_the_next_attempt_leaves_out(keyed: Site) -> None:
     assert chosen(apart="ab ac bc") == "ab", "they are all that there are"
     assert chosen(unreliable="a", apart="bc") == "ab"
     # Before the next attempt begins.
-    supervisor.fail(keyed.start(request), actor=keyed.actor, reason="once more", blamed=[])
+    supervisor.fail_ceremony(keyed.start(request), actor=keyed.actor, reason="once more", blamed=[])
     keyed.signer(holders["a"]).decide(request, "withdraw")
-    request = fresh(request)
+    request = reload_request(request)
     assert chosen() == "bc"
 
 
-def test_r21_what_the_accused_did_not_sign_proves_nothing(keyed: Site) -> None:
-    ceremony = keyed.started(**signing("ecdsa"))
+def test_r21_what_the_accused_did_not_sign_proves_nothing(keyed: SimulatedCoordinator) -> None:
+    ceremony = keyed.started(**sign_params("ecdsa"))
     liar, accused = map(keyed.signer, ceremony.dealers)
-    context, place = signing_context_of(ceremony), accused.place(ceremony)
+    context, place = get_signing_context(ceremony), accused.place(ceremony)
     proof = tuple(said + liar.sign(announced_bytes(context, place, said)) for said in (bytes(97), b"1" * 97))
     liar.abort(ceremony, 1, code="two_announcements", message="lies", blamed=place, proof=proof)
     failed = Ceremony.objects.get(pk=ceremony.pk)
@@ -264,53 +280,53 @@ def test_r21_what_the_accused_did_not_sign_proves_nothing(keyed: Site) -> None:
 
 
 def test_r21_a_result_that_nobody_is_known_to_have_spoilt_blames_nobody() -> None:
-    verdict = blame.broken(Ceremony(), UnknownFault("bad_signature", "the sum is none"))
+    verdict = blame.explain_protocol_abort(Ceremony(), UnknownFault("bad_signature", "the sum is none"))
     assert (verdict.blamed, verdict.proven) == ([], False)
 
 
 def test_r26_a_signature_prepares_no_shares() -> None:
     """Else nobody could sign again after a bad last message."""
     ceremony = Ceremony(protocol=PROTOCOLS["ecdsa"], changes_shares=False, round=3)
-    assert not blame.all_prepared(ceremony)
+    assert not blame.have_all_prepared(ceremony)
 
 
-def test_r21_a_retry_takes_other_signers(keyed: Site, settings: Settings) -> None:
-    request = keyed.request(**signing())
+def test_r21_a_retry_takes_other_signers(keyed: SimulatedCoordinator, settings: Settings) -> None:
+    request = keyed.request(**sign_params())
     for signer in keyed.signers[:2]:
         signer.decide(request)
-    ceremony = keyed.start(fresh(request))
+    ceremony = keyed.start(reload_request(request))
     keyed.signers[2].decide(request)  # a stand-in, once the ceremony runs
     silent = keyed.signer(ceremony.dealers[0])
     for signer in keyed.participants(ceremony):
         if signer is not silent:
             signer.begin_signing(ceremony)
     settings.QUORATE = settings.QUORATE | {"ROUND_TIMEOUT_S": 0}
-    drive(ceremony)
+    drive_ceremony(ceremony)
     settings.QUORATE = settings.QUORATE | {"ROUND_TIMEOUT_S": 60}
-    assert fresh(request).state == "Approved"
-    second = keyed.start(fresh(request))
+    assert reload_request(request).state == "Approved"
+    second = keyed.start(reload_request(request))
     assert silent.node_id not in second.dealers
     assert keyed.sign(second).state == "Succeeded"
 
 
 def test_r23_a_node_that_lost_its_session_signs_in_the_next_attempt(
-    keyed: Site, signing_group: Group
+    keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
     """The group is 2 of 2: nobody can stand in."""
-    ceremony = keyed.started(**signing())
+    ceremony = keyed.started(**sign_params())
     lost, other = keyed.participants(ceremony)
     other.begin_signing(ceremony)
-    refuse(lost, ceremony.request, "stale_attempt")
-    request = fresh(ceremony.request)
+    submit_refusal(lost, ceremony.request, "stale_attempt")
+    request = reload_request(ceremony.request)
     assert (request.state, request.attempt) == ("Approved", 2)
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
 
 
-def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: Site) -> None:
-    request = keyed.request(**signing())
+def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: SimulatedCoordinator) -> None:
+    request = keyed.request(**sign_params())
     for signer in keyed.signers:
         signer.decide(request)
-    ceremony = keyed.start(fresh(request))
+    ceremony = keyed.start(reload_request(request))
     cheat, honest = keyed.participants(ceremony)
     for signer in (cheat, honest):
         signer.begin_signing(ceremony)
@@ -321,40 +337,40 @@ def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: Site) -
     ceremony.refresh_from_db()
     assert (ceremony.state, ceremony.blamed_node_ids, ceremony.proven) == ("failed", [cheat.node_id], True)
     assert cheat.name in ceremony.reason
-    second = keyed.start(fresh(request))
+    second = keyed.start(reload_request(request))
     assert cheat.node_id not in second.dealers
     assert keyed.sign(second).state == "Succeeded"
 
 
-def test_r20_what_has_succeeded_is_never_run_again(keyed: Site) -> None:
-    ceremony = keyed.started(**signing())
+def test_r20_what_has_succeeded_is_never_run_again(keyed: SimulatedCoordinator) -> None:
+    ceremony = keyed.started(**sign_params())
     request = keyed.sign(ceremony)
-    before = signatures.represent(request)
+    before = signatures.serialize_signatures(request)
     conclude_signing(ceremony)  # as a worker that comes late
-    assert signatures.represent(fresh(request)) == before
+    assert signatures.serialize_signatures(reload_request(request)) == before
     with pytest.raises(ItemRefused, match="has succeeded"):
         keyed.participants(ceremony)[0].send(ceremony, 1, b"other")
 
 
-def test_a_message_for_one_has_no_place_in_a_broadcast_round(keyed: Site) -> None:
-    ceremony = keyed.started(**signing())
+def test_a_message_for_one_has_no_place_in_a_broadcast_round(keyed: SimulatedCoordinator) -> None:
+    ceremony = keyed.started(**sign_params())
     first, second = keyed.participants(ceremony)
     with pytest.raises(ItemRefused, match="for all participants"):
         first.send(ceremony, 0, b"x", recipient=second.place(ceremony))
 
 
-def test_t08_a_node_of_older_software_leaves_the_request_to_the_others(keyed: Site) -> None:
-    request = keyed.request(**signing())
+def test_t08_a_node_of_older_software_leaves_the_request_to_the_others(keyed: SimulatedCoordinator) -> None:
+    request = keyed.request(**sign_params())
     old = keyed.signers[0]
-    refuse(old, request, "unknown_type")
-    answer = explain(fresh(request))
+    submit_refusal(old, request, "unknown_type")
+    answer = explain_request(reload_request(request))
     assert "node_refused" in {reason["code"] for reason in answer["waiting_for"]}
     assert any(old.name in reason["message"] for reason in answer["waiting_for"])
     for signer in keyed.signers[1:]:
         signer.decide(request)
-    assert keyed.sign(keyed.start(fresh(request))).state == "Succeeded"
+    assert keyed.sign(keyed.start(reload_request(request))).state == "Succeeded"
 
 
-def refuse(signer: Signer, request: TssRequest, code: str) -> None:
+def submit_refusal(signer: SimulatedSigner, request: TssRequest, code: str) -> None:
     value = {"digest": request.digest, "code": code, "message": "as a node would say"}
-    node_decisions.refuse(node=signer.row, value=value)
+    node_decisions.accept_refusal(node=signer.row, value=value)

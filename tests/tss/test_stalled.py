@@ -8,15 +8,21 @@ from django.utils import timezone
 from pytest_django import Settings
 
 from quorate.audit import services as audit
-from tests.fixture_cache import standing
-from tests.tss.consistency import check_books
-from tests.tss.request_helpers import TARGET, refused, replaced
-from tests.tss.simulation import Signer, Site, drive, fresh, submit_envelope
+from tests.fixture_cache import cached_setup
+from tests.tss.consistency import assert_records_agree
+from tests.tss.request_helpers import TARGET, replace_holder, request_error
+from tests.tss.simulation import (
+    SimulatedCoordinator,
+    SimulatedSigner,
+    drive_ceremony,
+    reload_request,
+    submit_envelope,
+)
 from tss import retention, services
 from tss.ceremonies import supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Message, RequestEvent, SetStatement, ShareSet, State, TssRequest
-from tss.requests.lifecycle import STOPPABLE
+from tss.requests.lifecycle import CANCELLABLE_STATES
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group
 from vaults.services import HolderChoice
@@ -25,20 +31,20 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def site(db: None) -> Site:
-    return standing(in_refresh)
+def coordinator(db: None) -> SimulatedCoordinator:
+    return cached_setup(in_refresh)
 
 
 @pytest.fixture
-def ceremony(site: Site) -> Ceremony:
+def ceremony(coordinator: SimulatedCoordinator) -> Ceremony:
     """A Refresh whose holders have all prepared; Holder C has not activated."""
     # Its rows may have waited for this test longer than a ceremony lasts.
     Ceremony.objects.filter(state="open").update(deadline=timezone.now() + timedelta(minutes=5))
     return Ceremony.objects.select_related("request__target_group").get(state="open")
 
 
-def in_refresh() -> Site:
-    site = Site.with_key()
+def in_refresh() -> SimulatedCoordinator:
+    site = SimulatedCoordinator.with_key()
     ceremony = site.started(type="Refresh")
     site.play(ceremony, rounds=2)
     for signer in site.signers[:2]:
@@ -50,10 +56,10 @@ def in_refresh() -> Site:
 
 def stall(ceremony: Ceremony) -> TssRequest:
     Ceremony.objects.filter(pk=ceremony.pk).update(deadline=ceremony.started_at)
-    drive(ceremony)
+    drive_ceremony(ceremony)
     ceremony.refresh_from_db()
     assert ceremony.state == "stalled"
-    return fresh(ceremony.request)
+    return reload_request(ceremony.request)
 
 
 def transitions(request: TssRequest) -> list[tuple[str, str]]:
@@ -62,93 +68,97 @@ def transitions(request: TssRequest) -> list[tuple[str, str]]:
 
 
 def test_only_the_deadline_ends_the_wait_for_the_last_activation(
-    site: Site, ceremony: Ceremony, settings: Settings
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, settings: Settings
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"ROUND_TIMEOUT_S": 0}
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Running"
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Running"
     request = stall(ceremony)
     assert (request.state, request.retryable) == ("Failed", True)
     assert request.state_reason == "all shares are prepared; waiting for Holder C to activate"
-    assert request.failed_node_ids == [site.signers[2].node_id]
+    assert request.failed_node_ids == [coordinator.signers[2].node_id]
 
 
-def test_late_message_completes_it_by_itself(site: Site, ceremony: Ceremony) -> None:
+def test_late_message_completes_it_by_itself(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     request = stall(ceremony)
-    carol = site.signers[2]
+    carol = coordinator.signers[2]
     carol.receive(ceremony)
     # Storing the message has rung for the driver.
-    drive(ceremony)
-    stored = fresh(request)
+    drive_ceremony(ceremony)
+    stored = reload_request(request)
     assert (stored.state, stored.attempt) == ("Succeeded", 1)
-    assert Group.objects.get(pk=site.group.pk).epoch == 2
+    assert Group.objects.get(pk=coordinator.group.pk).epoch == 2
     driver = "system:driver"
     assert transitions(request)[-2:] == [("Failed", driver), ("Succeeded", driver)]
     assert audit.verify() is None
 
 
 def test_late_message_completes_it_after_the_request_would_have_expired(
-    site: Site, ceremony: Ceremony
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     request = ceremony.request
     TssRequest.objects.filter(pk=request.pk).update(expires_at=request.created_at)
     assert stall(ceremony).retryable
     services.expire_overdue()
-    site.signers[2].receive(ceremony)
-    drive(ceremony)
-    assert fresh(request).state == "Succeeded"
+    coordinator.signers[2].receive(ceremony)
+    drive_ceremony(ceremony)
+    assert reload_request(request).state == "Succeeded"
 
 
-def test_retry_goes_on_with_the_same_ceremony(site: Site, ceremony: Ceremony) -> None:
+def test_retry_goes_on_with_the_same_ceremony(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     request = stall(ceremony)
-    services.retry_request(actor=site.actor, request=request)
+    services.retry_request(actor=coordinator.actor, request=request)
     # Nobody calls off what members may use already.
     with pytest.raises(ServiceError, match="can only be completed"):
-        services.cancel_request(actor=site.actor, request=request)
-    again = site.start(fresh(request))
+        services.cancel_request(actor=coordinator.actor, request=request)
+    again = coordinator.start(reload_request(request))
     assert (again.pk, again.state, again.attempt) == (ceremony.pk, "open", 1)
     assert again.deadline > timezone.now()
-    assert fresh(request).state == "Running"
-    site.signers[2].receive(again)
-    for signer in site.signers:
+    assert reload_request(request).state == "Running"
+    coordinator.signers[2].receive(again)
+    for signer in coordinator.signers:
         signer.receive(again)
-    drive(again)
-    assert fresh(request).state == "Succeeded"
+    drive_ceremony(again)
+    assert reload_request(request).state == "Succeeded"
     assert Ceremony.objects.filter(request=request).count() == 1
 
 
 @pytest.mark.parametrize("decision", ["reject", "withdraw"])
-def test_nobody_calls_off_what_all_have_prepared(site: Site, ceremony: Ceremony, decision: str) -> None:
+def test_nobody_calls_off_what_all_have_prepared(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, decision: str
+) -> None:
     request = stall(ceremony)
-    services.retry_request(actor=site.actor, request=request)
-    assert fresh(request).state in STOPPABLE
+    services.retry_request(actor=coordinator.actor, request=request)
+    assert reload_request(request).state in CANCELLABLE_STATES
     if decision == "reject":
         # Whoever approved can only withdraw: this one has not decided.
-        request.approvals.filter(node=site.signers[0].row).delete()
+        request.approvals.filter(node=coordinator.signers[0].row).delete()
     with pytest.raises(ItemRefused, match="all holders have prepared") as caught:
-        site.signers[0].decide(fresh(request), decision)
+        coordinator.signers[0].decide(reload_request(request), decision)
     assert caught.value.code == "closed"
-    site.signers[2].receive(ceremony)
-    drive(ceremony)
-    assert fresh(request).state == "Succeeded"
+    coordinator.signers[2].receive(ceremony)
+    drive_ceremony(ceremony)
+    assert reload_request(request).state == "Succeeded"
 
 
-def test_member_that_leaves_now_stalls_it_and_may_come_back(site: Site, ceremony: Ceremony) -> None:
-    carol = site.signers[2]
+def test_member_that_leaves_now_stalls_it_and_may_come_back(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    carol = coordinator.signers[2]
     carol.abort(ceremony, 3, code="operator", message="stopped")
-    request = fresh(ceremony.request)
+    request = reload_request(ceremony.request)
     assert request.state_reason == (
         "all shares are prepared; Holder C left in round 4 of 4: stopped (operator)"
     )
     assert Ceremony.objects.get(pk=ceremony.pk).state == "stalled"
     carol.receive(ceremony)
-    drive(ceremony)
-    assert fresh(request).state == "Succeeded"
+    drive_ceremony(ceremony)
+    assert reload_request(request).state == "Succeeded"
 
 
 def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> None:
     """A round is served when it is complete: so nobody can have activated what is called failed here."""
-    site = standing(Site.with_key)
+    site = cached_setup(SimulatedCoordinator.with_key)
     ceremony = site.started(type="Refresh")
     site.play(ceremony, rounds=1)
     for signer in site.signers[:2]:
@@ -156,86 +166,88 @@ def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> N
     ceremony.refresh_from_db()
     assert ceremony.round == 2
     Ceremony.objects.filter(pk=ceremony.pk).update(deadline=ceremony.started_at)
-    drive(ceremony)
+    drive_ceremony(ceremony)
     ceremony.refresh_from_db()
     assert ceremony.state == "failed"
     with pytest.raises(ItemRefused) as caught:
         site.signers[2].receive(ceremony)
     assert caught.value.code == "closed"
-    services.retry_request(actor=site.actor, request=fresh(ceremony.request))
-    second = site.start(fresh(ceremony.request))
+    services.retry_request(actor=site.actor, request=reload_request(ceremony.request))
+    second = site.start(reload_request(ceremony.request))
     assert (second.attempt, second.session_id != ceremony.session_id) == (2, True)
     assert site.finish(second).state == "Succeeded"
 
 
-def test_stalled_ceremony_does_not_hold_the_vault(site: Site, ceremony: Ceremony) -> None:
+def test_stalled_ceremony_does_not_hold_the_vault(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     stall(ceremony)
-    side = site.new_group(type="SigningGroup", signers=site.join("Desk", "Server"))
-    made = site.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
+    side = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Desk", "Server"))
+    made = coordinator.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))
     assert made.state == "Succeeded"
     assert Ceremony.objects.get(pk=ceremony.pk).state == "stalled"
 
 
 @pytest.fixture
-def recovery_group(site: Site, ceremony: Ceremony) -> Group:
+def recovery_group(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> Group:
     """A Recovery group made while the Refresh of the Main group has stalled; Holder C is being replaced."""
     stall(ceremony)
-    group = site.new_group(type="RecoveryGroup", signers=site.join("Erin", "Frida"))
-    site.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
-    replaced(site, site.signers[2], site.join("Spare")[0])
+    group = coordinator.new_group(type="RecoveryGroup", signers=coordinator.join("Erin", "Frida"))
+    coordinator.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))
+    replace_holder(coordinator, coordinator.signers[2], coordinator.join("Spare")[0])
     return group
 
 
 def test_what_another_set_took_the_place_of_is_never_completed(
-    site: Site, ceremony: Ceremony, recovery_group: Group
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group
 ) -> None:
-    carol = site.signers[2]
+    carol = coordinator.signers[2]
     machine = carol.machine
-    other = site.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
+    other = coordinator.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
     assert Ceremony.objects.get(pk=ceremony.pk).state == "failed"
     carol.machine = machine
     with pytest.raises(ItemRefused) as caught:
         carol.receive(ceremony)
     assert caught.value.code == "closed"
-    assert fresh(ceremony.request).state == "Failed"
-    assert ShareSet.objects.get(group=site.group, active=True).ceremony.request_id == other.id
+    assert reload_request(ceremony.request).state == "Failed"
+    assert ShareSet.objects.get(group=coordinator.group, active=True).ceremony.request_id == other.id
 
 
 @pytest.mark.parametrize("type", ["PolicyChange", "Recovery"])
 def test_late_message_completes_it_while_the_group_has_another_open_request(
-    site: Site, ceremony: Ceremony, recovery_group: Group, type: str
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group, type: str
 ) -> None:
     """There is one open request a group, so it may not become open again on its way to success."""
     wish: dict[str, dict[str, Any]] = {
         "Recovery": {"source_group_id": str(recovery_group.id)},
         "PolicyChange": {"policy": {"erase_grace": 0}},
     }
-    other = site.request(type=type, **wish[type])
-    site.signers[2].receive(ceremony)
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Succeeded"
-    assert Group.objects.get(pk=site.group.pk).epoch == 2
-    assert fresh(other).state == "Unsatisfiable"
-    check_books(ceremony.request)
+    other = coordinator.request(type=type, **wish[type])
+    coordinator.signers[2].receive(ceremony)
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Succeeded"
+    assert Group.objects.get(pk=coordinator.group.pk).epoch == 2
+    assert reload_request(other).state == "Unsatisfiable"
+    assert_records_agree(ceremony.request)
 
 
 @pytest.mark.parametrize("type", ["Refresh", "Reshare"])
 def test_other_shares_of_the_group_are_refused_in_favour_of_a_retry(
-    site: Site, ceremony: Ceremony, type: str
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, type: str
 ) -> None:
     request = stall(ceremony)
-    two = [HolderChoice(signer.node_id) for signer in site.signers[:2]]
+    two = [HolderChoice(signer.node_id) for signer in coordinator.signers[:2]]
     wish: dict[str, dict[str, Any]] = {"Refresh": {}, "Reshare": {"holders": two, "threshold": 2}}
-    error = refused(site, type=type, **wish[type])
+    error = request_error(coordinator, type=type, **wish[type])
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
     assert f"TSS request {request.id}: retry that one" in error.message
-    site.signers[2].state(ceremony, "abandoned")
-    assert site.request(type=type, **wish[type]).state == "AwaitingApproval"
+    coordinator.signers[2].state(ceremony, "abandoned")
+    assert coordinator.request(type=type, **wish[type]).state == "AwaitingApproval"
 
 
 def test_shares_of_a_set_that_is_gone_do_not_stand_in_the_way(db: None) -> None:
     """A retry could not complete them, so a new request has to be possible."""
-    site = standing(Site.with_key)
+    site = cached_setup(SimulatedCoordinator.with_key)
     target = site.new_group(type="SigningGroup", signers=site.join("Dora", "Erin"))
     wish: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
     ceremony = site.started(target, **wish)
@@ -247,23 +259,25 @@ def test_shares_of_a_set_that_is_gone_do_not_stand_in_the_way(db: None) -> None:
     assert site.succeeded(target, **wish).state == "Succeeded"
 
 
-def test_bad_activation_cannot_be_retried(site: Site, ceremony: Ceremony) -> None:
-    carol = site.signers[2]
+def test_bad_activation_cannot_be_retried(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+    carol = coordinator.signers[2]
     carol.send(ceremony, 3, b"nonsense")
     request = stall(ceremony)
     assert (request.failed_node_ids, request.retryable) == ([carol.node_id], False)
     assert request.state_reason.startswith("all shares are prepared; Holder C broke the protocol")
 
 
-def test_mailbox_of_a_stalled_ceremony_is_kept(site: Site, ceremony: Ceremony) -> None:
+def test_mailbox_of_a_stalled_ceremony_is_kept(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     stall(ceremony)
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=30))
     retention.prune()
     assert Message.objects.filter(ceremony=ceremony).count() == 11
 
 
-def test_abandoned_share_makes_room_for_another_attempt(site: Site, ceremony: Ceremony) -> None:
-    alice, _, carol = site.signers
+def test_abandoned_share_makes_room_for_another_attempt(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    alice, _, carol = coordinator.signers
     request = stall(ceremony)
     # Who has activated can take nothing back.
     with pytest.raises(ItemRefused) as caught:
@@ -274,35 +288,41 @@ def test_abandoned_share_makes_room_for_another_attempt(site: Site, ceremony: Ce
     assert SetStatement.objects.count() == 1
     ceremony.refresh_from_db()
     assert (ceremony.state, ceremony.reason) == ("failed", "Holder C abandoned its new share")
-    stored = fresh(request)
+    stored = reload_request(request)
     assert (stored.state, stored.retryable) == ("Failed", True)
-    services.retry_request(actor=site.actor, request=stored)
-    second = site.start(fresh(request))
+    services.retry_request(actor=coordinator.actor, request=stored)
+    second = coordinator.start(reload_request(request))
     assert second.attempt == 2
-    assert site.finish(second).state == "Succeeded"
+    assert coordinator.finish(second).state == "Succeeded"
 
 
-def test_abandoned_share_comes_too_late_once_all_messages_are_in(site: Site, ceremony: Ceremony) -> None:
+def test_abandoned_share_comes_too_late_once_all_messages_are_in(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     """Whoever signs both, at the same moment: members may have the certificate by now."""
     stall(ceremony)
-    carol = site.signers[2]
+    carol = coordinator.signers[2]
     carol.receive(ceremony)
-    supervisor.give_up(ceremony, actor=site.actor, reason="Holder C abandoned it", blamed=[3])
+    supervisor.abandon_ceremony(ceremony, actor=coordinator.actor, reason="Holder C abandoned it", blamed=[3])
     ceremony.refresh_from_db()
     assert ceremony.state == "stalled"
-    drive(ceremony)
-    assert fresh(ceremony.request).state == "Succeeded"
+    drive_ceremony(ceremony)
+    assert reload_request(ceremony.request).state == "Succeeded"
 
 
-def test_abandoned_share_ends_a_running_ceremony(site: Site, ceremony: Ceremony) -> None:
-    site.signers[2].state(ceremony, "abandoned")
+def test_abandoned_share_ends_a_running_ceremony(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    coordinator.signers[2].state(ceremony, "abandoned")
     ceremony.refresh_from_db()
-    assert (ceremony.state, fresh(ceremony.request).state) == ("failed", State.FAILED)
+    assert (ceremony.state, reload_request(ceremony.request).state) == ("failed", State.FAILED)
 
 
-def test_stalled_ceremony_takes_no_second_message_for_a_slot(site: Site, ceremony: Ceremony) -> None:
+def test_stalled_ceremony_takes_no_second_message_for_a_slot(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     stall(ceremony)
-    bob: Signer = site.signers[1]
+    bob: SimulatedSigner = coordinator.signers[1]
     with pytest.raises(ItemRefused) as caught:
         submit_envelope(node=bob.row, data=bob.envelope(ceremony, 2, b"something else"))
     assert caught.value.code == "equivocation"

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.audit.models import AuditRow
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss.ceremonies import share_statements
 from tss.errors import ItemRefused
 from tss.models import Ceremony, SetStatement
@@ -11,35 +11,37 @@ from wire.fields import WireError
 
 
 @pytest.fixture
-def old(keyed: Site) -> Ceremony:
+def superseded_key_gen(keyed: SimulatedCoordinator) -> Ceremony:
     """The KeyGen whose set a Refresh has superseded."""
     keyed.succeeded(type="Refresh")
     return Ceremony.objects.select_related("request").get(request__type="KeyGen")
 
 
-def test_r28_erased_share_is_recorded_once(keyed: Site, old: Ceremony) -> None:
+def test_r28_erased_share_is_recorded_once(keyed: SimulatedCoordinator, superseded_key_gen: Ceremony) -> None:
     alice, bob, _ = keyed.signers
     for signer in (alice, alice, bob):
-        signer.state(old, "erased")
-    rows = SetStatement.objects.filter(ceremony=old, state="erased")
+        signer.state(superseded_key_gen, "erased")
+    rows = SetStatement.objects.filter(ceremony=superseded_key_gen, state="erased")
     assert {row.node_id for row in rows} == {alice.node_id, bob.node_id}
     assert AuditRow.objects.filter(act="share_set.erased").count() == 2
 
 
-def test_later_statement_of_a_kind_changes_nothing(keyed: Site, old: Ceremony) -> None:
+def test_later_statement_of_a_kind_changes_nothing(
+    keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
+) -> None:
     alice = keyed.signers[0]
-    alice.state(old, "erased", time=1)
-    alice.state(old, "erased", time=2)
+    alice.state(superseded_key_gen, "erased", time=1)
+    alice.state(superseded_key_gen, "erased", time=2)
     assert SetStatement.objects.get().signed["time"] == 1
 
 
-def test_r26_share_in_use_is_not_erased(keyed: Site, old: Ceremony) -> None:
+def test_r26_share_in_use_is_not_erased(keyed: SimulatedCoordinator, superseded_key_gen: Ceremony) -> None:
     current = Ceremony.objects.select_related("request").get(request__type="Refresh")
-    assert refused(keyed, current, "erased") == "not_superseded"
-    assert refused(keyed, current, "abandoned") == "activated"
+    assert refusal_code(keyed, current, "erased") == "not_superseded"
+    assert refusal_code(keyed, current, "abandoned") == "activated"
 
 
-def refused(site: Site, ceremony: Ceremony, state: str, **changes: object) -> str:
+def refusal_code(site: SimulatedCoordinator, ceremony: Ceremony, state: str, **changes: object) -> str:
     alice = site.signers[0]
     before = SetStatement.objects.count()
     with pytest.raises(ItemRefused) as caught:
@@ -48,20 +50,20 @@ def refused(site: Site, ceremony: Ceremony, state: str, **changes: object) -> st
     return caught.value.code
 
 
-def test_r26_left_over_share_of_a_failed_attempt(keyed: Site) -> None:
+def test_r26_left_over_share_of_a_failed_attempt(keyed: SimulatedCoordinator) -> None:
     """Prepared, and then not: it is worth nothing once a set of its epoch has become final."""
     alice = keyed.signers[0]
     failed = keyed.started(type="Refresh")
     keyed.play(failed, rounds=1)
     alice.receive(failed)
     keyed.signers[1].abort(failed, 2, code="operator", message="stopped")
-    assert refused(keyed, failed, "erased") == "not_superseded"
+    assert refusal_code(keyed, failed, "erased") == "not_superseded"
     keyed.succeeded(type="Refresh")
     alice.state(failed, "erased")
     assert SetStatement.objects.get().ceremony_id == failed.session_id
 
 
-def test_who_only_dealt_has_nothing_to_erase(keyed: Site) -> None:
+def test_who_only_dealt_has_nothing_to_erase(keyed: SimulatedCoordinator) -> None:
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     made = Ceremony.objects.select_related("request").get(request__target_group=side)
@@ -72,16 +74,18 @@ def test_who_only_dealt_has_nothing_to_erase(keyed: Site) -> None:
     assert caught.value.code == "no_share"
 
 
-def test_statement_is_its_own_nodes_about_its_own_set(keyed: Site, old: Ceremony) -> None:
+def test_statement_is_its_own_nodes_about_its_own_set(
+    keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
+) -> None:
     alice, bob, _ = keyed.signers
-    assert refused(keyed, old, "erased", epoch=2) == "other_set"
-    assert refused(keyed, old, "erased", group_id=str(keyed.vault.id)) == "other_set"
-    assert refused(keyed, old, "erased", vault_id=str(keyed.group.id)) == "other_set"
-    assert refused(keyed, old, "erased", session_id=bytes(32)) == "unknown_session"
-    assert refused(keyed, old, "erased", node_id=bob.node_id) == "foreign_node"
-    forged = {**alice.statement(old, "erased"), "time": 7}
+    assert refusal_code(keyed, superseded_key_gen, "erased", epoch=2) == "other_set"
+    assert refusal_code(keyed, superseded_key_gen, "erased", group_id=str(keyed.vault.id)) == "other_set"
+    assert refusal_code(keyed, superseded_key_gen, "erased", vault_id=str(keyed.group.id)) == "other_set"
+    assert refusal_code(keyed, superseded_key_gen, "erased", session_id=bytes(32)) == "unknown_session"
+    assert refusal_code(keyed, superseded_key_gen, "erased", node_id=bob.node_id) == "foreign_node"
+    forged = {**alice.statement(superseded_key_gen, "erased"), "time": 7}
     with pytest.raises(ItemRefused) as caught:
-        share_statements.accept(node=alice.row, value=forged)
+        share_statements.accept_share_statement(node=alice.row, value=forged)
     assert caught.value.code == "bad_signature"
     with pytest.raises(WireError):
-        share_statements.accept(node=alice.row, value={**forged, "state": "lost"})
+        share_statements.accept_share_statement(node=alice.row, value={**forged, "state": "lost"})

@@ -8,7 +8,7 @@ import pytest
 from django.db import connections
 
 from quorate.webhooks.models import OutboxEvent
-from tests.vaults.client import Reply
+from tests.vaults.client import ApiReply
 from tests.vaults.conftest import Tenant
 from tss.models import TssRequest
 from vaults.models import Group, GroupStatus
@@ -18,14 +18,14 @@ pytestmark = pytest.mark.embedded
 
 
 @pytest.fixture
-def place(tenant: Tenant) -> tuple[str, str]:
+def requests_path_and_group(tenant: Tenant) -> tuple[str, str]:
     """Path of a vault's requests, and its group."""
     vault_id = tenant.vault()
     return f"/wallets/mpc/vaults/{vault_id}/tss_requests", tenant.group(vault_id)
 
 
-def test_create_get_list(tenant: Tenant, place: tuple[str, str]) -> None:
-    path, group_id = place
+def test_create_get_list(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+    path, group_id = requests_path_and_group
     made = tenant.client.post(path, tenant.key_gen_body(group_id))
     assert made.status == 201
     request = made.json
@@ -49,8 +49,8 @@ def test_create_get_list(tenant: Tenant, place: tuple[str, str]) -> None:
     assert OutboxEvent.objects.filter(type="wallets.mpc.tss_request.created").count() == 1
 
 
-def test_cancel(tenant: Tenant, place: tuple[str, str]) -> None:
-    path, group_id = place
+def test_cancel(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+    path, group_id = requests_path_and_group
     request_id = tenant.client.post(path, tenant.key_gen_body(group_id)).json["tss_request_id"]
     cancelled = tenant.client.post(f"{path}/{request_id}/cancel")
     assert (cancelled.status, cancelled.json["status"], cancelled.json["state"]) == (
@@ -102,29 +102,34 @@ def test_cancel(tenant: Tenant, place: tuple[str, str]) -> None:
     ],
 )
 def test_fields(
-    tenant: Tenant, place: tuple[str, str], change: dict[str, Any], error: tuple[int, int, str]
+    tenant: Tenant,
+    requests_path_and_group: tuple[str, str],
+    change: dict[str, Any],
+    error: tuple[int, int, str],
 ) -> None:
-    path, group_id = place
+    path, group_id = requests_path_and_group
     assert tenant.client.post(path, tenant.key_gen_body(group_id) | change).error == error
     assert not TssRequest.objects.exists()
 
 
 @pytest.mark.parametrize("source", [{"key_share_holder_group_id": ""}, {}])
-def test_an_empty_source_is_none(tenant: Tenant, place: tuple[str, str], source: dict[str, Any]) -> None:
+def test_an_empty_source_is_none(
+    tenant: Tenant, requests_path_and_group: tuple[str, str], source: dict[str, Any]
+) -> None:
     """The vendor's demo backend sends one with its KeyGen."""
-    path, group_id = place
+    path, group_id = requests_path_and_group
     body = tenant.key_gen_body(group_id) | {"source_key_share_holder_group": source}
     made = tenant.client.post(path, body)
     assert (made.status, made.json["source_key_share_holder_group"]) == (201, None)
 
 
-def test_no_body(tenant: Tenant, place: tuple[str, str]) -> None:
-    assert tenant.client.post(place[0]).error == (400, 2003, "")
+def test_no_body(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+    assert tenant.client.post(requests_path_and_group[0]).error == (400, 2003, "")
 
 
-def test_a09_second_key_gen(tenant: Tenant, place: tuple[str, str]) -> None:
+def test_a09_second_key_gen(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
     """A09: KeyGen for a Main group that has a key, and for another one beside it."""
-    path, group_id = place
+    path, group_id = requests_path_and_group
     Group.objects.update(status=GroupStatus.VALID)
     assert tenant.client.post(path, tenant.key_gen_body(group_id)).error[:2] == (400, 2029)
     second = tenant.group(path.split("/")[4])
@@ -132,11 +137,11 @@ def test_a09_second_key_gen(tenant: Tenant, place: tuple[str, str]) -> None:
     assert not TssRequest.objects.exists()
 
 
-def test_a10_two_key_gens_at_once(tenant: Tenant, place: tuple[str, str]) -> None:
+def test_a10_two_key_gens_at_once(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
     """A10: of many requests for one group, each signed anew and sent at once, exactly one is accepted."""
-    path, group_id = place
+    path, group_id = requests_path_and_group
 
-    def create(number: int) -> Reply:
+    def create(number: int) -> ApiReply:
         try:
             body = tenant.key_gen_body(group_id) | {"description": f"number {number}"}
             return tenant.client.post(path, body)

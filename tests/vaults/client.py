@@ -14,7 +14,7 @@ from nacl.signing import SigningKey, VerifyKey
 
 from config.asgi import application
 from config.middleware.response_signing import public_key
-from tests.vaults.openapi_conformance import conforms
+from tests.vaults.openapi_conformance import assert_conforms
 
 
 def double_sha256(data: bytes) -> bytes:
@@ -26,7 +26,7 @@ def now_ms() -> int:
 
 
 @dataclass(frozen=True)
-class Reply:
+class ApiReply:
     """An HTTP response. Header names are in lower case."""
 
     status: int
@@ -44,7 +44,7 @@ class Reply:
 
 
 @dataclass(frozen=True)
-class SignedCall:
+class SignedApiRequest:
     """A signed HTTP request, which can be sent more than once."""
 
     method: str
@@ -80,7 +80,7 @@ class Client:
         nonce: int | None = None,
         signed_body: bytes | None = None,
         idempotency_key: str | None = None,
-    ) -> SignedCall:
+    ) -> SignedApiRequest:
         """Return a signed request.
 
         `path` is URL-encoded and lacks /v2. `body` is a JSON value or bytes. `signed_body`, if given, is
@@ -103,47 +103,47 @@ class Client:
         }
         if idempotency_key is not None:
             headers["Idempotency-Key"] = idempotency_key
-        return SignedCall(method, f"/v2{path}", query, content, headers)
+        return SignedApiRequest(method, f"/v2{path}", query, content, headers)
 
-    def send(self, call: SignedCall) -> Reply:
+    def send(self, call: SignedApiRequest) -> ApiReply:
         return send(call, address=self.address)
 
-    def get(self, path: str, query: str = "") -> Reply:
+    def get(self, path: str, query: str = "") -> ApiReply:
         return self.send(self.sign("GET", path, query=query))
 
-    def post(self, path: str, body: Any = None) -> Reply:
+    def post(self, path: str, body: Any = None) -> ApiReply:
         return self.send(self.sign("POST", path, body=body))
 
-    def put(self, path: str, body: Any = None) -> Reply:
+    def put(self, path: str, body: Any = None) -> ApiReply:
         return self.send(self.sign("PUT", path, body=body))
 
 
 def send(
-    call: SignedCall, *, address: str = "127.0.0.1", host: str = "127.0.0.1", response_key: str = ""
-) -> Reply:
+    call: SignedApiRequest, *, address: str = "127.0.0.1", host: str = "127.0.0.1", response_key: str = ""
+) -> ApiReply:
     """Send a request and verify the response's signature. `response_key` is the expected key, in hex."""
-    reply: Reply = async_to_sync(_exchange)(call, address, host, False)
+    reply: ApiReply = async_to_sync(_exchange)(call, address, host, False)
     if call.path == "/v2" or call.path.startswith("/v2/"):
         # In a stream each event has its own signature.
         if reply.headers.get("content-type") != "text/event-stream":
             verify(reply, response_key)
-        conforms(call.method, call.path, reply.status, reply.headers, reply.body)
+        assert_conforms(call.method, call.path, reply.status, reply.headers, reply.body)
     return reply
 
 
-def send_and_lose_the_answer(call: SignedCall) -> None:
+def send_and_drop_response(call: SignedApiRequest) -> None:
     """Send a request over a connection that breaks before the first byte of the response."""
     async_to_sync(_exchange)(call, "127.0.0.1", "127.0.0.1", True)
 
 
-def verify(reply: Reply, response_key: str = "") -> None:
+def verify(reply: ApiReply, response_key: str = "") -> None:
     """Verify the response's signature. Raises BadSignatureError, or KeyError if the response is unsigned."""
     digest = double_sha256(reply.body + b"|" + reply.headers["biz-timestamp"].encode())
     key = VerifyKey(bytes.fromhex(response_key or public_key()))
     key.verify(digest, bytes.fromhex(reply.headers["biz-resp-signature"]))
 
 
-async def _exchange(call: SignedCall, address: str, host: str, broken: bool) -> Reply:
+async def _exchange(call: SignedApiRequest, address: str, host: str, broken: bool) -> ApiReply:
     headers = [(b"host", host.encode())]
     headers += [(name.lower().encode(), value.encode()) for name, value in call.headers.items()]
     if call.body or call.method in ("POST", "PUT"):
@@ -179,7 +179,7 @@ async def _exchange(call: SignedCall, address: str, host: str, broken: bool) -> 
 
     await application(scope, receive, take)
     start = parts[0]
-    return Reply(
+    return ApiReply(
         status=start["status"],
         headers={name.decode().lower(): value.decode() for name, value in start["headers"]},
         body=b"".join(part.get("body", b"") for part in parts[1:]),

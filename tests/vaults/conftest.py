@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from quorate.audit import throttle
-from tests.fixture_cache import standing
+from tests.fixture_cache import cached_setup
 from tests.vaults.client import Client
 from tests.wire.builders import card
 from vaults import services
 from vaults.actors import Actor
-from vaults.api.base import Call
+from vaults.api.base import ApiRequest
 from vaults.models import ApiKey, Node, Organisation
 from vaults.scopes import ALL_SCOPES
 
@@ -40,11 +40,11 @@ class Tenant:
 
     def project(self) -> str:
         body = {"name": f"project {next(_names)}", "participants": 3, "threshold": 2}
-        return str(_made(self.client.post("/wallets/mpc/projects", body))["project_id"])
+        return str(_created_json(self.client.post("/wallets/mpc/projects", body))["project_id"])
 
     def vault(self) -> str:
         body = {"name": f"vault {next(_names)}", "vault_type": "Org-Controlled"}
-        return str(_made(self.client.post("/wallets/mpc/vaults", body))["vault_id"])
+        return str(_created_json(self.client.post("/wallets/mpc/vaults", body))["vault_id"])
 
     def holders(self, count: int = 3) -> list[dict[str, Any]]:
         return [
@@ -63,27 +63,27 @@ class Tenant:
 
     def group(self, vault_id: str) -> str:
         reply = self.client.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups", self.group_body())
-        return str(_made(reply)["key_share_holder_group_id"])
+        return str(_created_json(reply)["key_share_holder_group_id"])
 
     def key_gen_body(self, group_id: str) -> dict[str, Any]:
         return {"type": "KeyGen", "target_key_share_holder_group_id": group_id, "description": "first key"}
 
     def request(self, vault_id: str, group_id: str) -> str:
         reply = self.client.post(f"/wallets/mpc/vaults/{vault_id}/tss_requests", self.key_gen_body(group_id))
-        return str(_made(reply)["tss_request_id"])
+        return str(_created_json(reply)["tss_request_id"])
 
     def endpoint(self, url: str = "https://hooks.example.com/quorate") -> str:
         body = {"url": url, "subscribed_events": [VAULT_CREATED], "description": "for tests"}
-        return str(_made(self.client.post("/webhooks/endpoints", body))["endpoint_id"])
+        return str(_created_json(self.client.post("/webhooks/endpoints", body))["endpoint_id"])
 
     def event(self, endpoint_id: str) -> str:
         """Trigger a test event for the endpoint and return its id."""
-        _made(self.client.post("/webhooks/events/trigger", {"event_type": VAULT_CREATED}))
+        _created_json(self.client.post("/webhooks/events/trigger", {"event_type": VAULT_CREATED}))
         newest = self.client.get(f"/webhooks/endpoints/{endpoint_id}/events", "limit=1").json["data"][0]
         return str(newest["event_id"])
 
 
-def _made(reply: Any) -> Any:
+def _created_json(reply: Any) -> Any:
     assert reply.status == 201, reply.body
     return reply.json
 
@@ -101,9 +101,9 @@ def make_tenant(name: str, *, curve: str = "ED25519") -> Tenant:
 @pytest.fixture(autouse=True)
 def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
     """Fail the test if a view reads a query parameter that the OpenAPI document does not list."""
-    read = Call.queries
+    read = ApiRequest.query_values
 
-    def queries(call: Call, name: str) -> list[str]:
+    def queries(call: ApiRequest, name: str) -> list[str]:
         view = call._request._request.resolver_match.func.view_class  # type: ignore[union-attr]
         method = "GET" if call._request.method == "HEAD" else call._request.method
         # A view without any description fails only in test_openapi.py.
@@ -111,18 +111,18 @@ def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
             assert name in [each.name for each in operation.query], f"{view.__name__} reads {name}"
         return read(call, name)
 
-    monkeypatch.setattr(Call, "queries", queries)
+    monkeypatch.setattr(ApiRequest, "query_values", queries)
 
 
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
     # Audit throttling is per process and would outlive a test.
-    throttle.forget()
-    return standing(make_tenant, "acme")
+    throttle.reset()
+    return cached_setup(make_tenant, "acme")
 
 
 @pytest.fixture
-def other(tenant: Tenant) -> Tenant:
+def other_tenant(tenant: Tenant) -> Tenant:
     return make_tenant("globex", curve="SECP256K1")
 
 

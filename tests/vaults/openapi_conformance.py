@@ -13,7 +13,7 @@ from config.views import openapi
 _PARAMETER = re.compile(r"\{\w+\}")
 
 
-def conforms(method: str, path: str, status: int, headers: dict[str, str], body: bytes) -> None:
+def assert_conforms(method: str, path: str, status: int, headers: dict[str, str], body: bytes) -> None:
     """Assert that the document describes the response's status, headers and body."""
     template = _template(unquote(path))
     if template is None:
@@ -26,7 +26,7 @@ def conforms(method: str, path: str, status: int, headers: dict[str, str], body:
         return
     where = f"{method} {path}: {status}"
     assert str(status) in operation["responses"], f"{where} is not in the document"
-    response = resolved(operation["responses"][str(status)])
+    response = resolve_reference(operation["responses"][str(status)])
     missing = [name for name in response.get("headers", {}) if name.lower() not in headers]
     assert not missing, f"{where}: without {missing}"
     if "application/json" in response.get("content", {}) and method != "HEAD":
@@ -53,7 +53,7 @@ def _template(path: str) -> str | None:
     return next((template for pattern, template in _patterns() if pattern.fullmatch(path)), None)
 
 
-def resolved(node: dict[str, Any]) -> dict[str, Any]:
+def resolve_reference(node: dict[str, Any]) -> dict[str, Any]:
     if "$ref" not in node:
         return node
     found: Any = document()
@@ -64,7 +64,7 @@ def resolved(node: dict[str, Any]) -> dict[str, Any]:
 
 @cache
 def _validator(template: str, method: str, status: int) -> Any:
-    response = resolved(document()["paths"][template][method]["responses"][str(status)])
+    response = resolve_reference(document()["paths"][template][method]["responses"][str(status)])
     schema = response["content"]["application/json"]["schema"]
     return jsonschema_rs.Draft202012Validator(
         {**schema, "components": document()["components"]}, validate_formats=True

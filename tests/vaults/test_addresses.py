@@ -6,7 +6,7 @@ from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import ExtendedPublicKey
 from tests.vaults.conftest import Tenant
 from vaults.models import RootKey
-from wire.address_list import DEFAULT_COUNT, Wanted, address_list
+from wire.address_list import DEFAULT_COUNT, AddressQuery, list_addresses
 
 KEYS = [
     ExtendedPublicKey(curve.name, curve.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
@@ -15,7 +15,7 @@ KEYS = [
 
 
 @pytest.fixture
-def path(tenant: Tenant) -> str:
+def addresses_path(tenant: Tenant) -> str:
     """The address list's path for a vault that has keys."""
     vault_id = tenant.vault()
     for key in KEYS:
@@ -25,15 +25,15 @@ def path(tenant: Tenant) -> str:
     return f"/vaults/{vault_id}/addresses"
 
 
-def test_addresses(tenant: Tenant, path: str) -> None:
-    answer = tenant.client.get(path, "chain=btc&type=p2tr&from=5&count=2").json
-    assert answer == address_list(KEYS, Wanted(chain="btc", type="p2tr", first=5, count=2))
+def test_addresses(tenant: Tenant, addresses_path: str) -> None:
+    answer = tenant.client.get(addresses_path, "chain=btc&type=p2tr&from=5&count=2").json
+    assert answer == list_addresses(KEYS, AddressQuery(chain="btc", type="p2tr", first=5, count=2))
     assert [row["path"] for row in answer["addresses"]] == ["m/86/0/0/0/5", "m/86/0/0/0/6"]
-    answer = tenant.client.get(path, "chain=sol").json
-    assert answer == address_list(KEYS, Wanted(chain="sol"))
+    answer = tenant.client.get(addresses_path, "chain=sol").json
+    assert answer == list_addresses(KEYS, AddressQuery(chain="sol"))
     assert len(answer["addresses"]) == DEFAULT_COUNT
-    answer = tenant.client.get(path, "chain=cosmos&prefix=osmo&path=m/0").json
-    assert answer == address_list(KEYS, Wanted(chain="cosmos", prefix="osmo", path="m/0"))
+    answer = tenant.client.get(addresses_path, "chain=cosmos&prefix=osmo&path=m/0").json
+    assert answer == list_addresses(KEYS, AddressQuery(chain="cosmos", prefix="osmo", path="m/0"))
 
 
 @pytest.mark.parametrize(
@@ -54,8 +54,10 @@ def test_addresses(tenant: Tenant, path: str) -> None:
         ("chain=eth&attest=1", (400, 2029, "")),  # no nodes have made these keys
     ],
 )
-def test_what_is_refused(tenant: Tenant, path: str, query: str, error: tuple[int, int, str]) -> None:
-    assert tenant.client.get(path, query).error == error
+def test_what_is_refused(
+    tenant: Tenant, addresses_path: str, query: str, error: tuple[int, int, str]
+) -> None:
+    assert tenant.client.get(addresses_path, query).error == error
 
 
 def test_a_vault_without_a_key_has_no_addresses(tenant: Tenant) -> None:

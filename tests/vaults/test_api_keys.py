@@ -36,17 +36,17 @@ def test_only_valid_keys(tenant: Tenant, public_key: str) -> None:
     assert (caught.value.code, caught.value.field) == (ErrorCode.INVALID, "public_key")
 
 
-def test_a_key_belongs_to_one(tenant: Tenant, other: Tenant) -> None:
+def test_a_key_belongs_to_one(tenant: Tenant, other_tenant: Tenant) -> None:
     register(tenant, public_key=GOOD.upper())
     with pytest.raises(ServiceError) as caught:
-        register(other)
+        register(other_tenant)
     assert caught.value.code == ErrorCode.DUPLICATE
 
 
-def test_fields_are_named(tenant: Tenant, other: Tenant) -> None:
+def test_fields_are_named(tenant: Tenant, other_tenant: Tenant) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     stranger = services.add_member(
-        actor=ACTOR, organisation=other.organisation, user=user, role="admin", name="Ann"
+        actor=ACTOR, organisation=other_tenant.organisation, user=user, role="admin", name="Ann"
     )
     for changes, field in (
         ({"name": "x" * 31}, "name"),

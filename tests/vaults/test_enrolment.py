@@ -28,7 +28,7 @@ def join(code: Any, name: str = "alice", **changes: Any) -> Node:
     return services.enrol_node(**arguments)
 
 
-def refused(code: Any, error: ErrorCode, field: str, **changes: Any) -> None:
+def assert_refused(code: Any, error: ErrorCode, field: str, **changes: Any) -> None:
     with pytest.raises(ServiceError) as caught:
         join(code, **changes)
     assert (caught.value.code, caught.value.field) == (error, field)
@@ -44,29 +44,29 @@ def test_a_node_joins_once_and_may_ask_again(tenant: Tenant, code: str) -> None:
     assert join(f" {code[:20]}\r\n{code[20:].upper()}") == node
     assert (AuditRow.objects.count(), OutboxEvent.objects.count()) == trace
     assert OutboxEvent.objects.filter(data__tss_node_id=node.tss_node_id).count() == 1
-    refused(code, ErrorCode.FORBIDDEN, "code", name="mallory")
+    assert_refused(code, ErrorCode.FORBIDDEN, "code", name="mallory")
     assert Node.objects.filter(tss_node_id=card("mallory").node_id).count() == 0
 
 
 def test_codes_that_do_not_work(tenant: Tenant, code: str) -> None:
-    refused("no such code", ErrorCode.FORBIDDEN, "code")
-    refused(None, ErrorCode.INVALID, "code")
+    assert_refused("no such code", ErrorCode.FORBIDDEN, "code")
+    assert_refused(None, ErrorCode.INVALID, "code")
     EnrolmentCode.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
-    refused(code, ErrorCode.FORBIDDEN, "code")
+    assert_refused(code, ErrorCode.FORBIDDEN, "code")
 
 
-def test_one_node_does_not_join_twice(tenant: Tenant, other: Tenant, code: str) -> None:
+def test_one_node_does_not_join_twice(tenant: Tenant, other_tenant: Tenant, code: str) -> None:
     join(code)
-    second = services.create_enrolment_code(actor=ACTOR, organisation=other.organisation, name="alice")
-    refused(second, ErrorCode.FORBIDDEN, "holder_card.card.node_id")
+    second = services.create_enrolment_code(actor=ACTOR, organisation=other_tenant.organisation, name="alice")
+    assert_refused(second, ErrorCode.FORBIDDEN, "holder_card.card.node_id")
     assert Node.objects.get(tss_node_id=card("alice").node_id).organisation == tenant.organisation
 
 
 def test_a_service_card_needs_a_service_code(tenant: Tenant, code: str) -> None:
     service = card("alice", kind="service").to_json()
-    refused(code, ErrorCode.INVALID, "holder_card.card.kind", holder_card=service)
+    assert_refused(code, ErrorCode.INVALID, "holder_card.card.kind", holder_card=service)
     for_service = services.create_enrolment_code(actor=ACTOR, organisation=None, name="s", service=True)
-    refused(for_service, ErrorCode.INVALID, "holder_card.card.kind")
+    assert_refused(for_service, ErrorCode.INVALID, "holder_card.card.kind")
     assert enrol("service", None).organisation is None
 
 
@@ -78,7 +78,7 @@ def test_cards_are_verified(tenant: Tenant, code: str) -> None:
         ("holder_card.signature", {**shape, "signature": card("bob").to_json()["signature"]}),
         ("holder_card", 5),
     ):
-        refused(code, ErrorCode.INVALID, field, holder_card=bad)
+        assert_refused(code, ErrorCode.INVALID, field, holder_card=bad)
     assert not Node.objects.filter(tss_node_id=card("alice").node_id).exists()
 
 
@@ -87,11 +87,11 @@ def test_only_the_hash_of_a_code_is_kept(tenant: Tenant, code: str) -> None:
     assert code not in str(row)
 
 
-def test_owners_are_members_of_the_nodes_organisation(tenant: Tenant, other: Tenant) -> None:
+def test_owners_are_members_of_the_nodes_organisation(tenant: Tenant, other_tenant: Tenant) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     ann, stranger = (
         services.add_member(actor=ACTOR, organisation=where, user=user, role="approver", name="Ann")
-        for where in (tenant.organisation, other.organisation)
+        for where in (tenant.organisation, other_tenant.organisation)
     )
     node = Node.objects.get(pk=tenant.node_ids[0])
     assert services.assign_node_owner(actor=ACTOR, node=node, owner=ann).owner == ann

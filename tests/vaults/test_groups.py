@@ -11,13 +11,13 @@ from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organ
 from wire.manifest import Manifest
 
 
-def groups(vault_id: str) -> str:
+def groups_path(vault_id: str) -> str:
     return f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
 
 
 def test_group_shape_and_manifest(tenant: Tenant) -> None:
     vault_id = tenant.vault()
-    group = tenant.client.post(groups(vault_id), tenant.group_body()).json
+    group = tenant.client.post(groups_path(vault_id), tenant.group_body()).json
     assert set(group) == {
         "key_share_holder_group_id",
         "type",
@@ -65,7 +65,7 @@ def test_group_shape_and_manifest(tenant: Tenant) -> None:
 def test_shares_are_shown_once_they_exist(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     group_id = tenant.group(vault_id)
-    path = f"{groups(vault_id)}/{group_id}"
+    path = f"{groups_path(vault_id)}/{group_id}"
     assert "tss_key_share_groups" not in tenant.client.get(path).json
     Group.objects.update(status=GroupStatus.VALID)
     KeyShareGroup.objects.create(
@@ -91,15 +91,15 @@ def test_groups_are_listed_by_type(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     for type in ("MainGroup", "MainGroup", "SigningGroup", "RecoveryGroup"):
         body = tenant.group_body(key_share_holder_group_type=type)
-        assert tenant.client.post(groups(vault_id), body).status == 201
+        assert tenant.client.post(groups_path(vault_id), body).status == 201
     for query, number in (
         ("", 4),
         ("key_share_holder_group_type=MainGroup", 2),
         ("key_share_holder_group_type=RecoveryGroup", 1),
     ):
-        page = tenant.client.get(groups(vault_id), query).json
+        page = tenant.client.get(groups_path(vault_id), query).json
         assert (len(page["data"]), page["pagination"]["total_count"]) == (number, number)
-    bad = tenant.client.get(groups(vault_id), "key_share_holder_group_type=Main")
+    bad = tenant.client.get(groups_path(vault_id), "key_share_holder_group_type=Main")
     assert bad.error == (400, 2006, "key_share_holder_group_type")
 
 
@@ -123,7 +123,7 @@ def test_service_holder_is_listed_as_a_bare_array(tenant: Tenant, service_node: 
 @pytest.mark.parametrize("type", ["MainGroup", "SigningGroup"])
 def test_service_holder_is_added_where_there_is_room(tenant: Tenant, service_node: Node, type: str) -> None:
     body = tenant.group_body(key_share_holder_group_type=type, key_share_holders=tenant.holders(2))
-    reply = tenant.client.post(groups(tenant.vault()), body)
+    reply = tenant.client.post(groups_path(tenant.vault()), body)
     assert reply.status == 201
     members = reply.json["key_share_holders"]
     assert [member["type"] for member in members] == ["API", "API", "Cobo"]
@@ -139,13 +139,13 @@ def test_service_holder_is_taken_as_named(tenant: Tenant, service_node: Node) ->
         {"tss_node_id": tenant.node_ids[0]},
     ]
     # R1 is for the nodes to refuse: the coordinator would be judge in its own cause.
-    reply = tenant.client.post(groups(tenant.vault()), tenant.group_body(key_share_holders=holders))
+    reply = tenant.client.post(groups_path(tenant.vault()), tenant.group_body(key_share_holders=holders))
     assert reply.status == 201
     assert [member["type"] for member in reply.json["key_share_holders"]] == ["Cobo", "Cobo", "API"]
 
 
 def test_service_holder_is_not_added_elsewhere(tenant: Tenant, service_node: Node) -> None:
-    path = groups(tenant.vault())
+    path = groups_path(tenant.vault())
     two = tenant.holders(2)
     recovery = tenant.group_body(key_share_holder_group_type="RecoveryGroup", key_share_holders=two)
     assert tenant.client.post(path, recovery).error == (400, 2006, "participants")
@@ -171,7 +171,7 @@ def test_service_holder_is_not_added_elsewhere(tenant: Tenant, service_node: Nod
 
 def test_no_service_holder_to_add(tenant: Tenant) -> None:
     body = tenant.group_body(key_share_holders=tenant.holders(2))
-    assert tenant.client.post(groups(tenant.vault()), body).error == (400, 2006, "participants")
+    assert tenant.client.post(groups_path(tenant.vault()), body).error == (400, 2006, "participants")
 
 
 def test_holders_of_a_vault(tenant: Tenant) -> None:

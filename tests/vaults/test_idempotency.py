@@ -9,10 +9,10 @@ import pytest
 
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
-from tests.vaults.client import now_ms, send_and_lose_the_answer
+from tests.vaults.client import now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_replay import in_parallel
-from tests.vaults.test_scopes import key_of
+from tests.vaults.test_scopes import client_with_scopes
 from tss.models import TssRequest
 from tss.retention import prune
 from vaults import services
@@ -57,10 +57,10 @@ def test_a03_same_key_other_body(tenant: Tenant) -> None:
     assert (again.status, again.body) == (201, first.body)
 
 
-def test_a04_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, other: Tenant) -> None:
+def test_a04_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, other_tenant: Tenant) -> None:
     replies = [
         each.client.send(each.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
-        for each in (tenant, other)
+        for each in (tenant, other_tenant)
     ]
     assert [reply.status for reply in replies] == [201, 201]
     assert replies[0].json["vault_id"] != replies[1].json["vault_id"]
@@ -68,7 +68,7 @@ def test_a04_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, o
 
 def test_a05_the_answer_is_lost_after_the_commit(tenant: Tenant) -> None:
     with pytest.raises(ConnectionResetError):
-        send_and_lose_the_answer(tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
+        send_and_drop_response(tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
     # The fault happened after the commit.
     made = Vault.objects.get(name="once")
     retry = tenant.client.send(tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
@@ -106,7 +106,7 @@ def test_a15_who_lost_the_right_to_ask_gets_no_answer_of_before(tenant: Tenant) 
     ann = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role="operator", name="Ann"
     )
-    client = key_of(tenant, ALL_SCOPES, ann)
+    client = client_with_scopes(tenant, ALL_SCOPES, ann)
     call = client.sign("POST", VAULTS, body=VAULT, idempotency_key="k")
     first = client.send(call)
     services.change_role(actor=ACTOR, member=ann, role="auditor")

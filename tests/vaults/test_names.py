@@ -5,8 +5,8 @@ import pytest
 from tests.vaults.conftest import Tenant
 from vaults.errors import ServiceError
 from vaults.models import Holder
-from vaults.services.holder_names import holder_names
-from vaults.text_validation import read_name
+from vaults.services.holder_names import unique_holder_names
+from vaults.text_validation import validate_name
 
 ACCENT = "Tre\u0301sor"
 
@@ -25,7 +25,7 @@ ACCENT = "Tre\u0301sor"
     ],
 )
 def test_what_looks_the_same_is_the_same(typed: str, kept: str) -> None:
-    assert read_name(typed, field="name", max_length=30) == kept
+    assert validate_name(typed, field="name", max_length=30) == kept
 
 
 @pytest.mark.parametrize(
@@ -35,14 +35,14 @@ def test_what_looks_the_same_is_the_same(typed: str, kept: str) -> None:
 def test_what_nobody_sees_is_refused(character: str) -> None:
     for name in (f"Treasury{character}", f"Trea{character}sury"):
         with pytest.raises(ServiceError, match="name: must not"):
-            read_name(name, field="name", max_length=30)
+            validate_name(name, field="name", max_length=30)
 
 
 def test_holders_of_a_group_have_different_names() -> None:
     asked = [("Ann", "node 1"), ("", "bob"), ("", "Bob"), ("", "ann"), ("bob 2", "x")]
-    assert holder_names(asked, "holders") == ["Ann", "bob", "Bob 3", "ann 2", "bob 2"]
+    assert unique_holder_names(asked, "holders") == ["Ann", "bob", "Bob 3", "ann 2", "bob 2"]
     with pytest.raises(ServiceError, match=r"holders\[2\]\.name: is the name of holders\[0\] too"):
-        holder_names([("Ann", ""), ("Bob", ""), ("ann", "")], "holders")
+        unique_holder_names([("Ann", ""), ("Bob", ""), ("ann", "")], "holders")
 
 
 def test_two_holders_of_one_name(tenant: Tenant) -> None:

@@ -19,7 +19,7 @@ from vaults import selectors, services
 from vaults.errors import ServiceError
 from vaults.models import RootKey, Vault
 from vaults.scopes import READ_SCOPES
-from wire.intent import TYPES
+from wire.intent import REQUEST_TYPES
 from wire.vault_policy import VaultPolicy
 
 # The database decides these races and refusals: both databases have to.
@@ -27,16 +27,16 @@ pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
 # A new vault lets nobody ask for the others: whole private keys go in and out there.
-ON = [type for type in TYPES if type not in ("Import", "Export", "Erase")]
+ON = [type for type in REQUEST_TYPES if type not in ("Import", "Export", "Erase")]
 
 
 @pytest.fixture
-def path(tenant: Tenant) -> str:
+def policy_path(tenant: Tenant) -> str:
     return f"/vaults/{tenant.vault()}/policy"
 
 
-def test_first_policy(tenant: Tenant, path: str) -> None:
-    shown = tenant.client.get(path).json
+def test_first_policy(tenant: Tenant, policy_path: str) -> None:
+    shown = tenant.client.get(policy_path).json
     assert set(shown) == {"vault_id", "policy", "policy_hash", "canonical"}
     policy = VaultPolicy.parse(shown["canonical"].encode())
     assert (policy.to_json(), policy.hash().hex()) == (shown["policy"], shown["policy_hash"])
@@ -51,45 +51,52 @@ def test_first_policy(tenant: Tenant, path: str) -> None:
     )
 
 
-def test_rules_are_changed_one_by_one_before_there_is_a_key(tenant: Tenant, path: str) -> None:
-    before = tenant.client.get(path).json["policy"]
+def test_rules_are_changed_one_by_one_before_there_is_a_key(tenant: Tenant, policy_path: str) -> None:
+    before = tenant.client.get(policy_path).json["policy"]
     changes = {"required_approvals": 3, "shared_nodes": False}
-    reply = tenant.client.put(path, changes)
+    reply = tenant.client.put(policy_path, changes)
     assert reply.status == 200
-    assert reply.json == tenant.client.get(path).json
+    assert reply.json == tenant.client.get(policy_path).json
     # Nothing preceded it: no key was ever under another policy.
     assert reply.json["policy"] == before | changes | {"predecessor": ""}
     audited = json.loads(AuditRow.objects.get(act="vault.policy_changed").detail)
     assert audited == {"policy_hash": reply.json["policy_hash"], "policy": reply.json["policy"]}
 
 
-def test_r35_lists_of_the_book_are_replaced_one_by_one(tenant: Tenant, path: str) -> None:
+def test_r35_lists_of_the_book_are_replaced_one_by_one(tenant: Tenant, policy_path: str) -> None:
     book = BOOK.to_json()
     assert (
-        tenant.client.put(path, {"book": {"payees": book["payees"]}}).json["policy"]["book"]["tokens"] == []
+        tenant.client.put(policy_path, {"book": {"payees": book["payees"]}}).json["policy"]["book"]["tokens"]
+        == []
     )
-    assert tenant.client.put(path, {"book": {"tokens": book["tokens"]}}).json["policy"]["book"] == book
+    assert tenant.client.put(policy_path, {"book": {"tokens": book["tokens"]}}).json["policy"]["book"] == book
     spending = [{"above": {"ETH": "1", "USDC": "5"}, "approvals": 3}]
-    assert tenant.client.put(path, {"spending": spending}).json["policy"]["spending"] == spending
+    assert tenant.client.put(policy_path, {"spending": spending}).json["policy"]["spending"] == spending
     # What it counts in must stay known.
-    assert tenant.client.put(path, {"book": {"tokens": []}}).error == (400, 2006, "spending[0].above.USDC")
+    assert tenant.client.put(policy_path, {"book": {"tokens": []}}).error == (
+        400,
+        2006,
+        "spending[0].above.USDC",
+    )
     bare = {"book": {"payees": [], "tokens": []}, "spending": []}
-    assert not {"book", "spending"} & set(tenant.client.put(path, bare).json["policy"])
+    assert not {"book", "spending"} & set(tenant.client.put(policy_path, bare).json["policy"])
 
 
-def test_creators_are_replaced_as_a_whole(tenant: Tenant, path: str) -> None:
+def test_creators_are_replaced_as_a_whole(tenant: Tenant, policy_path: str) -> None:
     creators = {"KeyGen": ["admin"], "Refresh": ["admin", "robot"]}
-    assert tenant.client.put(path, {"creators": creators}).json["policy"]["creators"] == creators
+    assert tenant.client.put(policy_path, {"creators": creators}).json["policy"]["creators"] == creators
 
 
-def test_r12_an_export_is_allowed_together_with_its_number_of_approvals(tenant: Tenant, path: str) -> None:
+def test_r12_an_export_is_allowed_together_with_its_number_of_approvals(
+    tenant: Tenant, policy_path: str
+) -> None:
     exporting = {"creators": {"Export": ["admin"]}}
-    assert tenant.client.put(path, exporting).error == (400, 2006, "export_approvals")
-    assert tenant.client.put(path, {"export_approvals": 3}).error == (400, 2006, "export_approvals")
-    shown = tenant.client.put(path, exporting | {"export_approvals": 3})
+    assert tenant.client.put(policy_path, exporting).error == (400, 2006, "export_approvals")
+    assert tenant.client.put(policy_path, {"export_approvals": 3}).error == (400, 2006, "export_approvals")
+    shown = tenant.client.put(policy_path, exporting | {"export_approvals": 3})
     assert shown.json["policy"]["export_approvals"] == 3
     # Who takes the right away need not know of the number.
-    without = tenant.client.put(path, {"creators": {"KeyGen": ["admin"]}})
+    without = tenant.client.put(policy_path, {"creators": {"KeyGen": ["admin"]}})
     assert "export_approvals" not in without.json["policy"]
 
 
@@ -120,17 +127,19 @@ def test_r12_an_export_is_allowed_together_with_its_number_of_approvals(tenant: 
         ({"spending": {"ETH": "5"}}, "spending"),
     ],
 )
-def test_r12_rules_have_bounds(tenant: Tenant, path: str, changes: dict[str, Any], field: str) -> None:
-    before = tenant.client.get(path).json
-    assert tenant.client.put(path, changes).error == (400, 2006, field)
-    assert tenant.client.get(path).json == before
+def test_r12_rules_have_bounds(tenant: Tenant, policy_path: str, changes: dict[str, Any], field: str) -> None:
+    before = tenant.client.get(policy_path).json
+    assert tenant.client.put(policy_path, changes).error == (400, 2006, field)
+    assert tenant.client.get(policy_path).json == before
 
 
 @pytest.mark.parametrize("field", ["v", "vault_id", "predecessor", "required_aproval"])
-def test_a11_the_rest_of_the_document_is_not_the_callers(tenant: Tenant, path: str, field: str) -> None:
-    before = tenant.client.get(path).json
-    assert tenant.client.put(path, {"erase_grace": 0, field: 3}).error == (400, 2006, field)
-    assert tenant.client.get(path).json == before
+def test_a11_the_rest_of_the_document_is_not_the_callers(
+    tenant: Tenant, policy_path: str, field: str
+) -> None:
+    before = tenant.client.get(policy_path).json
+    assert tenant.client.put(policy_path, {"erase_grace": 0, field: 3}).error == (400, 2006, field)
+    assert tenant.client.get(policy_path).json == before
 
 
 def test_r12_no_change_past_a_request_that_names_the_policy(tenant: Tenant) -> None:
@@ -161,15 +170,15 @@ def test_r12_no_request_names_a_policy_that_changed_under_it(tenant: Tenant) -> 
         assert TssRequest.objects.get(vault_id=vault_id).policy == Vault.objects.get(pk=vault_id).policy
 
 
-def test_r12_no_change_once_there_is_a_key(tenant: Tenant, path: str) -> None:
+def test_r12_no_change_once_there_is_a_key(tenant: Tenant, policy_path: str) -> None:
     RootKey.objects.create(vault=Vault.objects.get(), curve="ED25519", root_extended_public_key="xpub")
-    refused = tenant.client.put(path, {"erase_grace": 0})
+    refused = tenant.client.put(policy_path, {"erase_grace": 0})
     assert refused.error == (400, 2029, "")
     assert "PolicyChange" in refused.json["error_message"]
 
 
 def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
-    tenant: Tenant, path: str
+    tenant: Tenant, policy_path: str
 ) -> None:
     """It waited for the vault while the KeyGen was published: what it read then no longer counts."""
     read = selectors.get_vault(organisation=tenant.organisation, vault_id=str(Vault.objects.get().pk))
@@ -178,13 +187,13 @@ def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
         group_changes.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
 
 
-def test_changing_needs_the_right_to(tenant: Tenant, path: str) -> None:
+def test_changing_needs_the_right_to(tenant: Tenant, policy_path: str) -> None:
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="reader", scopes=READ_SCOPES
     )
     reader = Client(key.secret)
-    assert reader.get(path).status == 200
-    assert reader.put(path, {"erase_grace": 0}).error == (403, 2025, "")
+    assert reader.get(policy_path).status == 200
+    assert reader.put(policy_path, {"erase_grace": 0}).error == (403, 2025, "")
 
 
 def test_r17_a_request_outlives_what_a_new_node_lets_pass_before_it_agrees() -> None:

@@ -81,11 +81,11 @@ def test_vault_fields(tenant: Tenant, change: dict[str, Any], error: tuple[int, 
     assert not Vault.objects.exists()
 
 
-def test_vault_names_are_unique_inside_an_organisation(tenant: Tenant, other: Tenant) -> None:
+def test_vault_names_are_unique_inside_an_organisation(tenant: Tenant, other_tenant: Tenant) -> None:
     body = {"name": "x" * 30, "vault_type": "Org-Controlled"}
     assert tenant.client.post("/wallets/mpc/vaults", body).status == 201
     assert tenant.client.post("/wallets/mpc/vaults", body).error == (400, 2040, "name")
-    assert other.client.post("/wallets/mpc/vaults", body).status == 201
+    assert other_tenant.client.post("/wallets/mpc/vaults", body).status == 201
     second = tenant.vault()
     assert tenant.client.put(f"/wallets/mpc/vaults/{second}", {"name": "x" * 30}).error == (400, 2040, "name")
     assert tenant.client.put(f"/wallets/mpc/vaults/{second}", {"name": "y"}).status == 200

@@ -11,10 +11,10 @@ from django.conf import LazySettings
 
 from quorate.runtime import rate_limiter
 from tests.services.server import free_port
-from tests.vaults.client import SignedCall
+from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant, make_tenant
 from vaults.api import rate_limit
-from vaults.errors import TooMany
+from vaults.errors import RateLimitError
 
 pytestmark = pytest.mark.embedded
 PATH = "/developers/api_key_info"
@@ -22,8 +22,8 @@ HOUR_US = 3_600_000_000
 
 
 @pytest.fixture(autouse=True)
-def fresh(own_rates: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_limiter, "_redis_away_until", 0.0)
+def reset_rate_limits(isolated_rate_limits: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rate_limiter, "_skip_redis_until", 0.0)
 
 
 @pytest.fixture
@@ -32,49 +32,53 @@ def tenant(transactional_db: None) -> Tenant:
     return make_tenant("acme")
 
 
-def limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: Any) -> None:
+def set_limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: Any) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": rate, "API_BURST": burst, **more}
 
 
-def use_up(name: str, settings: LazySettings) -> None:
+def exhaust_limit(name: str, settings: LazySettings) -> None:
     """Exhaust the limit, so that the next request is rejected however slow the machine is."""
     if url := settings.QUORATE.get("REDIS_URL"):
         client = redis.Redis.from_url(url)
         seconds, microseconds = client.time()
         client.set(f"{rate_limiter._PREFIX}{name}", seconds * 1_000_000 + microseconds + HOUR_US)
     else:
-        rate_limiter._local._full[name] = time.monotonic_ns() // 1000 + HOUR_US
+        rate_limiter._local._full_at[name] = time.monotonic_ns() // 1000 + HOUR_US
 
 
-def test_beyond_the_burst_429_with_retry_after(tenant: Tenant, other: Tenant, settings: LazySettings) -> None:
-    limit(settings)
+def test_beyond_the_burst_429_with_retry_after(
+    tenant: Tenant, other_tenant: Tenant, settings: LazySettings
+) -> None:
+    set_limit(settings)
     assert [tenant.client.get(PATH).status for _ in range(5)] == [200] * 5
     for call in (lambda: tenant.client.get(PATH), lambda: tenant.client.post("/wallets/mpc/projects", {})):
-        use_up(str(tenant.api_key.id), settings)
+        exhaust_limit(str(tenant.api_key.id), settings)
         reply = call()
         assert reply.error == (429, 2026, "")
         assert int(reply.headers["retry-after"]) >= 1
-    assert other.client.get(PATH).status == 200
+    assert other_tenant.client.get(PATH).status == 200
 
 
 def test_calls_that_the_key_did_not_sign_do_not_count(tenant: Tenant, settings: LazySettings) -> None:
     """Its public key is public: nobody else can use its calls up."""
-    limit(settings)
+    set_limit(settings)
     call = tenant.client.sign("GET", PATH)
-    forged = SignedCall(call.method, call.path, "", b"", {**call.headers, "Biz-Api-Signature": "00" * 64})
+    forged = SignedApiRequest(
+        call.method, call.path, "", b"", {**call.headers, "Biz-Api-Signature": "00" * 64}
+    )
     assert {tenant.client.send(forged).status for _ in range(20)} == {401}
     assert tenant.client.get(PATH).status == 200
 
 
 def test_a_refused_write_is_no_stored_answer(tenant: Tenant, settings: LazySettings) -> None:
     """The same signed request succeeds later: 429 says that it was not looked at."""
-    limit(settings, burst=1)
+    set_limit(settings, burst=1)
     call = tenant.client.sign(
         "POST", "/wallets/mpc/projects", body={"name": "p", "participants": 2, "threshold": 2}
     )
-    use_up(str(tenant.api_key.id), settings)
+    exhaust_limit(str(tenant.api_key.id), settings)
     assert tenant.client.send(call).status == 429
-    limit(settings, rate=0)
+    set_limit(settings, rate=0)
     assert tenant.client.send(call).status == 201
 
 
@@ -122,19 +126,19 @@ def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> N
 def test_calls_come_back_with_time(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1_000_000_000_000
     monkeypatch.setattr("time.monotonic_ns", lambda: now)
-    bucket, rate = rate_limiter._Local(), rate_limiter._Rate(each=100_000, capacity=300_000)
-    assert [bucket.wait("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
+    bucket, rate = rate_limiter._LocalBuckets(), rate_limiter._Rate(cost=100_000, capacity=300_000)
+    assert [bucket.consume("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
     now += 100_000_000
-    assert [bucket.wait("key", rate) for _ in range(2)] == [0, 100_000]
-    assert bucket.wait("other", rate) == 0
+    assert [bucket.consume("key", rate) for _ in range(2)] == [0, 100_000]
+    assert bucket.consume("other", rate) == 0
     now += 10_000_000_000
-    assert [bucket.wait("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
+    assert [bucket.consume("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
 
 
 def test_redis_away_costs_no_call(
     tenant: Tenant, settings: LazySettings, caplog: pytest.LogCaptureFixture
 ) -> None:
-    limit(settings, burst=3, REDIS_URL=f"redis://127.0.0.1:{free_port()}/0")
+    set_limit(settings, burst=3, REDIS_URL=f"redis://127.0.0.1:{free_port()}/0")
     with caplog.at_level(logging.WARNING, "quorate.api"):
         assert tenant.client.get(PATH).status == 200
     assert "counts calls by itself" in caplog.text
@@ -142,7 +146,7 @@ def test_redis_away_costs_no_call(
 
     def many() -> None:
         while True:
-            rate_limit.take(tenant.api_key)
+            rate_limit.check_rate_limit(tenant.api_key)
 
-    with pytest.raises(TooMany):
+    with pytest.raises(RateLimitError):
         many()

@@ -8,7 +8,7 @@ from django.db import connections
 
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
-from tests.vaults.client import Client, Reply, SignedCall
+from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tests.vaults.conftest import ACTOR, Tenant
 from tss.retention import prune
 from vaults import services
@@ -21,8 +21,8 @@ pytestmark = pytest.mark.embedded
 VAULT = {"name": "once", "vault_type": "Org-Controlled"}
 
 
-def in_parallel(client: Client, calls: list[SignedCall]) -> list[Reply]:
-    def send(call: SignedCall) -> Reply:
+def in_parallel(client: Client, calls: list[SignedApiRequest]) -> list[ApiReply]:
+    def send(call: SignedApiRequest) -> ApiReply:
         try:
             return client.send(call)
         finally:

@@ -7,10 +7,10 @@ from coincurve import PrivateKey
 from django.utils import timezone
 
 from quorate.audit.models import AuditRow
-from tests.vaults.client import Client, SignedCall, double_sha256, now_ms, send
+from tests.vaults.client import Client, SignedApiRequest, double_sha256, now_ms, send
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
-from vaults.api.signatures import SignedParts, signed_message
+from vaults.api.signatures import SignedRequestParts, find_signed_message
 from vaults.models import ApiKey, SignedRequest
 from vaults.scopes import ALL_SCOPES
 
@@ -31,7 +31,7 @@ GET_DIGEST = "b0deb5024e375f8f6482c5544ba1a088600cc600f0ecb837aaf895d4a955a371"
 POST_DIGEST = "0f8f50151ae2af7786d71f9fd401447f3616cc0babab66359e6ec5ccbd804d53"
 
 _POST_PATH = "/v2/wallets/mpc/vaults/f47ac10b-58cc-4372-a567-0e02b2c3d479/tss_requests"
-GET = SignedParts(
+GET = SignedRequestParts(
     "GET",
     b"/v2/wallets/mpc/vaults",
     "/v2/wallets/mpc/vaults",
@@ -39,7 +39,7 @@ GET = SignedParts(
     b"vault_type=Org-Controlled&limit=10",
     b"",
 )
-POST = SignedParts(
+POST = SignedRequestParts(
     "POST",
     _POST_PATH.encode(),
     _POST_PATH,
@@ -55,21 +55,21 @@ INFO = "/developers/api_key_info"
 @pytest.mark.parametrize(
     ("parts", "digest", "signature"), [(GET, GET_DIGEST, GET_SIGNATURE), (POST, POST_DIGEST, POST_SIGNATURE)]
 )
-def test_worked_example_ed25519(parts: SignedParts, digest: str, signature: str) -> None:
+def test_worked_example_ed25519(parts: SignedRequestParts, digest: str, signature: str) -> None:
     assert [double_sha256(text).hex() for text in parts.candidates()] == [digest]
-    assert signed_message(bytes.fromhex(KEY), bytes.fromhex(signature), parts)
+    assert find_signed_message(bytes.fromhex(KEY), bytes.fromhex(signature), parts)
     for position in range(0, 128, 16):
         flipped = f"{int(signature[position], 16) ^ 1:x}"
         bad = signature[:position] + flipped + signature[position + 1 :]
-        assert not signed_message(bytes.fromhex(KEY), bytes.fromhex(bad), parts)
+        assert not find_signed_message(bytes.fromhex(KEY), bytes.fromhex(bad), parts)
 
 
 def test_worked_example_secp256k1() -> None:
     private = PrivateKey(bytes.fromhex(SEED))
     assert private.public_key.format().hex() == SECP256K1_KEY
     signature = private.sign(bytes.fromhex(GET_DIGEST), hasher=None)
-    assert signed_message(bytes.fromhex(SECP256K1_KEY), signature, GET)
-    assert not signed_message(bytes.fromhex(SECP256K1_KEY), signature, POST)
+    assert find_signed_message(bytes.fromhex(SECP256K1_KEY), signature, GET)
+    assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature, POST)
 
 
 def test_secp256k1_signature_has_one_form_only() -> None:
@@ -80,12 +80,12 @@ def test_secp256k1_signature_has_one_form_only() -> None:
     high = (order - s).to_bytes(33, "big")  # the leading zero keeps the number positive
     body = signature[2 : 4 + r_length] + b"\x02\x21" + high
     malleated = b"\x30" + bytes([len(body)]) + body
-    assert not signed_message(bytes.fromhex(SECP256K1_KEY), malleated, GET)
-    assert not signed_message(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
+    assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), malleated, GET)
+    assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
 
 
-def test_both_curves_call(tenant: Tenant, other: Tenant) -> None:
-    for user, curve in ((tenant, "ED25519"), (other, "SECP256K1")):
+def test_both_curves_call(tenant: Tenant, other_tenant: Tenant) -> None:
+    for user, curve in ((tenant, "ED25519"), (other_tenant, "SECP256K1")):
         reply = user.client.get(INFO)
         assert reply.status == 200
         assert (reply.json["key"], reply.json["curve_type"]) == (user.client.public_key, curve)
@@ -93,11 +93,11 @@ def test_both_curves_call(tenant: Tenant, other: Tenant) -> None:
 
 def test_go_sdk_signs_the_decoded_path(tenant: Tenant) -> None:
     call = tenant.client.sign("GET", "/wallets/mpc/vaults/a b")
-    encoded = SignedCall("GET", "/v2/wallets/mpc/vaults/a%20b", "", b"", call.headers)
+    encoded = SignedApiRequest("GET", "/v2/wallets/mpc/vaults/a%20b", "", b"", call.headers)
     assert send(encoded).status == 404  # a 404 of the resolver needs no signature ...
     vault_id = tenant.vault()
     call = tenant.client.sign("GET", f"/wallets/mpc/vaults/{vault_id}")
-    encoded = SignedCall(
+    encoded = SignedApiRequest(
         "GET", f"/v2/wallets/mpc/vaults/%{ord(vault_id[0]):02x}{vault_id[1:]}", "", b"", call.headers
     )
     assert send(encoded).status == 200  # ... this answer does
@@ -126,16 +126,18 @@ def test_a12_altered_requests_are_refused(tenant: Tenant) -> None:
     path = f"/wallets/mpc/vaults/{vault_id}"
     good = tenant.client.sign("PUT", path, body={"name": "new name"})
     altered = [
-        SignedCall("POST", f"/v2{path}", "", good.body, good.headers),
-        SignedCall("PUT", f"/v2{path}x", "", good.body, good.headers),
-        SignedCall("PUT", f"/v2{path}", "a=b", good.body, good.headers),
-        SignedCall("PUT", f"/v2{path}", "", b'{"name": "New name"}', good.headers),
-        SignedCall("PUT", f"/v2{path}", "", good.body + b" ", good.headers),
-        SignedCall("PUT", f"/v2{path}", "", b"", good.headers),
-        SignedCall("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Nonce": str(now_ms() + 1)}),
-        SignedCall("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Nonce": "x"}),
-        SignedCall("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Signature": "00" * 64}),
-        SignedCall("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Signature": "zz"}),
+        SignedApiRequest("POST", f"/v2{path}", "", good.body, good.headers),
+        SignedApiRequest("PUT", f"/v2{path}x", "", good.body, good.headers),
+        SignedApiRequest("PUT", f"/v2{path}", "a=b", good.body, good.headers),
+        SignedApiRequest("PUT", f"/v2{path}", "", b'{"name": "New name"}', good.headers),
+        SignedApiRequest("PUT", f"/v2{path}", "", good.body + b" ", good.headers),
+        SignedApiRequest("PUT", f"/v2{path}", "", b"", good.headers),
+        SignedApiRequest(
+            "PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Nonce": str(now_ms() + 1)}
+        ),
+        SignedApiRequest("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Nonce": "x"}),
+        SignedApiRequest("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Signature": "00" * 64}),
+        SignedApiRequest("PUT", f"/v2{path}", "", good.body, good.headers | {"Biz-Api-Signature": "zz"}),
     ]
     # POST on this path does not exist, which is told before anything else.
     assert [send(call).status for call in altered] == [405] + [401] * 9
@@ -146,7 +148,7 @@ def test_a12_altered_requests_are_refused(tenant: Tenant) -> None:
 def test_a12_separator_cannot_move_between_parts(tenant: Tenant) -> None:
     """A12: one signature, two readings: the body's text moved into the query."""
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", query="a=1", body=b"x|{}")
-    moved = SignedCall("POST", call.path, "a=1|x", b"{}", call.headers)
+    moved = SignedApiRequest("POST", call.path, "a=1|x", b"{}", call.headers)
     assert send(moved).error[:2] == (401, 2023)
 
 
@@ -167,7 +169,7 @@ def test_a12_clock_and_window(tenant: Tenant) -> None:
 def test_a12_header_case_does_not_matter(tenant: Tenant) -> None:
     call = tenant.client.sign("GET", INFO)
     shouted = {name.upper(): value.upper() for name, value in call.headers.items() if name != "Content-Type"}
-    assert send(SignedCall("GET", call.path, "", b"", shouted)).status == 200
+    assert send(SignedApiRequest("GET", call.path, "", b"", shouted)).status == 200
 
 
 def test_unknown_key(tenant: Tenant) -> None:
@@ -214,7 +216,7 @@ def test_denied_calls_of_known_keys_are_audited(tenant: Tenant) -> None:
     before = AuditRow.objects.count()
     bad = tenant.client.sign("GET", INFO, query="x=1")
     for _ in range(3):
-        send(SignedCall("GET", bad.path, "", b"", bad.headers))
+        send(SignedApiRequest("GET", bad.path, "", b"", bad.headers))
     # Anybody can send bad signatures in the name of a key, so they are rationed.
     assert AuditRow.objects.count() == before + 1
     services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key)

@@ -3,7 +3,7 @@
 import pytest
 
 from vaults.models import ApiKey, Member, Role
-from vaults.scopes import ALL_SCOPES, READ_SCOPES, allowed
+from vaults.scopes import ALL_SCOPES, READ_SCOPES, has_scope
 
 
 @pytest.mark.parametrize(
@@ -19,6 +19,6 @@ from vaults.scopes import ALL_SCOPES, READ_SCOPES, allowed
 def test_a_key_may_do_what_it_is_for_and_its_members_role_allows(role: str, scopes: tuple[str, ...]) -> None:
     member = Member(role=role) if role else None
     everything = ApiKey(scopes=list(ALL_SCOPES), member=member)
-    assert tuple(scope for scope in ALL_SCOPES if allowed(everything, scope)) == scopes
+    assert tuple(scope for scope in ALL_SCOPES if has_scope(everything, scope)) == scopes
     reads = ApiKey(scopes=["mpc_vault.read"], member=member)
-    assert [scope for scope in ALL_SCOPES if allowed(reads, scope)] == ["mpc_vault.read"]
+    assert [scope for scope in ALL_SCOPES if has_scope(reads, scope)] == ["mpc_vault.read"]

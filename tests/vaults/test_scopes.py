@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.audit.models import AuditRow
-from tests.vaults.client import Client, Reply, SignedCall, send
+from tests.vaults.client import ApiReply, Client, SignedApiRequest, send
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document
 from tests.vaults.test_tenants import UNKNOWN
@@ -91,14 +91,14 @@ CALLS = {
 }
 
 
-def key_of(tenant: Tenant, scopes: tuple[str, ...], member: Member | None = None) -> Client:
+def client_with_scopes(tenant: Tenant, scopes: tuple[str, ...], member: Member | None = None) -> Client:
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="limited", scopes=scopes, member=member
     )
     return Client(key.secret)
 
 
-def sent(client: Client, call: str) -> Reply:
+def send_with_unknown_ids(client: Client, call: str) -> ApiReply:
     """Send the request with ids that do not exist, and return the response."""
     method, path = call.split()
     return client.send(client.sign(method, path.format(**UNKNOWN)))
@@ -118,16 +118,16 @@ def test_no_call_is_without_an_entry() -> None:
 def test_every_call_needs_its_scope_and_no_other(tenant: Tenant) -> None:
     refused = 0
     for scope, calls in CALLS.items():
-        without = key_of(tenant, tuple(each for each in ALL_SCOPES if each != scope))
-        only = key_of(tenant, (scope,) if scope in ALL_SCOPES else ())
+        without = client_with_scopes(tenant, tuple(each for each in ALL_SCOPES if each != scope))
+        only = client_with_scopes(tenant, (scope,) if scope in ALL_SCOPES else ())
         for call in calls:
             # A stream that is let in does not end.
             if call != "GET /events/stream":
-                assert sent(only, call).status not in (401, 403), call
+                assert send_with_unknown_ids(only, call).status not in (401, 403), call
             if scope in (PUBLIC, ANY_KEY):
-                assert sent(without, call).status == 200, call
+                assert send_with_unknown_ids(without, call).status == 200, call
                 continue
-            assert sent(without, call).error == (403, 2025, ""), call
+            assert send_with_unknown_ids(without, call).error == (403, 2025, ""), call
             refused += 1
     assert AuditRow.objects.filter(act="api.denied", detail__contains="have the scope").count() == refused
 
@@ -139,11 +139,11 @@ def test_a_lower_role_reads_and_changes_nothing(tenant: Tenant, role: str) -> No
     member = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name="Ann"
     )
-    client = key_of(tenant, ALL_SCOPES, member)
+    client = client_with_scopes(tenant, ALL_SCOPES, member)
     for scope, calls in CALLS.items():
         for call in calls:
             if scope not in (PUBLIC, ANY_KEY) and not scope.endswith(".read"):
-                assert sent(client, call).error == (403, 2025, ""), call
+                assert send_with_unknown_ids(client, call).error == (403, 2025, ""), call
             else:
                 assert call.startswith("GET "), f"{call} changes something, and readers may make it"
 
@@ -152,7 +152,7 @@ def test_nothing_without_a_signature(tenant: Tenant) -> None:
     for scope, calls in CALLS.items():
         for call in calls:
             method, path = call.split()
-            reply = send(SignedCall(method, f"/v2{path.format(**UNKNOWN)}", "", b"", {}))
+            reply = send(SignedApiRequest(method, f"/v2{path.format(**UNKNOWN)}", "", b"", {}))
             assert scope == PUBLIC or reply.error == (401, 2022, ""), call
 
 
@@ -162,7 +162,7 @@ def test_a_role_limits_a_members_key(tenant: Tenant, role: str) -> None:
     member = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role="operator", name="Ann"
     )
-    client = key_of(tenant, ALL_SCOPES, member)
+    client = client_with_scopes(tenant, ALL_SCOPES, member)
     body = {"name": "by ann", "vault_type": "Org-Controlled"}
     assert client.post("/wallets/mpc/vaults", body).status == 201
     services.change_role(actor=ACTOR, member=member, role=role)
@@ -181,7 +181,7 @@ def test_c23_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None
         actor=ACTOR, organisation=tenant.organisation, user=user, role="operator", name="Ann"
     )
     Node.objects.update(owner=ann)
-    assert key_of(tenant, ALL_SCOPES, ann).post(path, body).error == (403, 2025, "")
+    assert client_with_scopes(tenant, ALL_SCOPES, ann).post(path, body).error == (403, 2025, "")
     assert "nobody else approves" in AuditRow.objects.latest("sequence").detail
     nobody = {"creators": {"Refresh": ["admin"]}}
     assert tenant.client.put(f"/vaults/{vault_id}/policy", nobody).status == 200
@@ -192,7 +192,7 @@ def test_c23_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None
 
 
 def test_key_info(tenant: Tenant) -> None:
-    info = key_of(tenant, READ_SCOPES).get("/developers/api_key_info").json
+    info = client_with_scopes(tenant, READ_SCOPES).get("/developers/api_key_info").json
     assert info["name"] == "limited"
     assert (info["callback_url"], info["valid_ips"], info["role_scopes"]) == ("", [], [])
     assert info["expired_timestamp"] is None

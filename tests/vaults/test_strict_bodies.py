@@ -175,15 +175,15 @@ def test_a07_holder_lists(tenant: Tenant, holders: Any, code: int, field: str) -
     assert reply.error == (400, code, field)
 
 
-def test_a11_fields_that_are_not_the_callers(tenant: Tenant, other: Tenant) -> None:
+def test_a11_fields_that_are_not_the_callers(tenant: Tenant, other_tenant: Tenant) -> None:
     """A11: status, approvals, root_pubkey, tenant: ignored, never applied."""
     client = tenant.client
     smuggled = {
         "vault_id": "00000000-0000-4000-8000-000000000000",
-        "organisation": str(other.organisation.id),
-        "organisation_id": str(other.organisation.id),
-        "org_id": str(other.organisation.id),
-        "tenant": str(other.organisation.id),
+        "organisation": str(other_tenant.organisation.id),
+        "organisation_id": str(other_tenant.organisation.id),
+        "org_id": str(other_tenant.organisation.id),
+        "tenant": str(other_tenant.organisation.id),
         "root_pubkeys": [{"root_pubkey": "xpub", "curve": "SECP256K1"}],
         "status": "Valid",
         "state": "Succeeded",

@@ -11,7 +11,7 @@ from django.urls import URLPattern, URLResolver, get_resolver
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.vaults.conftest import Tenant
-from tests.vaults.openapi_conformance import document, resolved
+from tests.vaults.openapi_conformance import document, resolve_reference
 from tss.models import TssRequest
 from vaults.models import Group, Project, Vault
 
@@ -87,14 +87,14 @@ UNKNOWN = {
 }
 
 
-def filled(path: str) -> str:
+def with_unknown_ids(path: str) -> str:
     """Return the path with ids that do not exist."""
     return _PARAMETER.sub(lambda match: UNKNOWN[match[1]], path)
 
 
-def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other: Tenant) -> None:
+def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other_tenant: Tenant) -> None:
     """A01: 404 for every mixture of own and foreign ids; same answer and same trace as for no object."""
-    mine, theirs = ids_of(tenant), ids_of(other)
+    mine, theirs = ids_of(tenant), ids_of(other_tenant)
     before = snapshot()
     calls = 0
     for method, route in WITH_IDS:
@@ -122,15 +122,15 @@ def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other: Tenant) 
 
 
 @pytest.mark.parametrize("path", LISTS)
-def test_a01_lists_show_own_objects_only(tenant: Tenant, other: Tenant, path: str) -> None:
-    mine, theirs = ids_of(tenant), ids_of(other)
+def test_a01_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
+    mine, theirs = ids_of(tenant), ids_of(other_tenant)
     reply = tenant.client.get(path, "vault_type=Org-Controlled")
     assert reply.status == 200
     text = reply.body.decode()
     for name, value in theirs.items():
         assert value not in text, name
-    assert str(other.organisation.id) not in text
-    assert other.client.public_key not in text
+    assert str(other_tenant.organisation.id) not in text
+    assert other_tenant.client.public_key not in text
     if path.endswith("/vaults"):
         assert mine["vault_id"] in text
 
@@ -214,17 +214,17 @@ OTHERWISE = {
 }
 
 
-def fields(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
+def schema_fields(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
     """Every field of a body, with those inside others."""
-    schema = resolved(schema)
+    schema = resolve_reference(schema)
     for each in schema.get("anyOf", []):
-        yield from fields(each, prefix)
+        yield from schema_fields(each, prefix)
     if "items" in schema:
-        yield from fields(schema["items"], f"{prefix}[]")
+        yield from schema_fields(schema["items"], f"{prefix}[]")
     for name, inner in schema.get("properties", {}).items():
         path = f"{prefix}.{name}".removeprefix(".")
         yield path
-        yield from fields(inner, path)
+        yield from schema_fields(inner, path)
 
 
 def test_every_object_that_a_call_names_is_looked_at() -> None:
@@ -234,7 +234,7 @@ def test_every_object_that_a_call_names_is_looked_at() -> None:
             operation = item[method]
             names = [each["name"] for each in operation.get("parameters", []) if each["in"] == "query"]
             if body := operation.get("requestBody"):
-                names += fields(body["content"]["application/json"]["schema"])
+                names += schema_fields(body["content"]["application/json"]["schema"])
             call = f"{method.upper()} {path.removeprefix('/v2')}"
             # A place in the stream is no object.
             found |= {(call, name) for name in names if re.search(r"(_ids?|^group)$", name)} - {
@@ -243,9 +243,9 @@ def test_every_object_that_a_call_names_is_looked_at() -> None:
     assert found == set(NAMED) | OTHERWISE
 
 
-def test_a01_ids_of_another_tenant_in_queries_and_bodies(tenant: Tenant, other: Tenant) -> None:
+def test_a01_ids_of_another_tenant_in_queries_and_bodies(tenant: Tenant, other_tenant: Tenant) -> None:
     """The same answer as for no object, and another one than for an object of one's own."""
-    mine, theirs = (ids_of(each) | {"spare_node_id": each.node_ids[1]} for each in (tenant, other))
+    mine, theirs = (ids_of(each) | {"spare_node_id": each.node_ids[1]} for each in (tenant, other_tenant))
     nobodys = UNKNOWN | {"spare_node_id": UNKNOWN["tss_node_id"]}
     Group.objects.filter(pk=mine["key_share_holder_group_id"]).update(status="Valid")
     before = snapshot()

@@ -27,10 +27,18 @@ from tests.wire.builders import (
     signer,
 )
 from wire.ceremony_context import dealing_source, session_context, signing_context
-from wire.intent import KEY_GEN, TYPES, ExpectedKey, GroupReference, Intent, Replacement, RetiredSets
+from wire.intent import (
+    KEY_GEN,
+    REQUEST_TYPES,
+    ExpectedKey,
+    GroupReference,
+    Intent,
+    NodeReplacement,
+    RetiredSets,
+)
 from wire.manifest import Manifest
-from wire.required_approvals import voters, votes
-from wire.trust_anchor import Anchor
+from wire.required_approvals import all_voters, required_votes
+from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import VaultPolicy
 
 NAMES = {
@@ -49,7 +57,7 @@ NAMES = {
         "mallory",
     )
 }
-FIRST_POLICY = policy(creators=dict.fromkeys(TYPES, ("admin", "robot")), export_approvals=3)
+FIRST_POLICY = policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")), export_approvals=3)
 SECOND_POLICY = replace(FIRST_POLICY, required_approvals=3, predecessor=FIRST_POLICY.hash())
 
 Document = dict[str, Any]
@@ -71,7 +79,7 @@ def b64(certificate: Certificate) -> str:
 
 
 @dataclass
-class Held:
+class GroupState:
     """A group's roster, the ceremony that made its share set, and its certificate chain."""
 
     roster: Manifest
@@ -94,7 +102,7 @@ class Vault:
     """A vault that runs requests and stores their documents by name."""
 
     documents: dict[str, Document] = field(default_factory=dict)
-    groups: dict[str, Held] = field(default_factory=dict)
+    groups: dict[str, GroupState] = field(default_factory=dict)
     keys: tuple[ExpectedKey, ...] = ()
 
     def run(
@@ -102,12 +110,12 @@ class Vault:
         name: str,
         type: str,
         target: Manifest,
-        source: Held | None = None,
-        before: Held | None = None,
+        source: GroupState | None = None,
+        before: GroupState | None = None,
         dealers: Sequence[str] = (),
         private_keys: tuple[bytes, ...] = (),
         **changes: Any,
-    ) -> Held:
+    ) -> GroupState:
         """Run a request that makes a share set.
 
         `source` is the set that deals, and `before` is the target group's previous set. `private_keys` are
@@ -126,7 +134,7 @@ class Vault:
         ceremony = NamedCeremony(context, start, held, private_keys)
         ceremony.run_until(4)
         path = (*(source.path if source else ()), ceremony.certificate)
-        made = Held(target, ceremony, path)
+        made = GroupState(target, ceremony, path)
         if source is None:
             curves = ceremony.statement.curves
             self.keys = tuple(ExpectedKey(each.curve, each.root_key, each.chain_code) for each in curves)
@@ -134,13 +142,13 @@ class Vault:
         self.groups[target.group_id] = made
         return made
 
-    def decree(self, name: str, type: str, target: Held, source: Held, **changes: Any) -> None:
+    def decree(self, name: str, type: str, target: GroupState, source: GroupState, **changes: Any) -> None:
         """Record a request that makes no share set, approved by the first t holders of `source`."""
         wanted = self._intent(type, target.reference(), source, **changes)
         approving = [NAMES[each] for each in source.roster.node_ids[: source.roster.threshold]]
         self._keep(name, wanted, target.roster, source, target, None, approving)
 
-    def erase(self, target: Held, main: Held) -> None:
+    def erase(self, target: GroupState, main: GroupState) -> None:
         """Record an Erase, with the proof that the first t holders of the Main group make."""
         self.decree("Erase", "Erase", target, main, retires=target.retired())
         wanted = Intent.parse(self.documents["Erase"]["canonical"].encode())
@@ -156,9 +164,9 @@ class Vault:
         proof = b"".join(each.signature for each in made)
         self.documents["Erase"]["proof"] = base64.b64encode(proof).decode()
 
-    def anchor(self) -> Anchor:
+    def anchor(self) -> TrustAnchor:
         first = next(iter(self.documents.values()))
-        return Anchor(
+        return TrustAnchor(
             organisation_id=ORGANISATION,
             vault_id=VAULT,
             certificate_hash=Certificate.parse(base64.b64decode(first["certificate"])).hash(),
@@ -168,7 +176,7 @@ class Vault:
             main_since=first["intent"]["not_before"],
         )
 
-    def _intent(self, type: str, target: GroupReference, source: Held | None, **changes: Any) -> Intent:
+    def _intent(self, type: str, target: GroupReference, source: GroupState | None, **changes: Any) -> Intent:
         return intent(
             type,
             target=target,
@@ -184,8 +192,8 @@ class Vault:
         name: str,
         wanted: Intent,
         target: Manifest,
-        source: Held | None,
-        before: Held | None,
+        source: GroupState | None,
+        before: GroupState | None,
         certificate: Certificate | None,
         dealers: Sequence[str],
     ) -> None:
@@ -204,11 +212,11 @@ class Vault:
         }
 
 
-def _hash(held: Held | None) -> bytes:
+def _hash(held: GroupState | None) -> bytes:
     return held.certificate.hash() if held else b""
 
 
-def ancestors(*sets: Held | None) -> list[str]:
+def ancestors(*sets: GroupState | None) -> list[str]:
     """Return the certificates of these sets and all their predecessors, KeyGen first and without
     duplicates.
     """
@@ -219,7 +227,7 @@ def approvals(
     wanted: Intent, target: Manifest, rules: VaultPolicy, source_names: Sequence[str]
 ) -> list[dict[str, Any]]:
     """Return the fewest approvals that win every vote. Of the source holders, only `source_names` approve."""
-    everybody = voters(votes(wanted, target, rules))
+    everybody = all_voters(required_votes(wanted, target, rules))
     ids = {node_id(name) for name in source_names}
     if wanted.makes_shares:
         ids |= set(target.node_ids)
@@ -255,7 +263,7 @@ def vault() -> Vault:
         source=recovery,
         before=main,
         dealers=("frank", "heidi"),
-        replaces=(Replacement(node_id("carol"), node_id("ivan")),),
+        replaces=(NodeReplacement(node_id("carol"), node_id("ivan")),),
         retires=main.retired(),
     )
     main = made.run(
@@ -274,7 +282,7 @@ def vault() -> Vault:
         source=main,
         before=main,
         dealers=("bob", "ivan"),
-        replaces=(Replacement(node_id("ivan"), node_id("judy")),),
+        replaces=(NodeReplacement(node_id("ivan"), node_id("judy")),),
         retires=main.retired(),
     )
     made.decree("PolicyChange", "PolicyChange", main, main, new_policy_hash=SECOND_POLICY.hash())
@@ -286,7 +294,7 @@ def vault() -> Vault:
 
 
 @cache
-def imported() -> Vault:
+def imported_vault() -> Vault:
     """Return a vault with an imported key. The private keys of `EXPECTED` are 1 on each curve."""
     made = Vault(keys=EXPECTED)
     ones = tuple(curve_named(key.curve).encode_int(1) for key in EXPECTED)

@@ -7,30 +7,30 @@ from typing import Any
 
 import pytest
 
-from chains.address_types import KINDS
+from chains.address_types import ADDRESS_TYPES
 from mpc.certificate import Certificate
 from mpc.xpub import ExtendedPublicKey
 from tests.verifier.sample_vault import Document, b64, node_id, vault
-from tests.verifier.test_forgeries import another_vault, signed
+from tests.verifier.test_forgeries import another_vault, signed_by_all
 from tests.wire.builders import VAULT
-from verifier.quorate_verify import Fault, Report, base58, extended_root, parse_path, verify
-from wire.address_list import Wanted, address_list
+from verifier.quorate_verify import Fault, VerificationReport, base58, extended_root, parse_path, verify
+from wire.address_list import AddressQuery, list_addresses
 
 ALICE = node_id("alice")
 
 
-def listed(chain: str = "eth", type: str = "", **changes: Any) -> Document:
+def address_list_response(chain: str = "eth", type: str = "", **changes: Any) -> Document:
     """Return an address list as the coordinator's response has it."""
     roots = [ExtendedPublicKey(key.curve, key.root_key, key.chain_code) for key in vault().keys]
     held = next(each for each in vault().groups.values() if each.roster.role == "main")
     attested = {"certificate": b64(held.certificate), "manifest": held.roster.encode().decode()}
-    found = address_list(roots, Wanted(chain=chain, type=type, first=3, count=1))
+    found = list_addresses(roots, AddressQuery(chain=chain, type=type, first=3, count=1))
     return {**found, "attested": attested, **changes}
 
 
 def check(
     document: Document, *, anchor: str | None = None, node: str | None = ALICE
-) -> tuple[Report, Fault | None]:
+) -> tuple[VerificationReport, Fault | None]:
     return verify(json.dumps(document), anchor, node_id=node)
 
 
@@ -40,9 +40,11 @@ def fault_of(document: Document, **known: Any) -> str:
     return str(fault)
 
 
-@pytest.mark.parametrize(("chain", "type"), [(chain, type) for chain in KINDS for type in KINDS[chain]])
+@pytest.mark.parametrize(
+    ("chain", "type"), [(chain, type) for chain in ADDRESS_TYPES for type in ADDRESS_TYPES[chain]]
+)
 def test_r3_a_list_holds_for_who_knows_one_holders_node(chain: str, type: str) -> None:
-    document = listed(chain, type)
+    document = address_list_response(chain, type)
     if chain == "btc-regtest":
         assert "must be one of" in fault_of(document)
         return
@@ -52,7 +54,7 @@ def test_r3_a_list_holds_for_who_knows_one_holders_node(chain: str, type: str) -
 
 
 def test_r3_an_address_that_the_site_has_changed_is_found() -> None:
-    document = listed("btc")
+    document = address_list_response("btc")
     (row,) = document["addresses"]
     stranger = {**row, "address": "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"}
     assert "is not of this key" in fault_of(document | {"addresses": [stranger]})
@@ -68,41 +70,47 @@ def test_r3_an_address_that_the_site_has_changed_is_found() -> None:
 
 def test_r3_an_address_of_another_chain_is_found() -> None:
     """Who sends coins to one of the same key on another chain may never see them again."""
-    eth, btc, sol = (listed(chain)["addresses"][0] for chain in ("eth", "btc", "sol"))
+    eth, btc, sol = (address_list_response(chain)["addresses"][0] for chain in ("eth", "btc", "sol"))
     root = next(each for each in vault().anchor().to_json()["root_keys"] if each["curve"] == "secp256k1")
     below = extended_root(root).descend(parse_path(sol["path"]))
     disguised = {"path": sol["path"], "address": base58(below.key[1:])}
     for chain, row in (("btc", eth), ("eth", btc), ("eth", sol), ("sol", eth), ("sol", disguised)):
-        assert "is not of this key" in fault_of(listed(chain, addresses=[row], descriptors=[])), (chain, row)
+        assert "is not of this key" in fault_of(
+            address_list_response(chain, addresses=[row], descriptors=[])
+        ), (chain, row)
 
 
 def test_r3_a_key_that_the_known_node_has_not_signed_is_found() -> None:
     """The site shows a key of its own, with everything in order."""
-    assert f"{node_id('carol')} is no holder" in fault_of(listed(), node=node_id("carol"))
+    assert f"{node_id('carol')} is no holder" in fault_of(address_list_response(), node=node_id("carol"))
     other = another_vault().groups[vault().anchor().main_group_id]
     attested = {"certificate": b64(other.certificate), "manifest": other.roster.encode().decode()}
-    assert "is not of this key" in fault_of(listed(attested=attested))
-    ours = listed()["attested"]
-    assert "manifest_hash" in fault_of(listed(attested=ours | {"manifest": attested["manifest"]}))
+    assert "is not of this key" in fault_of(address_list_response(attested=attested))
+    ours = address_list_response()["attested"]
+    assert "manifest_hash" in fault_of(
+        address_list_response(attested=ours | {"manifest": attested["manifest"]})
+    )
 
 
 def test_r3_r25_a_certificate_that_not_all_signed_for_a_vault_is_found() -> None:
-    attested = listed()["attested"]
+    attested = address_list_response()["attested"]
     certificate = bytearray(base64.b64decode(attested["certificate"]))
     certificate[-1] ^= 1
     unsigned = base64.b64encode(certificate).decode()
-    assert "is no signature of" in fault_of(listed(attested=attested | {"certificate": unsigned}))
+    assert "is no signature of" in fault_of(
+        address_list_response(attested=attested | {"certificate": unsigned})
+    )
     statement = Certificate.parse(base64.b64decode(attested["certificate"])).statement
-    local = signed(replace(statement, context=replace(statement.context, domain="local")))
-    assert "is no vault's" in fault_of(listed(attested=attested | {"certificate": b64(local)}))
+    local = signed_by_all(replace(statement, context=replace(statement.context, domain="local")))
+    assert "is no vault's" in fault_of(address_list_response(attested=attested | {"certificate": b64(local)}))
 
 
 def test_r3_another_vault_of_the_same_holders_is_found() -> None:
     """The site could show one with the same name."""
-    report, fault = check(listed())
+    report, fault = check(address_list_response())
     assert fault is None
     assert [VAULT in note for note in report.notes] == [True]
-    text = json.dumps(listed())
+    text = json.dumps(address_list_response())
     assert verify(text, None, node_id=ALICE, vault=VAULT)[0].notes == []
     _, fault = verify(text, None, node_id=ALICE, vault=VAULT[::-1])
     assert str(fault) == f"vault: these are of vault {VAULT}"
@@ -110,15 +118,15 @@ def test_r3_another_vault_of_the_same_holders_is_found() -> None:
 
 def test_r3_a_list_is_checked_against_an_anchor_too() -> None:
     anchor = vault().anchor().encode().decode()
-    plain = listed()
+    plain = address_list_response()
     del plain["attested"]
     assert check(plain, anchor=anchor, node=None)[1] is None
-    assert check(listed(), anchor=anchor)[1] is None
+    assert check(address_list_response(), anchor=anchor)[1] is None
     assert "ask with attest=1" in fault_of(plain)
-    assert "needs --node" in fault_of(listed(), node=None)
+    assert "needs --node" in fault_of(address_list_response(), node=None)
     other = another_vault().anchor().encode().decode()
-    assert "of another key than the anchor's" in fault_of(listed(), anchor=other)
+    assert "of another key than the anchor's" in fault_of(address_list_response(), anchor=other)
     elsewhere = replace(vault().anchor(), vault_id="another").encode().decode()
-    assert "vault_id: is not the anchor's" in fault_of(listed(), anchor=elsewhere)
-    for attested in ({}, None, listed()["attested"] | {"more": ""}):
-        assert fault_of(listed(attested=attested)).startswith("list.attested")
+    assert "vault_id: is not the anchor's" in fault_of(address_list_response(), anchor=elsewhere)
+    for attested in ({}, None, address_list_response()["attested"] | {"more": ""}):
+        assert fault_of(address_list_response(attested=attested)).startswith("list.attested")

@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
-from chains.address_types import KINDS
+from chains.address_types import ADDRESS_TYPES
 from mpc.base58 import b58encode
 from mpc.bech32 import bech32
 from mpc.hash160 import hash160
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from tests.verifier.sample_vault import vault
-from verifier.quorate_verify import Fault, Report, addresses, check_address, extended_root, verify
-from wire.address_list import Wanted, address_list
+from verifier.quorate_verify import Fault, VerificationReport, addresses, check_address, extended_root, verify
+from wire.address_list import AddressQuery, list_addresses
 
 pytestmark = pytest.mark.slow
 
@@ -48,12 +48,12 @@ def test_r3_every_kind_of_address_at_a_path_is_known(path: str) -> None:
 @pytest.mark.many
 @pytest.mark.parametrize(
     ("chain", "prefix"),
-    [*((chain, "") for chain in KINDS if chain != "btc-regtest"), ("cosmos", "osmo")],
+    [*((chain, "") for chain in ADDRESS_TYPES if chain != "btc-regtest"), ("cosmos", "osmo")],
 )
 def test_r3_every_address_that_the_site_lists_is_known(chain: str, prefix: str) -> None:
-    for type in KINDS[chain]:
-        wanted = Wanted(chain=chain, type=type, prefix=prefix, first=3, count=1)
-        (row,) = address_list([root("secp256k1"), root("ed25519")], wanted)["addresses"]
+    for type in ADDRESS_TYPES[chain]:
+        wanted = AddressQuery(chain=chain, type=type, prefix=prefix, first=3, count=1)
+        (row,) = list_addresses([root("secp256k1"), root("ed25519")], wanted)["addresses"]
         assert fault_of(row["path"], address=row["address"]) is None, type
 
 
@@ -92,7 +92,7 @@ def test_r3_an_address_of_another_key_or_path_is_found() -> None:
 def test_no_address_is_none_of_a_key_without_ethereum() -> None:
     anchor = {"root_keys": vault().anchor().to_json()["root_keys"][1:]}
     with pytest.raises(Fault, match="is none of the anchor's keys"):
-        check_address(anchor, "m", "", None, Report())
+        check_address(anchor, "m", "", None, VerificationReport())
 
 
 @pytest.mark.many

@@ -34,6 +34,7 @@ from verifier.quorate_verify import (
     Point,
     Weierstrass,
     addresses,
+    apply_tweaks,
     base58check,
     canonical,
     ecdsa_point,
@@ -48,7 +49,6 @@ from verifier.quorate_verify import (
     segwit_address,
     sponge,
     tagged,
-    tweaked,
 )
 from wire.canonical_json import CanonicalError, canonical_bytes
 from wire.signed_record import verify_signature
@@ -94,7 +94,7 @@ def torsion() -> Point:
     raise AssertionError("no such point")
 
 
-def strange_signatures() -> list[tuple[bytes, bytes, bytes]]:
+def edge_case_signatures() -> list[tuple[bytes, bytes, bytes]]:
     """(key, message, signature) that implementations of Ed25519 are known to disagree about."""
     order, small = ED25519.order, torsion()
     secret, secret_nonce = 12345678901234567890, 987654321
@@ -121,7 +121,7 @@ def strange_signatures() -> list[tuple[bytes, bytes, bytes]]:
 def test_it_takes_and_refuses_the_same_signatures_as_the_nodes_do() -> None:
     """A signature that one of them accepts alone would be a request that only half the world believes."""
     answers = {True: 0, False: 0}
-    for key, message, signature in strange_signatures():
+    for key, message, signature in edge_case_signatures():
         answer = is_signed(key, message, signature)
         assert answer == verify_signature(key, message, signature), (key.hex(), signature.hex())
         answers[answer] += 1
@@ -340,9 +340,9 @@ def test_bip445_tweaks() -> None:
     key = {number: SECP256K1.encode(SECP256K1.multiply(number, SECP256K1.base)) for number in range(1, 9)}
     # 6 times the base alone has an odd y: an x-only tweak begins at its negative.
     for number, x_only, result in ((2, False, 3), (2, True, 3), (6, False, 7), (6, True, 5)):
-        assert tweaked(key[number], [tweak(1, x_only)]) == key[result][1:]
+        assert apply_tweaks(key[number], [tweak(1, x_only)]) == key[result][1:]
     with pytest.raises(Fault, match="lead to no key"):
-        tweaked(key[2], [tweak(SECP256K1.order - 2, False)])
+        apply_tweaks(key[2], [tweak(SECP256K1.order - 2, False)])
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from mpc.encoding import tagged_hash
-from tests.chains.evm_builders import BOOK, tokens
+from tests.chains.evm_builders import BOOK, usdc_transfer
 from tests.wire.builders import (
     BATCH,
     DAY,
@@ -28,10 +28,9 @@ from verifier import quorate_verify
 from verifier.quorate_verify import (
     Check,
     Fault,
-    Report,
-    Vote,
-    amounts,
-    both_signed,
+    RequiredVote,
+    VerificationReport,
+    amounts_shape,
     check_approvals,
     check_intent,
     check_manifest,
@@ -39,14 +38,14 @@ from verifier.quorate_verify import (
     check_policies,
     check_rosters,
     check_votes,
-    creators,
-    expected_key,
+    creators_shape,
     hex_text,
     hexadecimal,
     integer,
     intent_shape,
     is_canonical,
     list_of,
+    merge_decisions,
     newest_cards,
     nullable,
     one_of,
@@ -57,16 +56,17 @@ from verifier.quorate_verify import (
     read_manifest,
     read_text,
     record,
+    required_votes,
+    root_key_shape,
     sign_shape,
     string,
-    votes_of,
 )
 from wire.canonical_json import canonical_bytes
-from wire.intent import TYPES, intent_digest
+from wire.intent import REQUEST_TYPES, intent_digest
 from wire.passkey_credential import EDDSA
-from wire.required_approvals import votes
-from wire.sign_batch import Batch, BatchItem
-from wire.vault_policy import Spending
+from wire.required_approvals import required_votes as votes
+from wire.sign_batch import BatchItem, SignBatch
+from wire.vault_policy import SpendingTier
 
 ROSTER, WANTED = main_group(), intent("KeyGen")
 ALICE = card("alice").node_id
@@ -100,21 +100,21 @@ def test_files_are_read_as_editors_save_them() -> None:
         (list_of(integer(), 2), [[], [0, 1]], [[0, 1, 2], [0, -1], (0, 1), None]),
         (nullable(integer()), [None, 0], [-1, ""]),
         (record(a=integer()), [{"a": 0}], [{}, {"a": 0, "b": 0}, {"a": -1}, ["a"], None]),
-        (creators, [{}, {"Sign": ["admin", "robot"]}], [{"Sing": []}, {"Sign": ["all"]}, [], None]),
+        (creators_shape, [{}, {"Sign": ["admin", "robot"]}], [{"Sing": []}, {"Sign": ["all"]}, [], None]),
         (
-            amounts,
+            amounts_shape,
             [{"ETH": "0"}, {"ETH": "10.05", "BTC": "0.1"}],
             [{"ETH": each} for each in ("", "01", ".5", "1.", "1.0", "-1", "1e3", 1)] + [[], None],
         ),
         (
-            expected_key,
+            root_key_shape,
             [each.to_json() for each in EXPECTED],
             [EXPECTED[0].to_json() | {"curve": "ed25519"}, EXPECTED[1].to_json() | {"curve": "P-256"}, None],
         ),
         (sign_shape, [BATCH.to_json()], [BATCH.to_json() | {"payloads": [{}]}, None]),
         (
             intent_shape,
-            [intent(type).to_json() for type in TYPES],
+            [intent(type).to_json() for type in REQUEST_TYPES],
             [intent("Sign").to_json() | {"type": "Export"}, None],
         ),
         (
@@ -207,7 +207,7 @@ def test_r1_the_service_may_hold_all_shares_but_one_of_those_that_sign() -> None
         roster = replace(ROSTER, holders=cards)
         shown = {"manifest": roster.encode().decode(), "source_manifest": ""}
         try:
-            check_rosters(shown, intent("KeyGen", target=reference(roster)).to_json(), Report())
+            check_rosters(shown, intent("KeyGen", target=reference(roster)).to_json(), VerificationReport())
         except Fault as fault:
             return fault.what
         return ""
@@ -220,10 +220,10 @@ def test_r8_who_is_asked_are_different_holders_of_the_source() -> None:
     assert source is not None
     shown = {"manifest": target.encode().decode(), "source_manifest": source.encode().decode()}
     asked = intent("Refresh").to_json()
-    check_rosters(shown, asked, Report())
+    check_rosters(shown, asked, VerificationReport())
     for others in ([ALICE, ALICE], [ALICE, card("mallory").node_id]):
         with pytest.raises(Fault, match="eligible"):
-            check_rosters(shown, asked | {"eligible": others}, Report())
+            check_rosters(shown, asked | {"eligible": others}, VerificationReport())
 
 
 @pytest.mark.parametrize("same", ["id", "public_key"])
@@ -234,7 +234,7 @@ def test_p04_r7_one_passkey_under_two_holders_is_found(same: str) -> None:
     assert fault_of_roster(replace(ROSTER, holders=holders).to_json()) == "manifest.holders"
 
 
-def checked(type: str, changes: dict[str, Any]) -> str:
+def intent_fault(type: str, changes: dict[str, Any]) -> str:
     """Return the verifier's objection to an intent of this type with these fields, or "" if it has none."""
     asked = intent(type).to_json() | changes
     text = canonical_bytes(asked)
@@ -252,7 +252,7 @@ REFRESH, MOVE = intent("Refresh").to_json(), intent("RoleChange").to_json()
 @pytest.mark.parametrize(
     ("type", "changes", "part"),
     [
-        *((type, {}, "") for type in TYPES),
+        *((type, {}, "") for type in REQUEST_TYPES),
         ("KeyGen", {"source": REFRESH["source"]}, "source"),
         ("Refresh", {"source": None}, "source"),
         ("Refresh", {"source": REFRESH["source"] | {"certificate_hash": ""}}, "source"),
@@ -275,13 +275,13 @@ REFRESH, MOVE = intent("Refresh").to_json(), intent("RoleChange").to_json()
     ],
 )
 def test_r8_what_fits_a_type(type: str, changes: dict[str, Any], part: str) -> None:
-    assert checked(type, changes) == (part and f"intent.{part}")
+    assert intent_fault(type, changes) == (part and f"intent.{part}")
 
 
 def test_private_keys_go_only_to_a_key_that_their_recipient_has_signed() -> None:
     export = intent("Export").to_json()["export"]
     for name, value, part in (("node_id", ALICE, "node_id"), ("key", "11" * 32, "signature")):
-        assert checked("Export", {"export": export | {name: value}}) == f"intent.export.{part}"
+        assert intent_fault("Export", {"export": export | {name: value}}) == f"intent.export.{part}"
 
 
 def test_r12_a_policy_follows_the_one_that_governs() -> None:
@@ -292,14 +292,14 @@ def test_r12_a_policy_follows_the_one_that_governs() -> None:
     assert caught.value.what == "new_policy.predecessor"
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_r12_it_asks_for_as_many_votes_as_nodes_do(type: str) -> None:
     target, _ = rosters(type)
-    creators = dict.fromkeys(TYPES, ("admin",))
+    creators = dict.fromkeys(REQUEST_TYPES, ("admin",))
     for required, for_export in ((2, 2), (2, 3), (3, 2), (2, 5)):
         rules = policy(creators=creators, required_approvals=required, export_approvals=for_export)
         asked = intent(type)
-        found = votes_of(asked.to_json(), target.node_ids, rules.to_json())
+        found = required_votes(asked.to_json(), target.node_ids, rules.to_json())
         expected = votes(asked, target, rules)
         assert [(each.side, [*each.node_ids], each.needed) for each in found] == [
             (each.side, [*each.node_ids], each.needed) for each in expected
@@ -309,28 +309,28 @@ def test_r12_it_asks_for_as_many_votes_as_nodes_do(type: str) -> None:
 def test_r16_of_a_group_that_becomes_main_as_many_agree_as_can_sign() -> None:
     target = manifest("dave", "erin", "frank", role="signing")
     asked = intent("RoleChange", target=reference(target))
-    _, found = votes_of(asked.to_json(), target.node_ids, policy().to_json())
+    _, found = required_votes(asked.to_json(), target.node_ids, policy().to_json())
     assert (found.side, found.needed) == ("target", votes(asked, target, policy())[1].needed) == ("target", 2)
 
 
 def test_r35_a_large_payment_asks_for_more_votes(monkeypatch: pytest.MonkeyPatch) -> None:
-    rules = policy(book=BOOK, spending=(Spending({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
+    rules = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
     target, _ = rosters("Sign")
     for type, amount, needed in (("Sign", 1, 2), ("Sign", 12_500_000_001, 3), ("PolicyChange", 0, 3)):
-        batch = Batch("ecdsa", "keccak256", (BatchItem(tokens(amount)),))
+        batch = SignBatch("ecdsa", "keccak256", (BatchItem(usdc_transfer(amount)),))
         asked = intent(type, sign=batch if amount else None)
         (right,) = votes(asked, target, rules)
-        (found,) = votes_of(asked.to_json(), target.node_ids, rules.to_json())
+        (found,) = required_votes(asked.to_json(), target.node_ids, rules.to_json())
         assert found.needed == right.needed == needed
     monkeypatch.setattr(quorate_verify, "load_reader", lambda: None)
     with pytest.raises(Fault, match="copy it beside"):
-        votes_of(intent("Sign").to_json(), target.node_ids, rules.to_json())
-    assert votes_of(intent("Sign").to_json(), target.node_ids, policy().to_json())
+        required_votes(intent("Sign").to_json(), target.node_ids, rules.to_json())
+    assert required_votes(intent("Sign").to_json(), target.node_ids, policy().to_json())
 
 
 def test_a_rejection_loses_a_vote_that_is_not_open_any_more() -> None:
-    votes, decisions = [Vote("target", ["a", "b", "c"], 2)], {"a": "reject", "b": "approve"}
-    report = Report()
+    votes, decisions = [RequiredVote("target", ["a", "b", "c"], 2)], {"a": "reject", "b": "approve"}
+    report = VerificationReport()
     check_votes(votes, decisions, True, report)
     assert report.notes == ["OPEN: target vote: 1 of 3 holders approve, 2 are needed"]
     with pytest.raises(Fault, match="a has rejected"):
@@ -356,7 +356,7 @@ def test_r7_a_holder_approves_with_all_its_signatures_and_rejects_with_one(
     by_node: str, by_passkey: str, said: str
 ) -> None:
     given = [{ALICE: decision} if decision else {} for decision in (by_node, by_passkey)]
-    assert both_signed(given[0], given[1], {ALICE: {"method": "both"}}).get(ALICE, "") == said
+    assert merge_decisions(given[0], given[1], {ALICE: {"method": "both"}}).get(ALICE, "") == said
 
 
 def test_p08_a_node_rejects_whenever_it_likes() -> None:

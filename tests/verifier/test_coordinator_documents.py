@@ -5,8 +5,8 @@ import json
 import pytest
 
 from mpc.certificate import Certificate
-from tests.fixture_cache import standing
-from tests.tss.simulation import Site, fresh
+from tests.fixture_cache import cached_setup
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import ShareSet, TssRequest
 from tss.reports import verification_documents
 from tss.services import group_changes
@@ -14,8 +14,8 @@ from vaults.models import Holder, RootKey
 from verifier.quorate_verify import verify
 from wire.canonical_json import canonical_bytes
 from wire.intent import ExpectedKey, Intent
-from wire.sign_batch import Batch, BatchItem
-from wire.trust_anchor import Anchor
+from wire.sign_batch import BatchItem, SignBatch
+from wire.trust_anchor import TrustAnchor
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +24,7 @@ def anchor_of(key_gen: TssRequest) -> str:
     """As a node that took part in the KeyGen exports it."""
     wanted = Intent.parse(key_gen.intent.encode())
     certificate = Certificate.parse(bytes(ShareSet.objects.get(ceremony__request=key_gen).certificate))
-    anchor = Anchor(
+    anchor = TrustAnchor(
         organisation_id=wanted.organisation_id,
         vault_id=wanted.vault_id,
         certificate_hash=certificate.hash(),
@@ -38,13 +38,13 @@ def anchor_of(key_gen: TssRequest) -> str:
     return anchor.encode().decode()
 
 
-def answer_of(request: TssRequest) -> str:
-    return json.dumps(verification_documents.intent(fresh(request)))
+def intent_response(request: TssRequest) -> str:
+    return json.dumps(verification_documents.build_intent_documents(reload_request(request)))
 
 
 @pytest.mark.django_db
 def test_r3_the_site_proves_every_request_of_a_vaults_life() -> None:
-    site = Site.make()
+    site = SimulatedCoordinator.make()
     key_gen = site.succeeded()
     source = {"source_group_id": str(site.group.id)}
     recovery = site.new_group(type="RecoveryGroup", signers=site.join("Vault E", "Vault F", "Vault G"))
@@ -62,7 +62,7 @@ def test_r3_the_site_proves_every_request_of_a_vaults_life() -> None:
     assert len(shown) == 2
     for request in requests:
         for xpub in shown:
-            report, fault = verify(answer_of(request), anchor_of(key_gen), xpub=xpub)
+            report, fault = verify(intent_response(request), anchor_of(key_gen), xpub=xpub)
             assert fault is None, fault
             assert report.notes == []
             assert {"share set", "xpub"} <= {thing for thing, _ in report.passed}
@@ -70,8 +70,8 @@ def test_r3_the_site_proves_every_request_of_a_vaults_life() -> None:
 
 @pytest.mark.django_db
 def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> None:
-    site = Site.make()
-    answer = answer_of(site.request())
+    site = SimulatedCoordinator.make()
+    answer = intent_response(site.request())
     _, fault = verify(answer, None)
     assert fault is not None
     assert fault.what == "target vote"
@@ -82,7 +82,7 @@ def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> Non
 
 @pytest.mark.django_db
 def test_r12_r16_a_change_of_policy_or_role_is_proved_and_what_follows_it_too() -> None:
-    site = Site.make()
+    site = SimulatedCoordinator.make()
     key_gen = site.succeeded()
     signing = site.new_group(type="SigningGroup", signers=site.join("Desk", "Server", "Safe"))
     site.succeeded(signing, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
@@ -93,11 +93,11 @@ def test_r12_r16_a_change_of_policy_or_role_is_proved_and_what_follows_it_too() 
     refresh = site.succeeded(signing, type="Refresh")
     # A node's anchor has moved on with the decrees: it names the policy and the Main group of now.
     anchor = json.loads(anchor_of(key_gen))
-    anchor["policy_hash"] = json.loads(fresh(change).intent)["new_policy_hash"]
+    anchor["policy_hash"] = json.loads(reload_request(change).intent)["new_policy_hash"]
     now = canonical_bytes(anchor | {"main_group_id": str(signing.id)}).decode()
     for request in (change, promotion, refresh):
-        assert fresh(request).state == "Succeeded"
-        report, fault = verify(answer_of(request), now)
+        assert reload_request(request).state == "Succeeded"
+        report, fault = verify(intent_response(request), now)
         assert fault is None, fault
         # The policy was changed while the first group was still Main.
         assert len(report.notes) == (request is change)
@@ -105,11 +105,11 @@ def test_r12_r16_a_change_of_policy_or_role_is_proved_and_what_follows_it_too() 
 
 @pytest.mark.django_db
 def test_r9_r34_the_receipt_of_a_signature_holds_and_can_be_read() -> None:
-    site = standing(Site.with_key)
+    site = cached_setup(SimulatedCoordinator.with_key)
     alice = site.signers[0]
-    message = Batch("ed25519", "none", (BatchItem(b"I owe you 5 ETH", (0, 7)),))
+    message = SignBatch("ed25519", "none", (BatchItem(b"I owe you 5 ETH", (0, 7)),))
     request = site.sign(site.started(type="Sign", batch=message, target_group_id=""))
-    answer = json.dumps(verification_documents.receipt(request))
+    answer = json.dumps(verification_documents.build_receipt(request))
     report, fault = verify(answer, anchor_of(TssRequest.objects.get(type="KeyGen")))
     assert (fault, report.notes) == (None, [])
     words = "\n".join(report.receipt)

@@ -16,21 +16,38 @@ from embit.script import Script
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chains.bitcoin.psbt import Fields, Psbt
-from chains.bitcoin.serialization import sized
+from chains.bitcoin.psbt import Psbt, PsbtMap
+from chains.bitcoin.serialization import encode_var_bytes
 from chains.decoders import eip712_effects, rlp
-from chains.decoders.effects import Unreadable
+from chains.decoders.effects import DecodeError
 from chains.decoders.eip712 import TypedData
-from chains.decoders.registry import effects
+from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
-from tests.chains.eip712_builders import EVERYTHING, OWNER_TEXT, PERMIT, permit, safe, safe_message, typed
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, call, tokens, transaction
+from tests.chains.eip712_builders import (
+    EVERYTHING,
+    OWNER_TEXT,
+    PERMIT,
+    permit,
+    safe_message,
+    safe_transaction,
+    typed_document,
+)
+from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
 from tests.chains.misdecoded_transactions import amino
 from tests.chains.psbt_builders import PATHS, Coin, payment
 from tests.chains.psbt_builders import PAYEE as STRANGER
-from tests.chains.test_bitcoin import BTC, LIES, ROOT, SEEDS, paid
+from tests.chains.test_bitcoin import BTC, LIES, ROOT, SEEDS, payment_psbt
 from tests.chains.test_cosmos import PAYMENT, WITH_A_NOTE
-from tests.chains.test_effects import EXECUTE, MULTI_SEND, OTHER, SAFE, TO, VECTORS, execute, packed
+from tests.chains.test_effects import (
+    EXECUTE,
+    MULTI_SEND,
+    OTHER,
+    SAFE,
+    TO,
+    VECTORS,
+    multi_send_entry,
+    safe_exec_call,
+)
 from tests.chains.test_eip712 import PERMIT2, permit2
 from tests.chains.test_solana import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
 from tests.chains.test_tron import COINS
@@ -40,37 +57,39 @@ from tests.wire.builders import policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
 from verifier.quorate_verify import ExtendedKey
-from wire.address_book import EMPTY
+from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.payloads import DecodedPsbt
-from wire.summaries.effects import sentence
-from wire.vault_policy import Spending
+from wire.summaries.effects import describe_effect
+from wire.vault_policy import SpendingTier
 
 TYPED = VECTORS.with_name("typed-data.json.gz")
-RULES = policy(book=BOOK, spending=(Spending({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
+RULES = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
 NAMES = reader.Book.of(RULES.to_json())
 ETHEREUM, SOLANA = ("ecdsa", "keccak256"), ("ed25519", "none")
 BATCH = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
-NUMBERS = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
-LEGACY = [*map(rlp.integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.integer(10**18), b""]
-MANY = call("multiSend(bytes)", packed(0, TO, 10**18, b"") + packed(1, OTHER, 0, b"x"))
+NUMBERS = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+LEGACY = [*map(rlp.encode_integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.encode_integer(10**18), b""]
+MANY = abi_call(
+    "multiSend(bytes)", multi_send_entry(0, TO, 10**18, b"") + multi_send_entry(1, OTHER, 0, b"x")
+)
 CALLS = [
-    call("transfer(address,uint256)", TO, 5),
-    call("transferFrom(address,address,uint256)", OTHER, TO, 1000),
-    call("approve(address,uint256)", TO, 2**256 - 1),
-    call("increaseAllowance(address,uint256)", TO, 5),
-    call("enableModule(address)", TO),
-    call("setApprovalForAll(address,bool)", TO, 1),
-    call("setApprovalForAll(address,bool)", TO, 0),
-    call("safeTransferFrom(address,address,uint256)", OTHER, TO, 17),
-    call("safeTransferFrom(address,address,uint256,bytes)", OTHER, TO, 17, b"sell"),
-    call("safeTransferFrom(address,address,uint256,uint256,bytes)", OTHER, TO, 17, 4, b""),
-    call("safeTransferFrom(address,address,uint256,uint256,bytes)", OTHER, TO, 17, 0, b"sell"),
-    call(BATCH, OTHER, TO, [7, 8], [1, 2], b"sell"),
-    call(BATCH, OTHER, TO, [7, 8], [1], b""),
-    execute(int.from_bytes(USDC), call("transfer(address,uint256)", TO, 5), gas_price=1),
-    execute(OTHER, b"\x12\x34\x56\x78", operation=1),
-    execute(MULTI_SEND, MANY, operation=1),
-    execute(MULTI_SEND, MANY[:-1], operation=1),
+    abi_call("transfer(address,uint256)", TO, 5),
+    abi_call("transferFrom(address,address,uint256)", OTHER, TO, 1000),
+    abi_call("approve(address,uint256)", TO, 2**256 - 1),
+    abi_call("increaseAllowance(address,uint256)", TO, 5),
+    abi_call("enableModule(address)", TO),
+    abi_call("setApprovalForAll(address,bool)", TO, 1),
+    abi_call("setApprovalForAll(address,bool)", TO, 0),
+    abi_call("safeTransferFrom(address,address,uint256)", OTHER, TO, 17),
+    abi_call("safeTransferFrom(address,address,uint256,bytes)", OTHER, TO, 17, b"sell"),
+    abi_call("safeTransferFrom(address,address,uint256,uint256,bytes)", OTHER, TO, 17, 4, b""),
+    abi_call("safeTransferFrom(address,address,uint256,uint256,bytes)", OTHER, TO, 17, 0, b"sell"),
+    abi_call(BATCH, OTHER, TO, [7, 8], [1, 2], b"sell"),
+    abi_call(BATCH, OTHER, TO, [7, 8], [1], b""),
+    safe_exec_call(int.from_bytes(USDC), abi_call("transfer(address,uint256)", TO, 5), gas_price=1),
+    safe_exec_call(OTHER, b"\x12\x34\x56\x78", operation=1),
+    safe_exec_call(MULTI_SEND, MANY, operation=1),
+    safe_exec_call(MULTI_SEND, MANY[:-1], operation=1),
     b"\x12\x34",
 ]
 HANDED = [b"\1", SAFE, b"\3", b"", b"r", b"s"]
@@ -83,7 +102,8 @@ EVM = [
     rlp.encode([*LEGACY, b"\1", b"", b""]),
     rlp.encode([*LEGACY, b"\1", b"r", b"s"]),
     b"\x01" + rlp.encode([*NUMBERS[:2], *NUMBERS[3:], PAYEE, b"", b"", [[PAYEE, [b"k" * 32]]]]),
-    b"\x03" + rlp.encode([*NUMBERS, PAYEE, b"", b"", [], rlp.integer(10**9), [b"\1" * 32, b"\2" * 32]]),
+    b"\x03"
+    + rlp.encode([*NUMBERS, PAYEE, b"", b"", [], rlp.encode_integer(10**9), [b"\1" * 32, b"\2" * 32]]),
     b"\x04" + rlp.encode([*NUMBERS, PAYEE, b"\1", b"", [], [HANDED]]),
 ]
 SOL = [TRANSFER, TOKENS, LASTING, WITH_A_TABLE, TO_A_PERSON, NEWEST]
@@ -100,7 +120,7 @@ OTHERS = [
     b"d" * 32,
     b"\x19\x01" + bytes(64),
     b"\x19\0" + bytes(52),
-    b"\x05" + tokens()[1:],
+    b"\x05" + usdc_transfer()[1:],
     b"\x19Ethereum Signed Message:\n5hello",
     b"\x19Ethereum Signed Message:\n5hello!",
     b"\x19Ethereum Signed Message:\n32" + b"d" * 32,
@@ -117,12 +137,16 @@ def _fast_hash(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
 
 
-def both(message: bytes, scheme: str, hash: str) -> list[str]:
+def decode_with_both(message: bytes, scheme: str, hash: str) -> list[str]:
     """Decode the message with both decoders, assert that they agree, and return the sentences."""
-    found = [reader.say(each) for each in reader.read(scheme, hash, message)]
-    assert found == [sentence(each, EMPTY) for each in effects(scheme, hash, message)], message.hex()
-    named = [reader.say(each, NAMES) for each in reader.read(scheme, hash, message)]
-    assert named == [sentence(each, RULES.book) for each in effects(scheme, hash, message)], message.hex()
+    found = [reader.say(each) for each in reader.decode_message(scheme, hash, message)]
+    assert found == [
+        describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects(scheme, hash, message)
+    ], message.hex()
+    named = [reader.say(each, NAMES) for each in reader.decode_message(scheme, hash, message)]
+    assert named == [describe_effect(each, RULES.book) for each in decode_effects(scheme, hash, message)], (
+        message.hex()
+    )
     return found
 
 
@@ -130,38 +154,38 @@ def both(message: bytes, scheme: str, hash: str) -> list[str]:
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
 def test_r34_both_readers_say_the_same(scheme: str, hash: str) -> None:
     for message in (*EVM, *SOL, *OTHERS):
-        both(message, scheme, hash)
+        decode_with_both(message, scheme, hash)
 
 
 def test_r35_both_say_the_names_of_the_book_and_count_the_same_approvals() -> None:
-    said = [reader.say(each, NAMES) for each in reader.read(*ETHEREUM, tokens())]
+    said = [reader.say(each, NAMES) for each in reader.decode_message(*ETHEREUM, usdc_transfer())]
     assert said[0] == f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum."
     wanted = []
-    for message in (tokens(), tokens(12_500_000_001), *EVM, *OTHERS):
-        found = [reader.Reading([], reader.read(*ETHEREUM, message))]
+    for message in (usdc_transfer(), usdc_transfer(12_500_000_001), *EVM, *OTHERS):
+        found = [reader.DecodedPayload([], reader.decode_message(*ETHEREUM, message))]
         wanted.append(reader.approvals_to_pay(RULES.to_json(), found))
-        assert wanted[-1] == RULES.approvals_to_pay(effects(*ETHEREUM, message)), message.hex()
+        assert wanted[-1] == RULES.approvals_to_pay(decode_effects(*ETHEREUM, message)), message.hex()
     assert wanted[:2] == [0, 3]
 
 
 def test_what_they_say_is_read_and_not_just_unknown() -> None:
     """Else two readers that read nothing would agree."""
-    said = [" ".join(both(message, *ETHEREUM)) for message in EVM]
-    said += [" ".join(both(message, *SOLANA)) for message in SOL]
+    said = [" ".join(decode_with_both(message, *ETHEREUM)) for message in EVM]
+    said += [" ".join(decode_with_both(message, *SOLANA)) for message in SOL]
     assert sum("Fee at most" in words for words in said) == len(said) - 1
 
 
 def test_functions_are_known_by_the_hash_of_their_names() -> None:
     for selector, name in {
         **reader.FUNCTIONS,
-        **reader.SEARCHED,
+        **reader.DANGEROUS_FUNCTIONS,
         reader.MULTI_SEND: "multiSend(bytes)",
     }.items():
         assert hash_message("keccak256", name.encode())[:4].hex() == selector
     assert EXECUTE in reader.FUNCTIONS.values()
 
 
-def near(message: bytes, places: Iterable[int]) -> Iterator[bytes]:
+def single_byte_mutations(message: bytes, places: Iterable[int]) -> Iterator[bytes]:
     """Yield the message with a byte inserted, removed or replaced at each place, using bytes that RLP and
     Solana treat specially.
     """
@@ -172,7 +196,7 @@ def near(message: bytes, places: Iterable[int]) -> Iterator[bytes]:
             yield message[:at] + byte + message[at:]
 
 
-def long_list(size: bytes, *items: rlp.Item) -> bytes:
+def long_list(size: bytes, *items: rlp.RlpItem) -> bytes:
     """With its length written so."""
     return bytes([0xF7 + len(size)]) + size + b"".join(map(rlp.encode, items))
 
@@ -193,15 +217,15 @@ FORMS = [
 @pytest.mark.slow
 def test_r34_both_refuse_all_other_forms_of_a_transaction() -> None:
     for message in FORMS:
-        both(message, *ETHEREUM)
+        decode_with_both(message, *ETHEREUM)
     for message in (rlp.encode(LEGACY), EVM[-1], EVM[-3]):
-        for each in near(message, range(16)):
-            both(each, *ETHEREUM)
+        for each in single_byte_mutations(message, range(16)):
+            decode_with_both(each, *ETHEREUM)
     # A text that reads like a message of Solana with too many signatures.
-    both(b"! !C" + b"a" * 32 * 67 + b"b" * 32 + b"\0", *SOLANA)
+    decode_with_both(b"! !C" + b"a" * 32 * 67 + b"b" * 32 + b"\0", *SOLANA)
     for message in (TRANSFER, TOKENS):
-        for each in near(message, [*range(8), *range(len(message) - 20, len(message))]):
-            both(each, *SOLANA)
+        for each in single_byte_mutations(message, [*range(8), *range(len(message) - 20, len(message))]):
+            decode_with_both(each, *SOLANA)
 
 
 @pytest.mark.slow
@@ -211,10 +235,10 @@ def test_r34_both_refuse_arguments_in_any_other_form() -> None:
         for at in range(4, len(data), 32):
             for place in (at, min(at + 31, len(data) - 1)):
                 changed = data[:place] + bytes([data[place] ^ 1]) + data[place + 1 :]
-                both(transaction(USDC, changed), *ETHEREUM)
-            both(transaction(USDC, data[:at]), *ETHEREUM)
+                decode_with_both(transaction(USDC, changed), *ETHEREUM)
+            decode_with_both(transaction(USDC, data[:at]), *ETHEREUM)
         for end in (b"\0", bytes(32)):
-            both(transaction(USDC, data + end), *ETHEREUM)
+            decode_with_both(transaction(USDC, data + end), *ETHEREUM)
 
 
 @pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
@@ -225,10 +249,10 @@ def test_both_read_the_transactions_of_ethers_alike() -> None:
     messages = [case[form] for case in cases[::5] for form in forms if case[form]]
     assert len(messages) > 400
     for message in messages:
-        assert "Fee at most" in both(bytes.fromhex(message[2:]), *ETHEREUM)[-1]
+        assert "Fee at most" in decode_with_both(bytes.fromhex(message[2:]), *ETHEREUM)[-1]
 
 
-def spoilt(messages: list[bytes]) -> Any:
+def random_mutation(messages: list[bytes]) -> Any:
     """Return a strategy for these messages with a few bytes inserted, removed or replaced."""
 
     def change(message: bytes, at: int, gone: int, new: bytes) -> bytes:
@@ -240,21 +264,21 @@ def spoilt(messages: list[bytes]) -> Any:
 
 
 @settings(max_examples=80)
-@given(spoilt(EVM))
+@given(random_mutation(EVM))
 def test_r34_both_read_a_spoilt_transaction_alike(message: bytes) -> None:
-    both(message, *ETHEREUM)
+    decode_with_both(message, *ETHEREUM)
 
 
 @settings(max_examples=80)
-@given(spoilt(SOL))
+@given(random_mutation(SOL))
 def test_r34_both_read_a_spoilt_message_of_solana_alike(message: bytes) -> None:
-    both(message, *SOLANA)
+    decode_with_both(message, *SOLANA)
 
 
 @settings(max_examples=80)
-@given(spoilt([COINS, TETHERS, PAYMENT, WITH_A_NOTE, amino()]))
+@given(random_mutation([COINS, TETHERS, PAYMENT, WITH_A_NOTE, amino()]))
 def test_r34_both_read_a_spoilt_transaction_of_tron_or_cosmos_alike(message: bytes) -> None:
-    both(message, "ecdsa", "sha256")
+    decode_with_both(message, "ecdsa", "sha256")
 
 
 LETTERS = st.text("ab \n\t\u00fc\u202e\u3164", max_size=60).map(str.encode)
@@ -263,22 +287,22 @@ LETTERS = st.text("ab \n\t\u00fc\u202e\u3164", max_size=60).map(str.encode)
 @settings(max_examples=60)
 @given(st.binary(max_size=200) | LETTERS, st.sampled_from([ETHEREUM, SOLANA]))
 def test_r34_both_read_any_bytes_alike(message: bytes, form: tuple[str, str]) -> None:
-    both(message, *form)
+    decode_with_both(message, *form)
 
 
 # typed data
 
 
-def both_typed(document: Any) -> bool:
+def decode_typed_data_with_both(document: Any) -> bool:
     """Assert that both decoders agree on the document, and return whether they can decode it."""
     given = json.dumps(document).encode()
     try:
         expected: TypedData | None = TypedData.parse(given)
-    except Unreadable:
+    except DecodeError:
         expected = None
     try:
-        found: reader.Typed | None = reader.typed(given)
-    except reader.Unclear:
+        found: reader.TypedData | None = reader.parse_typed_data(given)
+    except reader.DecodeError:
         found = None
     assert (found is None) == (expected is None), document
     if found and expected:
@@ -286,8 +310,11 @@ def both_typed(document: Any) -> bool:
         assert (found.kind, found.message, found.domain) == (expected.type, expected.message, expected.domain)
         assert tuple(found.lines) == expected.lines
         for signer in (OWNER_TEXT, PAYEE_TEXT):
-            said = [reader.say(each) for each in reader.authorized(found, signer)]
-            assert said == [sentence(each, EMPTY) for each in eip712_effects.effects(expected, signer)]
+            said = [reader.say(each) for each in reader.decode_typed_data(found, signer)]
+            assert said == [
+                describe_effect(each, EMPTY_ADDRESS_BOOK)
+                for each in eip712_effects.decode_effects(expected, signer)
+            ]
     return found is not None
 
 
@@ -295,7 +322,7 @@ def both_typed(document: Any) -> bool:
 def test_both_read_the_typed_data_of_ethers_alike() -> None:
     for case in json.loads(gzip.decompress(TYPED.read_bytes()))[::8]:
         members = {name: case[name] for name in ("types", "domain", "primaryType")}
-        assert both_typed({**members, "message": case["data"]})
+        assert decode_typed_data_with_both({**members, "message": case["data"]})
 
 
 def parts(value: Any) -> Iterator[tuple[Any, Any]]:
@@ -312,21 +339,21 @@ OTHER_VALUES = (None, True, -1, 256, 1.5, "", "1", "0x11", "uint7", "Permit", []
 @pytest.mark.slow
 def test_r34_both_refuse_the_same_typed_data() -> None:
     """Whatever stands in place of each part of it."""
-    assert both_typed(EVERYTHING)
+    assert decode_typed_data_with_both(EVERYTHING)
     for known in (
         permit(),
         permit2(5, 1_800_000_000),
-        safe(PAYEE_TEXT, CALLS[0], gasPrice=1),
+        safe_transaction(PAYEE_TEXT, CALLS[0], gasPrice=1),
         safe_message(b"d" * 32),
     ):
-        assert both_typed(known)
-        assert both_typed(known | {"domain": {"verifyingContract": PERMIT2}})
+        assert decode_typed_data_with_both(known)
+        assert decode_typed_data_with_both(known | {"domain": {"verifyingContract": PERMIT2}})
     document = copy.deepcopy(EVERYTHING)
     for holder, name in list(parts(document)):
         right = holder[name]
         for other in OTHER_VALUES:
             holder[name] = other
-            both_typed(document)
+            decode_typed_data_with_both(document)
         holder[name] = right
         if isinstance(holder, dict):
             for more in ("baseGas", "dataGas", "salt"):
@@ -334,16 +361,18 @@ def test_r34_both_refuse_the_same_typed_data() -> None:
                 before = dict(holder)
                 holder.clear()
                 holder.update(extended)
-                both_typed(document)
+                decode_typed_data_with_both(document)
                 holder.clear()
                 holder.update(before)
-    assert not both_typed(["types", "domain", "primaryType", "message"])
-    assert not both_typed(permit() | {"primaryType": "EIP712Domain", "message": permit()["domain"]})
-    assert not both_typed(permit() | {"primaryType": "string", "message": "x"})
+    assert not decode_typed_data_with_both(["types", "domain", "primaryType", "message"])
+    assert not decode_typed_data_with_both(
+        permit() | {"primaryType": "EIP712Domain", "message": permit()["domain"]}
+    )
+    assert not decode_typed_data_with_both(permit() | {"primaryType": "string", "message": "x"})
     deep: dict[str, Any] = {"a": []}
     for _ in range(9):
         deep = {"a": [deep]}
-    assert not both_typed(typed("A", [{"name": "a", "type": "A[]"}], deep))
+    assert not decode_typed_data_with_both(typed_document("A", [{"name": "a", "type": "A[]"}], deep))
 
 
 @pytest.mark.parametrize(
@@ -366,26 +395,26 @@ def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None
     document["types"] = document["types"] | types
     if "EIP712Domain" in types:
         document["domain"] = {"chainId": "1"}
-    assert not both_typed(document)
+    assert not decode_typed_data_with_both(document)
 
 
 # PSBTs
 
 
-def both_psbt(data: bytes, scheme: str) -> bool:
+def decode_psbt_with_both(data: bytes, scheme: str) -> bool:
     """Assert that both decoders agree on the PSBT, and return whether they can decode it."""
     try:
-        expected: DecodedPsbt | None = DecodedPsbt.read(data, ROOT, scheme)
-    except Unreadable:
+        expected: DecodedPsbt | None = DecodedPsbt.decode(data, ROOT, scheme)
+    except DecodeError:
         expected = None
     try:
         found: reader.Spend | None = reader.Spend.read(data, ExtendedKey(ROOT.key, ROOT.chain_code), scheme)
-    except reader.Unclear:
+    except reader.DecodeError:
         found = None
     assert (found is None) == (expected is None), (data.hex(), scheme)
     if found and expected:
         assert [reader.say(each) for each in found.effects()] == [
-            sentence(each, EMPTY) for each in expected.effects
+            describe_effect(each, EMPTY_ADDRESS_BOOK) for each in expected.effects
         ]
         assert "\n".join(found.lines()) == expected.text
         assert found.items() == [item.to_json() for item in expected.items]
@@ -397,17 +426,18 @@ def test_psbts_are_what_their_bips_call_them(cases: list[dict[str, str]]) -> Non
     for case in cases:
         data = base64.b64decode(case["base64"])
         if case["kind"] == "invalid":
-            with pytest.raises(reader.Unclear):
+            with pytest.raises(reader.DecodeError):
                 reader.read_psbt(data)
         else:
             reader.read_psbt(data)
-        both_psbt(data, "ecdsa")
+        decode_psbt_with_both(data, "ecdsa")
 
 
-def made(common: Fields, *parts: Fields) -> bytes:
+def make_psbt(common: PsbtMap, *parts: PsbtMap) -> bytes:
     """A PSBT with these fields."""
     encoded = (
-        b"".join(sized(key) + sized(value) for key, value in each.items()) for each in (common, *parts)
+        b"".join(encode_var_bytes(key) + encode_var_bytes(value) for key, value in each.items())
+        for each in (common, *parts)
     )
     return b"psbt\xff" + b"\0".join(encoded) + b"\0"
 
@@ -422,34 +452,34 @@ HEIGHT, TIME = {b"\x12": b"\1\0\0\0"}, {b"\x11": b"\xff" * 4}
 @pytest.mark.parametrize(
     ("psbt", "is_good"),
     [
-        (made(OLD, {}, {}), True),
-        (made({}, {}, {}), False),
-        (made(OLD | {b"\xfb": b"\1\0\0\0"}, {}, {}), False),
-        (made(OLD, {}, {b"\2" + KEY: bytes(4)}), True),
-        (made(OLD, {}, {b"\2" + KEY: b""}), False),
-        (made(OLD, {}, {b"\2" + KEY: bytes(3)}), False),
-        (made(OLD, {}, {b"\2" + KEY: bytes(6)}), False),
-        (made(OLD | {b"\1" + bytes(78): bytes(3)}, {}, {}), False),
-        (made(OLD | {b"\1" + bytes(78): bytes(6)}, {}, {}), False),
-        (made(OLD, {}, {}).replace(b"\1\0", b"\xfd\1\0\0", 1), False),
-        (made(NEW, COIN | HEIGHT, COIN | HEIGHT | TIME), True),
-        (made(NEW, COIN | HEIGHT, COIN | TIME), False),
+        (make_psbt(OLD, {}, {}), True),
+        (make_psbt({}, {}, {}), False),
+        (make_psbt(OLD | {b"\xfb": b"\1\0\0\0"}, {}, {}), False),
+        (make_psbt(OLD, {}, {b"\2" + KEY: bytes(4)}), True),
+        (make_psbt(OLD, {}, {b"\2" + KEY: b""}), False),
+        (make_psbt(OLD, {}, {b"\2" + KEY: bytes(3)}), False),
+        (make_psbt(OLD, {}, {b"\2" + KEY: bytes(6)}), False),
+        (make_psbt(OLD | {b"\1" + bytes(78): bytes(3)}, {}, {}), False),
+        (make_psbt(OLD | {b"\1" + bytes(78): bytes(6)}, {}, {}), False),
+        (make_psbt(OLD, {}, {}).replace(b"\1\0", b"\xfd\1\0\0", 1), False),
+        (make_psbt(NEW, COIN | HEIGHT, COIN | HEIGHT | TIME), True),
+        (make_psbt(NEW, COIN | HEIGHT, COIN | TIME), False),
     ],
 )
 def test_r34_both_take_the_same_for_a_psbt(psbt: bytes, is_good: bool) -> None:
     if is_good:
         assert Psbt.parse(psbt).transaction.lock_time == reader.read_psbt(psbt)[0].lock_time
         return
-    with pytest.raises(Unreadable):
+    with pytest.raises(DecodeError):
         Psbt.parse(psbt)
-    with pytest.raises(reader.Unclear):
+    with pytest.raises(reader.DecodeError):
         reader.read_psbt(psbt)
 
 
 def test_r34_a_script_that_comes_along_is_the_one_that_is_spent() -> None:
-    psbt = paid()
+    psbt = payment_psbt()
     psbt.inputs[0].witness_script = Script(b"\x51")
-    assert not both_psbt(psbt.serialize(), "ecdsa")
+    assert not decode_psbt_with_both(psbt.serialize(), "ecdsa")
 
 
 def test_r34_both_read_all_kinds_of_coins_alike() -> None:
@@ -458,21 +488,21 @@ def test_r34_both_read_all_kinds_of_coins_alike() -> None:
     coins = [*(Coin(BTC, kind) for kind in PATHS), Coin(BTC, path="m/84/1/0/0/0")]
     psbt = payment(ROOT, coins, [*strange, Coin(BTC, "p2tr", "1/9"), Coin(BTC, "p2pkh", "2/9")])
     psbt.inputs[2].bip32_derivations.clear()
-    assert both_psbt(psbt.serialize(), "ecdsa")
+    assert decode_psbt_with_both(psbt.serialize(), "ecdsa")
     psbt.version = 2
-    assert both_psbt(psbt.serialize(), "bip340")
+    assert decode_psbt_with_both(psbt.serialize(), "bip340")
     test = payment(ROOT, coins[-1:], [(BTC, STRANGER)])
-    assert both_psbt(test.serialize(), "ecdsa")
+    assert decode_psbt_with_both(test.serialize(), "ecdsa")
 
 
 @pytest.mark.parametrize(("spoil", "why"), LIES)
 def test_r34_lies_are_refused_by_both(spoil: Callable[[PSBT], None], why: str) -> None:
-    psbt = paid()
+    psbt = payment_psbt()
     spoil(psbt)
-    assert not both_psbt(psbt.serialize(), "ecdsa"), why
+    assert not decode_psbt_with_both(psbt.serialize(), "ecdsa"), why
 
 
 @settings(max_examples=60)
-@given(spoilt(SEEDS), st.sampled_from(["ecdsa", "bip340"]))
+@given(random_mutation(SEEDS), st.sampled_from(["ecdsa", "bip340"]))
 def test_r34_both_read_a_spoilt_psbt_alike(data: bytes, scheme: str) -> None:
-    both_psbt(data, scheme)
+    decode_psbt_with_both(data, scheme)

@@ -13,8 +13,8 @@ import pytest
 
 from mpc.certificate import Certificate, CurveResult, Statement, activated_message, prepared_message
 from mpc.session import SessionContext
-from tests.verifier.sample_vault import NAMES, Document, Held, Vault, approvals, b64, node_id, vault
-from tests.verifier.test_mutations import check, fault_of, real
+from tests.verifier.sample_vault import NAMES, Document, GroupState, Vault, approvals, b64, node_id, vault
+from tests.verifier.test_mutations import check, copy_of_document, fault_of
 from tests.wire.builders import approval, card, intent, manifest, policy, reference, signer
 from wire.intent import Intent
 from wire.manifest import Manifest
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 SIGNING = "KeyGenFromKeyGroup"
 
 
-def held(request: str) -> Held:
+def group_of(request: str) -> GroupState:
     return vault().groups[json.loads(vault().documents[request]["manifest"])["group_id"]]
 
 
@@ -43,7 +43,7 @@ def another_vault() -> Vault:
     return made
 
 
-def signed(statement: Statement) -> Certificate:
+def signed_by_all(statement: Statement) -> Certificate:
     """Return a certificate for the statement with valid signatures of all its participants."""
     signers = [signer(NAMES[member.node_id]) for member in statement.context.participants]
     prepared = tuple(sign(prepared_message(statement)) for sign in signers)
@@ -51,13 +51,13 @@ def signed(statement: Statement) -> Certificate:
     return Certificate(statement, prepared, activated)
 
 
-def forged(statement: Statement) -> Document:
+def forged_request(statement: Statement) -> Document:
     """The signing group's request with that result."""
-    return real(SIGNING) | {"certificate": b64(signed(statement))}
+    return copy_of_document(SIGNING) | {"certificate": b64(signed_by_all(statement))}
 
 
 def original() -> Statement:
-    return held(SIGNING).certificate.statement
+    return group_of(SIGNING).certificate.statement
 
 
 def with_curve(change: Callable[[CurveResult], CurveResult]) -> Statement:
@@ -67,18 +67,18 @@ def with_curve(change: Callable[[CurveResult], CurveResult]) -> Statement:
 
 def test_the_forger_can_sign() -> None:
     """What follows fails for its reason alone: the unchanged statement passes."""
-    document = forged(original())
-    assert document == real(SIGNING)
+    document = forged_request(original())
+    assert document == copy_of_document(SIGNING)
 
 
 def test_35_another_root_key_is_found_though_it_is_a_good_sharing() -> None:
-    other = another_vault().groups[held(SIGNING).roster.group_id].certificate.statement
-    fault = fault_of(forged(replace(original(), curves=other.curves)))
+    other = another_vault().groups[group_of(SIGNING).roster.group_id].certificate.statement
+    fault = fault_of(forged_request(replace(original(), curves=other.curves)))
     assert (fault.what, fault.message) == ("certificate.secp256k1.root_key", "is not that of the set before")
 
 
 def test_35_another_chain_code_is_found() -> None:
-    fault = fault_of(forged(with_curve(lambda result: replace(result, chain_code=bytes(32)))))
+    fault = fault_of(forged_request(with_curve(lambda result: replace(result, chain_code=bytes(32)))))
     assert fault.what == "certificate.secp256k1.chain_code"
 
 
@@ -86,13 +86,13 @@ def test_r25_public_shares_that_are_no_sharing_of_the_root_key_are_found() -> No
     swapped = with_curve(lambda result: replace(result, public_shares=result.public_shares[::-1]))
     same = with_curve(lambda result: replace(result, public_shares=(result.root_key,) * 2))
     for statement in (swapped, same):
-        assert "no sharing of its root key" in fault_of(forged(statement)).message
+        assert "no sharing of its root key" in fault_of(forged_request(statement)).message
 
 
 @pytest.mark.parametrize("encoding", ["05" + "11" * 32, "02" + "ff" * 32])
 def test_a_public_share_that_is_no_point_is_found(encoding: str) -> None:
     shares = (bytes.fromhex(encoding), original().curves[0].public_shares[1])
-    fault = fault_of(forged(with_curve(lambda result: replace(result, public_shares=shares))))
+    fault = fault_of(forged_request(with_curve(lambda result: replace(result, public_shares=shares))))
     assert fault.what == "certificate.secp256k1.public_shares[0]"
 
 
@@ -113,7 +113,7 @@ def test_a_public_share_that_is_no_point_is_found(encoding: str) -> None:
 def test_r25_a_result_of_another_request_is_found(change: dict[str, Any], what: str) -> None:
     context = replace(original().context, **change)
     curves = tuple(result for result in original().curves if result.curve in context.curves)
-    assert fault_of(forged(replace(original(), context=context, curves=curves))).what == what
+    assert fault_of(forged_request(replace(original(), context=context, curves=curves))).what == what
 
 
 def false_dealers() -> list[SessionContext]:
@@ -130,7 +130,7 @@ def false_dealers() -> list[SessionContext]:
 @pytest.mark.parametrize("case", range(3), ids=["shares of others", "no share", "a receiver for bob"])
 def test_34_dealers_that_do_not_hold_what_they_deal_are_found(case: int) -> None:
     statement = replace(original(), context=false_dealers()[case])
-    assert fault_of(forged(statement)).what == "certificate.dealers"
+    assert fault_of(forged_request(statement)).what == "certificate.dealers"
 
 
 def test_r21_too_few_dealers_are_found() -> None:
@@ -138,13 +138,13 @@ def test_r21_too_few_dealers_are_found() -> None:
     fewer = replace(
         context, dealers=context.dealers[:1], participants=context.participants[:3], pure_dealers=1
     )
-    fault = fault_of(forged(replace(original(), context=fewer)))
+    fault = fault_of(forged_request(replace(original(), context=fewer)))
     assert (fault.what, fault.message) == ("certificate.dealers", "must be 2 holders of the set before")
 
 
 @pytest.mark.parametrize("withdraws", [False, True])
 def test_r21_a_dealer_that_did_not_approve_is_found(withdraws: bool) -> None:
-    document = real(SIGNING)
+    document = copy_of_document(SIGNING)
     wanted = Intent.parse(document["canonical"].encode())
     target = Manifest.parse(document["manifest"].encode())
     document["approvals"] = approvals(wanted, target, policy(), ["alice", "carol"])
@@ -166,20 +166,20 @@ def test_r6_a_whole_other_vault_with_the_same_names_is_found() -> None:
 
 
 def test_key_that_was_refreshed_every_day_is_read() -> None:
-    document = real(SIGNING)
+    document = copy_of_document(SIGNING)
     document["certificates"] *= 1000
     assert check(document)[1] is None
 
 
 def test_r6_a_set_that_descends_from_another_key_gen_is_found() -> None:
-    document = real(SIGNING)
+    document = copy_of_document(SIGNING)
     document["certificates"] += another_vault().documents[SIGNING]["certificates"]
     assert "not the one that the anchor names" in str(fault_of(document))
 
 
 def test_r8_a_source_that_the_certificates_do_not_describe_is_found() -> None:
     """The roster shown as source is well signed, but no certificate is of it."""
-    document = real(SIGNING)
+    document = copy_of_document(SIGNING)
     roster = manifest("alice", "bob", "ivan")
     wanted = Intent.parse(document["canonical"].encode())
     assert wanted.source is not None
@@ -200,7 +200,7 @@ def test_r8_a_source_that_the_certificates_do_not_describe_is_found() -> None:
 
 def test_r1_a_roster_that_gives_the_service_a_threshold_is_found() -> None:
     """Nobody's signature is missing: every card, approval and hash is real."""
-    document = real("KeyGen")
+    document = copy_of_document("KeyGen")
     cards = (card("alice"), card("bob", kind="service"), card("carol", kind="service"))
     roster = replace(manifest("alice", "bob", "carol"), holders=cards)
     wanted = intent("KeyGen", target=reference(roster))

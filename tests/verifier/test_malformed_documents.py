@@ -12,12 +12,11 @@ from mpc.certificate import Certificate, Statement
 from mpc.encoding import tagged_hash
 from mpc.session import Dealer, Participant, SessionContext
 from tests.verifier.sample_vault import Document, approvals, b64, node_id, vault
-from tests.verifier.test_forgeries import held, signed
-from tests.verifier.test_mutations import fault_of, real
+from tests.verifier.test_forgeries import group_of, signed_by_all
+from tests.verifier.test_mutations import copy_of_document, fault_of
 from tests.wire.builders import BATCH, DAY, approval, card, intent, manifest, policy, reference
 from verifier.quorate_verify import (
     Fault,
-    Member,
     check_context,
     check_intent,
     check_result,
@@ -25,10 +24,11 @@ from verifier.quorate_verify import (
     parse_certificate,
     verify,
 )
+from verifier.quorate_verify import Participant as Member
 from wire.canonical_json import canonical_bytes
 from wire.intent import CURVES, Intent, intent_digest
 from wire.manifest import Manifest
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 from wire.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.slow
@@ -36,7 +36,7 @@ pytestmark = pytest.mark.slow
 SIGNING, RECOVERY = "KeyGenFromKeyGroup", "KeyGenFromKeyGroup (recovery)"
 
 
-def impossible(context: SessionContext, **changes: Any) -> SessionContext:
+def invalid_context(context: SessionContext, **changes: Any) -> SessionContext:
     """A context that SessionContext itself would refuse."""
     made = copy.copy(context)
     for name, value in changes.items():
@@ -45,12 +45,12 @@ def impossible(context: SessionContext, **changes: Any) -> SessionContext:
 
 
 def with_context(request: str, **changes: Any) -> Document:
-    statement = held(request).certificate.statement
-    context = impossible(statement.context, **changes)
+    statement = group_of(request).certificate.statement
+    context = invalid_context(statement.context, **changes)
     results = [statement.result(name) for name in context.curves]
     curves = tuple(replace(each, public_shares=each.public_shares[: context.receivers]) for each in results)
     forged: Statement = replace(statement, context=context, curves=curves)
-    return real(request) | {"certificate": b64(signed(forged))}
+    return copy_of_document(request) | {"certificate": b64(signed_by_all(forged))}
 
 
 def participant(index: int, name: str) -> Participant:
@@ -63,7 +63,7 @@ MALLORY = participant(1, "mallory")
 
 
 def test_the_ceremony_to_be_changed_is_known() -> None:
-    context = held(SIGNING).certificate.statement.context
+    context = group_of(SIGNING).certificate.statement.context
     assert (context.dealers, context.participants) == ((FIRST, SECOND), MEMBERS)
 
 
@@ -142,7 +142,7 @@ def test_r25_a_certificate_ends_where_it_ends_and_says_nothing_unknown() -> None
     def joined(first: bytes, rest: bytes) -> bytes:
         return b"\1" + len(first).to_bytes(4, "big") + first + rest
 
-    statement, signatures = cut(base64.b64decode(real(SIGNING)["certificate"]))
+    statement, signatures = cut(base64.b64decode(copy_of_document(SIGNING)["certificate"]))
     context, results = cut(statement)
 
     def part(context: bytes, more: bytes = b"") -> str:
@@ -164,7 +164,7 @@ def test_r25_a_certificate_ends_where_it_ends_and_says_nothing_unknown() -> None
 
 @pytest.mark.parametrize("name", ["KeyGen", "Import", SIGNING])
 def test_r25_a_set_is_the_one_that_was_asked_for(name: str) -> None:
-    document = real(name)
+    document = copy_of_document(name)
     asked, digest = document["intent"], bytes.fromhex(document["digest"])
     source = json.loads(document["source_manifest"]) if document["source_manifest"] else None
     made = parse_certificate(document["certificate"], "it")
@@ -195,7 +195,7 @@ def test_r25_a_set_is_the_one_that_was_asked_for(name: str) -> None:
 
 
 def test_r16_who_becomes_main_is_the_group_that_its_certificate_describes() -> None:
-    document = real("RoleChange")
+    document = copy_of_document("RoleChange")
     target, source = (json.loads(document[name]) for name in ("manifest", "source_manifest"))
     by_hash = {
         each.hash: each for each in (parse_certificate(text, "it") for text in document["certificates"])
@@ -207,7 +207,9 @@ def test_r16_who_becomes_main_is_the_group_that_its_certificate_describes() -> N
 
 
 def test_r6_a_set_follows_the_one_whose_holders_dealt_it() -> None:
-    made, before = (parse_certificate(real(name)["certificate"], "it") for name in (SIGNING, "KeyGen"))
+    made, before = (
+        parse_certificate(copy_of_document(name)["certificate"], "it") for name in (SIGNING, "KeyGen")
+    )
     made.check_follows(before)
     first, *others = made.members
     stranger = replace(made.members[-1], verify_key=bytes(32))
@@ -242,7 +244,7 @@ def test_r21_pure_dealers_in_another_order_are_found() -> None:
 
 def test_r8_a_set_dealt_by_another_group_than_the_intent_names_is_found() -> None:
     """The Recovery group has the key too, and its holders could have dealt this very set."""
-    recovery = held(RECOVERY)
+    recovery = group_of(RECOVERY)
     others = [recovery.certificate.statement.context.participants[at] for at in (0, 2)]
     participants = (*MEMBERS[:2], *(replace(each, index=at) for at, each in enumerate(others, start=3)))
     document = with_context(
@@ -256,7 +258,7 @@ def test_r8_a_set_dealt_by_another_group_than_the_intent_names_is_found() -> Non
 
 
 def test_r6_an_intent_that_expects_other_root_keys_is_found_though_all_approved_it() -> None:
-    document = real(SIGNING)
+    document = copy_of_document(SIGNING)
     wanted = Intent.parse(document["canonical"].encode())
     first, second = wanted.expected
     wanted = replace(wanted, expected=(replace(first, chain_code=bytes(32)), second))
@@ -264,21 +266,21 @@ def test_r6_an_intent_that_expects_other_root_keys_is_found_though_all_approved_
         "intent": wanted.to_json(),
         "canonical": wanted.encode().decode(),
         "digest": wanted.digest().hex(),
-        "approvals": approvals(wanted, held(SIGNING).roster, policy(), ["alice", "bob"]),
+        "approvals": approvals(wanted, group_of(SIGNING).roster, policy(), ["alice", "bob"]),
     }
     assert fault_of(document).what == "intent.expected"
 
 
 def test_r8_a_reshare_is_no_key_gen() -> None:
     """Same people, same key, same digest: but a set that was dealt by others is not what was asked for."""
-    first = Certificate.parse(base64.b64decode(real("KeyGen")["certificate"])).statement
+    first = Certificate.parse(base64.b64decode(copy_of_document("KeyGen")["certificate"])).statement
     changes: dict[str, Any] = {
         "protocol": "reshare/1",
         "previous_certificate_hash": first.certificate_hash(),
         "dealers": (Dealer(1, 1), Dealer(2, 2)),
     }
-    forged = signed(replace(first, context=replace(first.context, **changes)))
-    document = real("KeyGen")
+    forged = signed_by_all(replace(first, context=replace(first.context, **changes)))
+    document = copy_of_document("KeyGen")
     document |= {"certificates": [document["certificate"]], "certificate": b64(forged)}
     assert fault_of(document).what == "certificate.protocol"
 
@@ -288,32 +290,34 @@ def test_r8_a_reshare_is_no_key_gen() -> None:
 )
 def test_r2_a_key_gen_of_another_kind_than_was_approved_is_found(change: dict[str, Any], part: str) -> None:
     """Even where somebody has pinned its anchor."""
-    first = Certificate.parse(base64.b64decode(real("KeyGen")["certificate"])).statement
+    first = Certificate.parse(base64.b64decode(copy_of_document("KeyGen")["certificate"])).statement
     context = replace(first.context, **change)
     forged = replace(first, context=context, curves=tuple(map(first.result, context.curves)))
     anchor = vault().anchor()
     keys = anchor.root_keys[: len(context.curves)]
     pinned = replace(anchor, certificate_hash=forged.certificate_hash(), root_keys=keys)
-    fault = fault_of(real("KeyGen") | {"certificate": b64(signed(forged))}, pinned.to_json())
+    fault = fault_of(
+        copy_of_document("KeyGen") | {"certificate": b64(signed_by_all(forged))}, pinned.to_json()
+    )
     assert fault.what == f"certificate.{part}"
     if len(keys) == 1:
         fault = fault_of(
-            real("KeyGen") | {"certificate": b64(signed(forged))},
+            copy_of_document("KeyGen") | {"certificate": b64(signed_by_all(forged))},
             replace(pinned, root_keys=anchor.root_keys).to_json(),
         )
         assert fault.what == "anchor.root_keys"
 
 
 def test_a_curve_that_this_program_does_not_know_is_found() -> None:
-    data = base64.b64decode(real(SIGNING)["certificate"]).replace(b"ed25519", b"ed25518")
-    document = real(SIGNING) | {"certificate": base64.b64encode(data).decode()}
+    data = base64.b64decode(copy_of_document(SIGNING)["certificate"]).replace(b"ed25519", b"ed25518")
+    document = copy_of_document(SIGNING) | {"certificate": base64.b64encode(data).decode()}
     assert fault_of(document).what == "certificate.curves"
 
 
 def test_one_certificate_has_one_base64_text() -> None:
     """The last letter before a pad has spare bits, which decoders overlook."""
     letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-    for document in map(real, vault().documents):
+    for document in map(copy_of_document, vault().documents):
         body = document["certificate"].rstrip("=")
         pad = document["certificate"][len(body) :]
         if pad:
@@ -325,18 +329,18 @@ def test_one_certificate_has_one_base64_text() -> None:
 
 
 def test_a_wrong_digest_alone_is_found() -> None:
-    assert fault_of(real("Refresh") | {"digest": "00" * 32}).what == "digest"
+    assert fault_of(copy_of_document("Refresh") | {"digest": "00" * 32}).what == "digest"
 
 
 @pytest.mark.parametrize("field", ["canonical", "manifest", "source_manifest", "policy"])
 @pytest.mark.parametrize("value", [None, 1, {}, [], True], ids=repr)
 def test_a_document_of_another_kind_is_found(field: str, value: Any) -> None:
-    assert fault_of(real("Refresh") | {field: value}).what == field
+    assert fault_of(copy_of_document("Refresh") | {field: value}).what == field
 
 
 @pytest.mark.parametrize("creators", [[], "admin", None], ids=repr)
 def test_a_policy_whose_creators_are_no_object_is_found(creators: Any) -> None:
-    document = real("KeyGen")
+    document = copy_of_document("KeyGen")
     rules = canonical_bytes(json.loads(document["policy"]) | {"creators": creators}).decode()
     assert fault_of(document | {"policy": rules}).what == "policy.creators"
 
@@ -346,14 +350,14 @@ def test_r7_another_well_signed_roster_is_not_the_one_that_was_approved() -> Non
     roster = replace(
         manifest("alice", "bob", "carol"), holders=(card("alice"), card("bob", version=2), card("carol"))
     )
-    fault = fault_of(real("KeyGen") | {"manifest": roster.encode().decode()})
+    fault = fault_of(copy_of_document("KeyGen") | {"manifest": roster.encode().decode()})
     assert (fault.what, fault.message) == ("manifest", "is not the one that the intent names")
 
 
-def approved(roster: Manifest, rules: VaultPolicy, **changes: Any) -> Document:
+def approved_document(roster: Manifest, rules: VaultPolicy, **changes: Any) -> Document:
     """A KeyGen's document whose every hash and approval is right for this roster and policy."""
     wanted: Intent = intent("KeyGen", target=reference(roster), policy_hash=rules.hash(), **changes)
-    return real("KeyGen") | {
+    return copy_of_document("KeyGen") | {
         "intent": wanted.to_json(),
         "canonical": wanted.encode().decode(),
         "digest": wanted.digest().hex(),
@@ -368,27 +372,27 @@ ROSTER = manifest("alice", "bob", "carol")
 
 def test_r12_what_the_policy_forbids_is_found_though_all_approved_it() -> None:
     forbidden = policy(creators={"Refresh": ("admin",)})
-    assert fault_of(approved(ROSTER, forbidden)).what == "policy.creators"
+    assert fault_of(approved_document(ROSTER, forbidden)).what == "policy.creators"
     hasty = policy(request_lifetime=DAY - 1)
-    assert fault_of(approved(ROSTER, hasty)).what == "intent.expires"
+    assert fault_of(approved_document(ROSTER, hasty)).what == "intent.expires"
     elsewhere = policy(vault_id="another")
-    assert fault_of(approved(ROSTER, elsewhere)).what == "policy.vault_id"
+    assert fault_of(approved_document(ROSTER, elsewhere)).what == "policy.vault_id"
 
 
 def test_r15_a_request_that_lives_too_long_or_ends_before_it_begins_is_found() -> None:
     begins = intent().not_before
     for expires in (begins, begins - 1, begins + 7 * DAY + 1):
-        assert fault_of(approved(ROSTER, policy(), expires=expires)).what == "intent.expires"
+        assert fault_of(approved_document(ROSTER, policy(), expires=expires)).what == "intent.expires"
 
 
 def test_p04_r7_one_holder_at_two_places_is_found() -> None:
     twice = replace(ROSTER, holders=(card("alice"), card("bob"), card("alice")))
-    assert fault_of(approved(twice, policy())).what == "manifest.holders"
+    assert fault_of(approved_document(twice, policy())).what == "manifest.holders"
 
 
 def test_a_roster_with_another_number_of_holders_than_it_says_is_found() -> None:
-    assert fault_of(approved(replace(ROSTER, threshold=4), policy())).what == "manifest.holders"
-    document = approved(ROSTER, policy())
+    assert fault_of(approved_document(replace(ROSTER, threshold=4), policy())).what == "manifest.holders"
+    document = approved_document(ROSTER, policy())
     text = canonical_bytes(ROSTER.to_json() | {"participants": 2})
     named = replace(reference(ROSTER), participants=2, manifest_hash=tagged_hash("quorate/manifest/v1", text))
     wanted = intent("KeyGen", target=named)
@@ -403,8 +407,8 @@ def test_a_roster_with_another_number_of_holders_than_it_says_is_found() -> None
 
 def test_the_first_set_of_a_group_has_epoch_1_and_each_later_one_the_next() -> None:
     first = manifest("alice", "bob", "carol", epoch=2)
-    assert fault_of(approved(first, policy())).what == "intent.target.epoch"
-    document = real("Refresh")
+    assert fault_of(approved_document(first, policy())).what == "intent.target.epoch"
+    document = copy_of_document("Refresh")
     skipped = replace(Manifest.parse(document["manifest"].encode()), epoch=4)
     wanted = Intent.parse(document["canonical"].encode())
     named = reference(skipped, wanted.target.certificate_hash)
@@ -452,7 +456,7 @@ def test_r8_a_field_that_no_node_would_take_is_found_though_all_approved_it(chan
     shown = intent("KeyGen").to_json() | change
     text = canonical_bytes(shown)
     digest = intent_digest(text)
-    document = approved(ROSTER, policy()) | {
+    document = approved_document(ROSTER, policy()) | {
         "intent": shown,
         "canonical": text.decode(),
         "digest": digest.hex(),
@@ -463,14 +467,14 @@ def test_r8_a_field_that_no_node_would_take_is_found_though_all_approved_it(chan
 
 def test_r8_a_name_that_is_there_twice_is_found() -> None:
     """Whoever reads the first and whoever reads the last would see two requests."""
-    text = json.dumps(real("KeyGen"))
+    text = json.dumps(copy_of_document("KeyGen"))
     _, fault = verify('{"digest":"00",' + text[1:], vault().anchor().encode().decode())
     assert fault is not None
     assert (fault.what, fault.message) == ("request", "has a name twice")
 
 
 def test_either_version_of_ecdsa_signs() -> None:
-    batch = Batch("ecdsa", "sha256", (BATCH.items[1],))
+    batch = SignBatch("ecdsa", "sha256", (BATCH.items[1],))
     for protocol in batch.protocols:
         wanted = intent("Sign", sign=batch, protocol=protocol)
         shown = {"intent": wanted.to_json(), "canonical": wanted.encode().decode()}

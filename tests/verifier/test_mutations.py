@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from tests.verifier.sample_vault import NAMES, Document, imported, node_id, vault
+from tests.verifier.sample_vault import NAMES, Document, imported_vault, node_id, vault
 from tests.wire.builders import NOW, approval
-from tests.wire.test_intent import leaves, put
-from verifier.quorate_verify import Fault, Report, verify
+from tests.wire.test_intent import leaves, with_leaf
+from verifier.quorate_verify import Fault, VerificationReport, verify
 from wire.canonical_json import canonical_bytes
-from wire.intent import TYPES, intent_digest
+from wire.intent import REQUEST_TYPES, intent_digest
 
 pytestmark = pytest.mark.slow
 
@@ -25,9 +25,9 @@ def own_anchor() -> Any:
     return vault().anchor().to_json()
 
 
-def check(document: Document, anchor: Any = None, **options: Any) -> tuple[Report, Fault | None]:
+def check(document: Document, anchor: Any = None, **options: Any) -> tuple[VerificationReport, Fault | None]:
     if anchor is None:
-        whose = imported() if "import/1" in str(document.get("canonical")) else vault()
+        whose = imported_vault() if "import/1" in str(document.get("canonical")) else vault()
         anchor = whose.anchor().to_json()
     return verify(json.dumps(document), canonical_bytes(anchor).decode(), **options)
 
@@ -44,16 +44,16 @@ def notes_of(document: Document, anchor: Any = None) -> list[str]:
     return report.notes
 
 
-def real(name: str) -> Document:
+def copy_of_document(name: str) -> Document:
     """Return a copy of a real request's document, which the test may change."""
-    return copy.deepcopy((vault().documents | imported().documents)[name])
+    return copy.deepcopy((vault().documents | imported_vault().documents)[name])
 
 
 def every_leaf(field: str) -> list[tuple[str, Path]]:
     """(request, path) of each scalar in a field that holds a canonical text, or JSON itself."""
     found = []
-    for type in TYPES:
-        value = real(type)[field]
+    for type in REQUEST_TYPES:
+        value = copy_of_document(type)[field]
         if value:
             parsed = json.loads(value) if isinstance(value, str) else value
             found += [(type, path) for path in leaves(parsed)]
@@ -61,18 +61,18 @@ def every_leaf(field: str) -> list[tuple[str, Path]]:
 
 
 def test_r3_every_real_request_is_accepted() -> None:
-    names = {*vault().documents, *imported().documents}
-    assert names >= set(TYPES)
+    names = {*vault().documents, *imported_vault().documents}
+    assert names >= set(REQUEST_TYPES)
     for name in names:
-        assert notes_of(real(name)) == [], name
+        assert notes_of(copy_of_document(name)) == [], name
 
 
 @pytest.mark.many
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_p09_a_changed_field_of_the_intent_is_found(type: str) -> None:
-    for path in leaves(real(type)["intent"]):
-        document = real(type)
-        shown = put(document["intent"], path)
+    for path in leaves(copy_of_document(type)["intent"]):
+        document = copy_of_document(type)
+        shown = with_leaf(document["intent"], path)
         assert fault_of(document | {"intent": shown}).what == "intent", path
         # Whoever changes the canonical text too must change the digest, and with it what was approved.
         text = canonical_bytes(shown)
@@ -90,21 +90,21 @@ def test_every_changed_field_of_rosters_and_policies_is_found(field: str) -> Non
     leaf = every_leaf(field)
     assert leaf
     for type, path in leaf:
-        document = real(type)
-        text = canonical_bytes(put(json.loads(document[field]), path)).decode()
+        document = copy_of_document(type)
+        text = canonical_bytes(with_leaf(json.loads(document[field]), path)).decode()
         assert fault_of(document | {field: text}).what.startswith(field), (type, path)
 
 
 @pytest.mark.parametrize("field", ["canonical", "manifest", "source_manifest", "policy"])
 def test_r8_a_text_that_is_not_canonical_is_found(field: str) -> None:
-    document = real("Recovery")
+    document = copy_of_document("Recovery")
     loose = json.dumps(json.loads(document[field]))
     fault = fault_of(document | {field: loose})
     assert (fault.what, fault.message[:19]) == (field, "is not in canonical")
 
 
 def test_r16_an_erase_needs_its_whole_proof() -> None:
-    document = real("Erase")
+    document = copy_of_document("Erase")
     proof = base64.b64decode(document.pop("proof"))
     assert fault_of(document).what == "proof"
     flipped = (proof[:at] + bytes([proof[at] ^ 1]) + proof[at + 1 :] for at in (5, 40, 70, 100))
@@ -113,30 +113,30 @@ def test_r16_an_erase_needs_its_whole_proof() -> None:
 
 
 def test_a_missing_part_is_named() -> None:
-    for name in real("Recovery"):
-        document = real("Recovery")
+    for name in copy_of_document("Recovery"):
+        document = copy_of_document("Recovery")
         del document[name]
         assert fault_of(document).what == name
 
 
 def test_what_does_not_belong_to_a_type_is_found() -> None:
-    roster, rules = real("KeyGen")["manifest"], real("KeyGen")["policy"]
-    assert fault_of(real("KeyGen") | {"source_manifest": roster}).what == "source_manifest"
-    assert fault_of(real("Refresh") | {"new_policy": rules}).what == "new_policy"
-    own = real("Reshare")["certificate"]
-    assert fault_of(real("PolicyChange") | {"certificate": own}).what == "certificate"
+    roster, rules = copy_of_document("KeyGen")["manifest"], copy_of_document("KeyGen")["policy"]
+    assert fault_of(copy_of_document("KeyGen") | {"source_manifest": roster}).what == "source_manifest"
+    assert fault_of(copy_of_document("Refresh") | {"new_policy": rules}).what == "new_policy"
+    own = copy_of_document("Reshare")["certificate"]
+    assert fault_of(copy_of_document("PolicyChange") | {"certificate": own}).what == "certificate"
 
 
 def test_p08_every_changed_field_of_an_approval_is_found() -> None:
     for type, path in every_leaf("approvals"):
-        document = real(type)
-        fault = fault_of(document | {"approvals": put(document["approvals"], path)})
+        document = copy_of_document(type)
+        fault = fault_of(document | {"approvals": with_leaf(document["approvals"], path)})
         assert fault.what.startswith(f"approvals[{path[0]}]"), (type, path)
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_every_missing_approval_is_found(type: str) -> None:
-    document = real(type)
+    document = copy_of_document(type)
     for position in range(len(document["approvals"])):
         fewer = [each for i, each in enumerate(document["approvals"]) if i != position]
         # A dealer of a Reshare can be missing where the votes are won without it.
@@ -146,18 +146,18 @@ def test_every_missing_approval_is_found(type: str) -> None:
 
 @pytest.mark.parametrize("value", [None, 1, {}, "approve", [1], [None], [[]]], ids=repr)
 def test_what_are_no_approvals_is_found(value: Any) -> None:
-    assert fault_of(real("KeyGen") | {"approvals": value}).what.startswith("approvals")
+    assert fault_of(copy_of_document("KeyGen") | {"approvals": value}).what.startswith("approvals")
 
 
 def test_p03_an_approval_does_not_count_twice() -> None:
-    document = real("KeyGenFromKeyGroup")
+    document = copy_of_document("KeyGenFromKeyGroup")
     document["approvals"][1] = document["approvals"][0]
     assert fault_of(document).message == "has decided twice"
 
 
 @pytest.mark.parametrize("decision", ["reject", "withdraw"])
 def test_p15_a_holder_that_took_its_consent_back_does_not_count(decision: str) -> None:
-    document = real("KeyGenFromKeyGroup")
+    document = copy_of_document("KeyGenFromKeyGroup")
     name = NAMES[document["approvals"][0]["node_id"]]
     signed = approval(name, bytes.fromhex(document["digest"]), decision)
     document["approvals"][0] = signed.to_json()
@@ -165,7 +165,7 @@ def test_p15_a_holder_that_took_its_consent_back_does_not_count(decision: str) -
 
 
 def test_p08_an_approval_of_a_stranger_or_another_request_or_another_time_is_found() -> None:
-    document = real("KeyGenFromKeyGroup")
+    document = copy_of_document("KeyGenFromKeyGroup")
     digest = bytes.fromhex(document["digest"])
     for signed, part in (
         (approval("heidi", digest), "node_id"),
@@ -178,7 +178,7 @@ def test_p08_an_approval_of_a_stranger_or_another_request_or_another_time_is_fou
 
 def test_p18_a_malleated_signature_is_found() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
-    document = real("KeyGen")
+    document = copy_of_document("KeyGen")
     signature = bytes.fromhex(document["approvals"][0]["signature"])
     s = int.from_bytes(signature[32:], "little") + order
     document["approvals"][0]["signature"] = (signature[:32] + s.to_bytes(32, "little")).hex()
@@ -196,13 +196,13 @@ def spoiled_certificates(text: str) -> list[str]:
 
 
 def test_r25_one_changed_byte_of_the_final_certificate_is_found() -> None:
-    document = real("KeyGenFromKeyGroup")
+    document = copy_of_document("KeyGenFromKeyGroup")
     for text in spoiled_certificates(document["certificate"]):
         fault_of(document | {"certificate": text})
 
 
 def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
-    document = real("KeyGenFromKeyGroup")
+    document = copy_of_document("KeyGenFromKeyGroup")
     (key_gen,) = document["certificates"]
     for text in spoiled_certificates(key_gen):
         fault_of(document | {"certificates": [text]})
@@ -210,7 +210,7 @@ def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
 
 @pytest.mark.parametrize("cut", [1, 64, 700])
 def test_a_truncated_or_extended_certificate_is_found(cut: int) -> None:
-    document = real("KeyGen")
+    document = copy_of_document("KeyGen")
     data = base64.b64decode(document["certificate"])
     for spoiled in (data[:-cut], data + bytes(cut)):
         text = base64.b64encode(spoiled).decode()
@@ -219,13 +219,13 @@ def test_a_truncated_or_extended_certificate_is_found(cut: int) -> None:
 
 @pytest.mark.parametrize("text", ["", None, 1, "%%%", "AA", ["x"]], ids=repr)
 def test_what_is_no_certificate_is_found(text: Any) -> None:
-    fault_of(real("KeyGen") | {"certificate": text})
-    fault_of(real("Refresh") | {"certificates": [text]})
+    fault_of(copy_of_document("KeyGen") | {"certificate": text})
+    fault_of(copy_of_document("Refresh") | {"certificates": [text]})
 
 
 @pytest.mark.parametrize("value", [None, 1, {}, "x"], ids=repr)
 def test_what_are_no_certificates_is_found(value: Any) -> None:
-    assert fault_of(real("Refresh") | {"certificates": value}).what == "certificates"
+    assert fault_of(copy_of_document("Refresh") | {"certificates": value}).what == "certificates"
 
 
 def test_r6_every_certificate_on_the_way_is_needed() -> None:
@@ -237,9 +237,9 @@ def test_r6_every_certificate_on_the_way_is_needed() -> None:
 
 
 def test_r3_a_changed_field_of_the_anchor_is_found() -> None:
-    request, own = real("KeyGenFromKeyGroup"), own_anchor()
+    request, own = copy_of_document("KeyGenFromKeyGroup"), own_anchor()
     for path in leaves(own):
-        anchor = put(own, path)
+        anchor = with_leaf(own, path)
         if path[0] == "policy_hash":
             assert "another policy" in notes_of(request, anchor)[0]
         elif path[0] == "main_group_id":
@@ -248,12 +248,12 @@ def test_r3_a_changed_field_of_the_anchor_is_found() -> None:
             # It only orders the changes of Main that a node is shown.
             assert notes_of(request, anchor) == notes_of(request, own)
         else:
-            assert check(real("KeyGen"), anchor)[1], path
+            assert check(copy_of_document("KeyGen"), anchor)[1], path
             assert check(request, anchor)[1], path
 
 
 def test_r16_an_anchor_that_names_the_new_main_group_fits_its_change() -> None:
-    change = real("RoleChange")
+    change = copy_of_document("RoleChange")
     promoted = own_anchor() | {"main_group_id": change["intent"]["target"]["group_id"]}
     assert notes_of(change, promoted) == []
 
@@ -261,26 +261,28 @@ def test_r16_an_anchor_that_names_the_new_main_group_fits_its_change() -> None:
 def test_an_anchor_of_another_shape_is_found() -> None:
     own = own_anchor()
     for change in ({"extra": 1}, {"root_keys": own["root_keys"][:1]}, {"v": True}):
-        assert fault_of(real("KeyGen"), own | change).what.startswith("anchor"), change
+        assert fault_of(copy_of_document("KeyGen"), own | change).what.startswith("anchor"), change
 
 
 def test_r6_the_anchor_of_another_request_of_the_vault_is_no_anchor() -> None:
     """Only the KeyGen is: a later set's hash in its place would leave what came before unproved."""
-    signing = vault().groups[json.loads(real("KeyGenFromKeyGroup")["manifest"])["group_id"]]
+    signing = vault().groups[json.loads(copy_of_document("KeyGenFromKeyGroup")["manifest"])["group_id"]]
     anchor = own_anchor() | {"certificate_hash": signing.certificate.hash().hex()}
-    assert "not the one that the anchor names" in str(fault_of(real("KeyGenFromKeyGroup"), anchor))
+    assert "not the one that the anchor names" in str(
+        fault_of(copy_of_document("KeyGenFromKeyGroup"), anchor)
+    )
 
 
 def test_without_an_anchor_nothing_is_proved() -> None:
     for type, is_open in (("KeyGen", False), ("Refresh", False), ("Refresh", True)):
-        _, fault = verify(json.dumps(real(type)), None, is_open=is_open)
+        _, fault = verify(json.dumps(copy_of_document(type)), None, is_open=is_open)
         assert fault is not None
         assert fault.what == "anchor"
 
 
 def test_an_open_request_may_miss_approvals_and_certificate_and_nothing_else() -> None:
     for type, anchor in (("KeyGen", None), ("Recovery", canonical_bytes(own_anchor()).decode())):
-        document = real(type) | {"certificate": ""}
+        document = copy_of_document(type) | {"certificate": ""}
         document["approvals"] = document["approvals"][:1]
         report, fault = verify(json.dumps(document), anchor, is_open=True)
         assert fault is None, fault
@@ -318,10 +320,10 @@ def test_r8_any_text_ends_in_a_fault_and_never_in_a_crash(text: str) -> None:
     ids=["surrogate", "nested"],
 )
 def test_r8_a_strange_text_in_a_request_is_a_fault(changes: Document) -> None:
-    assert check(real("KeyGen") | changes)[1]
+    assert check(copy_of_document("KeyGen") | changes)[1]
 
 
 def test_the_words_of_a_fault_name_the_holder() -> None:
-    document = real("KeyGen")
+    document = copy_of_document("KeyGen")
     document["approvals"][2]["time"] += 1
     assert node_id("carol") in str(fault_of(document))

@@ -8,11 +8,11 @@ import pytest
 
 from tests.wire.builders import NOW, approval, card, intent, main_group, policy, reference
 from tests.wire.test_passkeys import authenticator, with_passkeys
-from verifier.quorate_verify import Fault, Report, check_request
+from verifier.quorate_verify import Fault, VerificationReport, check_request
 from wire.passkey_credential import ALGORITHMS, ES256
 
 
-def report(algorithm: str, **changes: Any) -> Report:
+def report(algorithm: str, **changes: Any) -> VerificationReport:
     """Of a KeyGen of alice, bob and carol, who all approve; alice by `algorithm` as well."""
     device = authenticator(algorithm=algorithm)
     alice = with_passkeys("alice", device.credential(), method="both")
@@ -37,7 +37,7 @@ def report(algorithm: str, **changes: Any) -> Report:
         "certificate": "",
         "certificates": [],
     }
-    made = Report()
+    made = VerificationReport()
     check_request(json.loads(json.dumps(document)), None, True, made)
     return made
 

@@ -15,15 +15,15 @@ from typing import Any
 import pytest
 
 from mpc.xpub import ExtendedPublicKey, parse_path
-from tests.chains.eip712_builders import data, permit
-from tests.verifier.sample_vault import imported, vault
+from tests.chains.eip712_builders import encode_document, permit
+from tests.verifier.sample_vault import imported_vault, vault
 from tests.verifier.test_receipts import PAID, receipt
 from tests.wire.builders import EXPECTED
 from verifier import quorate_read, quorate_verify
 from verifier.quorate_verify import addresses
-from wire.payloads import completed
-from wire.sign_batch import Batch, Payload
-from wire.trust_anchor import Anchor
+from wire.payloads import complete_new_batch
+from wire.sign_batch import SignBatch, SignPayload
+from wire.trust_anchor import TrustAnchor
 
 SOURCE, READER = Path(quorate_verify.__file__), Path(quorate_read.__file__)
 Run = subprocess.CompletedProcess[str]
@@ -48,14 +48,14 @@ def start(folder: Path, *arguments: str) -> Run:
 OF_THE_KEY = ("request.json", "--anchor", "anchor.json")
 
 
-def verified(folder: Path, *arguments: str) -> Run:
+def run_in_process(folder: Path, *arguments: str) -> Run:
     """Run the verifier in this process, with `folder` as the working directory."""
     given, out = [*OF_THE_KEY, *arguments], StringIO()
     with chdir(folder), redirect_stdout(out):
         return Run(given, quorate_verify.main(given), out.getvalue())
 
 
-def child_of(anchor: Anchor, path: str) -> ExtendedPublicKey:
+def child_of(anchor: TrustAnchor, path: str) -> ExtendedPublicKey:
     (key,) = (each for each in anchor.root_keys if each.curve == "secp256k1")
     return ExtendedPublicKey("secp256k1", key.root_key, key.chain_code).derive(parse_path(path))
 
@@ -89,7 +89,7 @@ def test_a_fault_is_named_and_the_exit_status_tells(folder: Path) -> None:
     document = json.loads((folder / "request.json").read_text())
     document["approvals"][1]["time"] += 1
     (folder / "request.json").write_text(json.dumps(document))
-    done = verified(folder)
+    done = run_in_process(folder)
     assert done.returncode == 1
     assert "FAILED  approvals[1].signature: is not that of quo" in done.stdout
     assert "holds" not in done.stdout
@@ -99,7 +99,7 @@ def test_a_fault_is_named_and_the_exit_status_tells(folder: Path) -> None:
 def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
     document = receipt()
     (folder / "request.json").write_text(json.dumps(document))
-    (folder / "anchor.json").write_text(imported().anchor().encode().decode())
+    (folder / "anchor.json").write_text(imported_vault().anchor().encode().decode())
     alone = start(folder, *OF_THE_KEY)
     assert (alone.returncode, "FAILED  quorate_read.py: is missing" in alone.stdout) == (1, True)
     shutil.copy(READER, folder)
@@ -108,7 +108,10 @@ def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
     assert "\n  Pay 1 ETH to " in done.stdout
     assert done.stdout.endswith("has arrived, its chain tells.\n")
     # What the second file finds wrong is said like everything else.
-    shown = completed(Batch("ecdsa", "", (), (Payload("evm-typed", data(permit())),)), EXPECTED[0].extended())
+    shown = complete_new_batch(
+        SignBatch("ecdsa", "", (), (SignPayload("evm-typed", encode_document(permit())),)),
+        EXPECTED[0].extended(),
+    )
     (folder / "request.json").write_text(json.dumps(receipt(replace(shown, items=PAID.items))))
     done = start(folder, *OF_THE_KEY)
     assert (done.returncode, done.stderr) == (1, "")
@@ -117,11 +120,11 @@ def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
 
 @pytest.mark.slow
 def test_the_report_can_be_read_by_a_program(folder: Path) -> None:
-    good = verified(folder, "--json")
+    good = run_in_process(folder, "--json")
     report: dict[str, Any] = json.loads(good.stdout)
     assert (good.returncode, report["valid"], report["fault"]) == (0, True, None)
     assert "share set" in {each["thing"] for each in report["holds"]}
-    bad = verified(folder, "--json", "--path", "m/0'")
+    bad = run_in_process(folder, "--json", "--path", "m/0'")
     report = json.loads(bad.stdout)
     assert (bad.returncode, report["valid"], report["fault"]["what"]) == (1, False, "path")
 
@@ -131,11 +134,13 @@ def test_r3_the_path_from_anchor_to_address(folder: Path) -> None:
     child = child_of(vault().anchor(), "m/44/60/0/0/7")
     own = addresses(child.key)["Bitcoin P2WPKH"]
     options = ("--path", "m/44/60/0/0/7", "--xpub", child.encode())
-    good = verified(folder, *options, "--address", own)
+    good = run_in_process(folder, *options, "--address", own)
     assert good.returncode == 0
     assert f"ok      address: {own} is the key at m/44/60/0/0/7 (Bitcoin P2WPKH)" in good.stdout
-    assert f"ok      Bitcoin P2WPKH address at m/44/60/0/0/7: {own}" in verified(folder, *options).stdout
-    bad = verified(folder, *options, "--address", "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH")
+    assert (
+        f"ok      Bitcoin P2WPKH address at m/44/60/0/0/7: {own}" in run_in_process(folder, *options).stdout
+    )
+    bad = run_in_process(folder, *options, "--address", "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH")
     assert (bad.returncode, "FAILED  address" in bad.stdout) == (1, True)
 
 
@@ -150,10 +155,13 @@ def test_without_an_anchor_it_says_what_it_lacks(folder: Path, capsys: pytest.Ca
 
 def test_a_receipt_is_said_only_where_everything_holds(folder: Path) -> None:
     (folder / "request.json").write_text(json.dumps(receipt()))
-    (folder / "anchor.json").write_text(imported().anchor().encode().decode())
+    (folder / "anchor.json").write_text(imported_vault().anchor().encode().decode())
     stranger = ("--address", "1KFHE7w8BhaENAswwryaoccDb6qcT6DbYY")
     for given, code, says in (((), 0, True), (stranger, 1, False)):
-        done, report = verified(folder, *given), json.loads(verified(folder, "--json", *given).stdout)
+        done, report = (
+            run_in_process(folder, *given),
+            json.loads(run_in_process(folder, "--json", *given).stdout),
+        )
         assert (done.returncode, "Pay 1 ETH" in done.stdout.partition("ok  ")[0]) == (code, says)
         assert ("FAILED  address" in done.stdout, bool(report["receipt"])) == (not says, says)
 
@@ -163,7 +171,7 @@ def test_a_file_in_another_encoding_is_an_error_of_use(
 ) -> None:
     (folder / "anchor.json").write_text(vault().anchor().encode().decode(), encoding="utf-16")
     with pytest.raises(SystemExit) as caught:
-        verified(folder)
+        run_in_process(folder)
     assert (caught.value.code, "anchor.json: is saved as UTF-16" in capsys.readouterr().err) == (2, True)
 
 
@@ -171,7 +179,7 @@ def test_what_the_site_sends_cannot_drive_the_terminal(folder: Path) -> None:
     document = json.loads((folder / "request.json").read_text())
     document["approvals"][0]["\x1b[2J\u202eall is wéll"] = 1
     (folder / "request.json").write_text(json.dumps(document))
-    done = verified(folder)
+    done = run_in_process(folder)
     assert done.returncode == 1
     assert "\\x1b[2J\\u202eall is wéll" in done.stdout
     assert "\x1b" not in done.stdout

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from coincurve import PrivateKey, PublicKey
 
-from chains.bitcoin.transaction import Transaction
+from chains.bitcoin.transaction import BitcoinTransaction
 from chains.decoders import rlp
 from mpc.base58 import b58encode
 from mpc.curves import curve_named
@@ -19,30 +19,38 @@ from mpc.message_hash import hash_message
 from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
 from tests.chains import test_bitcoin
-from tests.chains.eip712_builders import data, permit
+from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.chains.misdecoded_transactions import TIERS, UNDERSTATED
 from tests.chains.psbt_builders import Coin, payment
 from tests.chains.test_bitcoin import BTC
 from tests.chains.test_effects import VECTORS
 from tests.chains.test_solana import TRANSFER, TWO
-from tests.verifier.sample_vault import Document, Vault, imported, node_id
+from tests.verifier.sample_vault import Document, Vault, imported_vault, node_id
 from tests.wire.builders import EXPECTED, VAULT, intent, policy
 from verifier import quorate_read, quorate_verify
-from verifier.quorate_read import ethereum_id
-from verifier.quorate_verify import Fault, Report, Signed, addresses, check_signatures, extended_root, verify
-from wire.payloads import completed, readings
-from wire.sign_batch import Batch, BatchItem, Payload
+from verifier.quorate_read import ethereum_transaction_hash
+from verifier.quorate_verify import (
+    Fault,
+    Signed,
+    VerificationReport,
+    addresses,
+    check_signatures,
+    extended_root,
+    verify,
+)
+from wire.payloads import complete_new_batch, decode_payloads
+from wire.sign_batch import BatchItem, SignBatch, SignPayload
 
 PAYMENT = transaction(PAYEE, value=10**18)
-PAID = Batch("ecdsa", "keccak256", (BatchItem(PAYMENT, (44, 60, 0, 0, 0)),))
+PAID = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (44, 60, 0, 0, 0)),))
 
 
-def signature(batch: Batch, item: BatchItem) -> bytes:
+def signature(batch: SignBatch, item: BatchItem) -> bytes:
     """With the private keys of the vault that came in: 1 on each curve."""
     message, curve = hash_message(batch.hash, item.message), curve_named(batch.curve)
     (root,) = (each for each in EXPECTED if each.curve == batch.curve)
-    key, secret = ExtendedPublicKey(root.curve, root.root_key, root.chain_code, rule=batch.rule), 1
+    key, secret = ExtendedPublicKey(root.curve, root.root_key, root.chain_code, rule=batch.derivation_rule), 1
     for step in item.path:
         secret = (secret + curve.decode_int(key.child_tweak(step)[0])) % curve.order
         key = key.child(step)
@@ -59,21 +67,21 @@ def signature(batch: Batch, item: BatchItem) -> bytes:
     return nonce + curve.encode_int((5 + challenge * secret) % curve.order)
 
 
-def receipt(batch: Batch = PAID) -> Document:
+def receipt(batch: SignBatch = PAID) -> Document:
     """As the site answers it."""
-    (held,) = imported().groups.values()
-    made = Vault(groups=imported().groups, keys=imported().keys)
+    (held,) = imported_vault().groups.values()
+    made = Vault(groups=imported_vault().groups, keys=imported_vault().keys)
     made.decree("Sign", "Sign", held, held, sign=batch, protocol=batch.protocol)
     signatures = [{"signature": signature(batch, each).hex()} for each in batch.items]
     names = {VAULT: "Treasury", node_id("alice"): "alice", node_id("bob"): "bob"}
     return {**made.documents["Sign"], "signatures": signatures, "names": names}
 
 
-def check(document: Document, **options: Any) -> tuple[Report, Fault | None]:
-    return verify(json.dumps(document), imported().anchor().encode().decode(), **options)
+def check(document: Document, **options: Any) -> tuple[VerificationReport, Fault | None]:
+    return verify(json.dumps(document), imported_vault().anchor().encode().decode(), **options)
 
 
-def said(document: Document) -> str:
+def receipt_text(document: Document) -> str:
     report, fault = check(document)
     assert fault is None, fault
     return "\n".join(report.receipt)
@@ -89,11 +97,11 @@ def fault_of(document: Document) -> Fault:
 TEXT = "I owe you\n5 ETH"
 TWEAKS = (Tweak(bytes(31) + b"\2", True), Tweak(b"\7" * 32, False), Tweak(b"\x0b" * 32, True))
 BATCHES = [
-    Batch("ecdsa", "sha256", (BatchItem(b"\xff", (0, 7)),)),
-    Batch("ecdsa", "sha256d", (BatchItem(b"\xff" * 100),)),
-    Batch("bip340", "sha256", (BatchItem(b"pay", (0, 7), TWEAKS),)),
-    Batch("ed25519", "none", (BatchItem(b"pay", (44, 501, 0)),)),
-    Batch("ed25519-cobo", "none", (BatchItem(b"pay", (44, 501, 0)),)),
+    SignBatch("ecdsa", "sha256", (BatchItem(b"\xff", (0, 7)),)),
+    SignBatch("ecdsa", "sha256d", (BatchItem(b"\xff" * 100),)),
+    SignBatch("bip340", "sha256", (BatchItem(b"pay", (0, 7), TWEAKS),)),
+    SignBatch("ed25519", "none", (BatchItem(b"pay", (44, 501, 0)),)),
+    SignBatch("ed25519-cobo", "none", (BatchItem(b"pay", (44, 501, 0)),)),
 ]
 
 
@@ -101,7 +109,7 @@ def test_r9_r34_a_receipt_says_what_was_signed_and_who_approved_it() -> None:
     document = receipt()
     # No name can pass for what was checked.
     document["names"][node_id("bob")] = 'x" (quoY)\nApproved'
-    words = said(document)
+    words = receipt_text(document)
     account = addresses(extended_root(EXPECTED[0].to_json()).descend((44, 60, 0, 0, 0)).key)["Ethereum"]
     assert f"  Pay 1 ETH to {PAYEE_TEXT} on Ethereum.\n  Fee at most 0.004 ETH.\n  Transaction 0x" in words
     assert f"    from {account}\n" in words
@@ -112,9 +120,9 @@ def test_r9_r34_a_receipt_says_what_was_signed_and_who_approved_it() -> None:
 
 
 def test_a_text_is_shown_as_it_was_signed() -> None:
-    batch = Batch("ed25519", "none", (BatchItem(TEXT.encode()), BatchItem(TRANSFER)))
+    batch = SignBatch("ed25519", "none", (BatchItem(TEXT.encode()), BatchItem(TRANSFER)))
     document = receipt(batch)
-    words = said(document)
+    words = receipt_text(document)
     assert "  Sign a text.\n  | I owe you\n  | 5 ETH\n  By the key 5866" in words
     made = b58encode(bytes.fromhex(document["signatures"][1]["signature"]))
     assert f"  Pay 1.5 SOL to {TWO} on Solana.\n  Fee at most 0.000005 SOL.\n  Transaction {made}\n" in words
@@ -123,13 +131,16 @@ def test_a_text_is_shown_as_it_was_signed() -> None:
 
 
 def test_r34_typed_data_is_shown_and_is_what_was_signed() -> None:
-    payloads = (Payload("evm-typed", data(permit()), (0, 7)), Payload("evm", PAYMENT, (0, 8)))
-    document = receipt(completed(Batch("ecdsa", "", (), payloads), EXPECTED[0].extended()))
-    words = said(document)
+    payloads = (
+        SignPayload("evm-typed", encode_document(permit()), (0, 7)),
+        SignPayload("evm", PAYMENT, (0, 8)),
+    )
+    document = receipt(complete_new_batch(SignBatch("ecdsa", "", (), payloads), EXPECTED[0].extended()))
+    words = receipt_text(document)
     assert "  | Permit:\n  |   owner: 0x1111111111111111111111111111111111111111\n" in words
     assert words.index("deadline") < words.index("at m/0/7") < words.index("Pay 1 ETH")
     spoilt = copy.deepcopy(document["intent"])
-    spoilt["sign"]["payloads"][0]["data"] = data(permit(value=1)).hex()
+    spoilt["sign"]["payloads"][0]["data"] = encode_document(permit(value=1)).hex()
     with pytest.raises(Fault, match="items: are not what its payloads stand for"):
         quorate_read.readings(spoilt)
     spoilt["sign"]["payloads"][1]["data"] = b"text".hex()
@@ -142,11 +153,11 @@ def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
     coins = payment(
         root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, test_bitcoin.PAYEE)]
     )
-    batch = completed(Batch("ecdsa", "", (), (Payload("psbt", coins.serialize()),)), root)
+    batch = complete_new_batch(SignBatch("ecdsa", "", (), (SignPayload("psbt", coins.serialize()),)), root)
     made = [Signature(signature(batch, item), b"") for item in batch.items]
-    (reading,) = readings(batch, root)
-    transaction = Transaction.parse(bytes.fromhex(reading.signed(made)["transaction"]))
-    words = said(receipt(batch))
+    (reading,) = decode_payloads(batch, root)
+    transaction = BitcoinTransaction.parse(bytes.fromhex(reading.signed(made)["transaction"]))
+    words = receipt_text(receipt(batch))
     assert (
         f"  Pay 1 BTC to {test_bitcoin.PAYEE_TEXT} on Bitcoin.\n  Fee at most 2 BTC.\n  | Input 0: " in words
     )
@@ -154,7 +165,7 @@ def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
 
 
 @pytest.mark.parametrize("batch", BATCHES, ids=lambda batch: f"{batch.scheme} {batch.hash}")
-def test_signatures_of_every_scheme_are_verified(batch: Batch) -> None:
+def test_signatures_of_every_scheme_are_verified(batch: SignBatch) -> None:
     document = receipt(batch)
     (signed,) = check_signatures(document["signatures"], document["intent"])
     assert signed.message == batch.items[0].message
@@ -169,7 +180,7 @@ def test_signatures_of_every_scheme_are_verified(batch: Batch) -> None:
 
 def test_which_of_two_nonces_signed_is_known() -> None:
     """The id of a transaction depends on it."""
-    document = receipt(Batch("ecdsa", "sha256", tuple(BatchItem(bytes([each])) for each in range(8))))
+    document = receipt(SignBatch("ecdsa", "sha256", tuple(BatchItem(bytes([each])) for each in range(8))))
     found = check_signatures(document["signatures"], document["intent"])
     assert {each.odd for each in found} == {False, True}
     for each in found:
@@ -178,7 +189,7 @@ def test_which_of_two_nonces_signed_is_known() -> None:
 
 
 def test_what_is_signed_is_said_before_it_is() -> None:
-    document = receipt(Batch("ecdsa", "keccak256", (BatchItem(PAYMENT), BatchItem(PAYMENT))))
+    document = receipt(SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT), BatchItem(PAYMENT))))
     del document["signatures"]
     report, fault = check(document)
     assert fault is None, fault
@@ -189,9 +200,9 @@ def test_what_is_signed_is_said_before_it_is() -> None:
 
 @pytest.mark.parametrize(("needed", "warned"), [(2, True), (3, False)])
 def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warned: bool) -> None:
-    asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), Report()
+    asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), VerificationReport()
     checked = quorate_verify.Checked({}, asked, policy(**TIERS).to_json(), {}, {}, needed)
-    quorate_verify.check_signed(checked, report)
+    quorate_verify.check_sign_request(checked, report)
     assert dict(report.passed)["message 1 of 1"].startswith("Pay 900,000 ATOM")
     assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
 
@@ -207,15 +218,15 @@ def test_without_its_second_file_it_says_what_it_does_not_read(monkeypatch: pyte
         ["NOT READ: what this signs. Copy quorate_read.py beside this program"],
     )
     # What the holders approved are payloads, and nothing else ties the messages to them.
-    payload = Payload("evm-typed", data(permit()), (0, 7))
-    document = receipt(completed(Batch("ecdsa", "", (), (payload,)), EXPECTED[0].extended()))
+    payload = SignPayload("evm-typed", encode_document(permit()), (0, 7))
+    document = receipt(complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended()))
     del document["signatures"]
     assert fault_of(document).what == "quorate_read.py"
 
 
 def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
     """The example of EIP-155."""
-    numbers = [*map(rlp.integer, (9, 20 * 10**9, 21000)), b"5" * 20, rlp.integer(10**18), b""]
+    numbers = [*map(rlp.encode_integer, (9, 20 * 10**9, 21000)), b"5" * 20, rlp.encode_integer(10**18), b""]
     signed = Signed(
         message=rlp.encode([*numbers, b"\1", b"", b""]),
         path="m",
@@ -225,7 +236,10 @@ def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
             "67cbe9d8997f761aecb703304b3800ccf555c9f3dc64214b297fb1966a3b6d83"
         ),
     )
-    assert ethereum_id(signed) == "33469b22e9f636356c4160a87eb19df52b7412e8eac32a4a55ffe88ea8350788"
+    assert (
+        ethereum_transaction_hash(signed)
+        == "33469b22e9f636356c4160a87eb19df52b7412e8eac32a4a55ffe88ea8350788"
+    )
 
 
 @pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
@@ -238,6 +252,6 @@ def test_the_ids_of_ethers_transactions() -> None:
                 r, s, v = (int(case[f"signature{form}"][name], 16) for name in "rsv")
                 odd = (v if form not in forms[:2] else v + 1) % 2 == 1
                 signed = Signed(message, "m", b"", r.to_bytes(32) + s.to_bytes(32), odd)
-                assert ethereum_id(signed) == hash_message("keccak256", whole).hex()
+                assert ethereum_transaction_hash(signed) == hash_message("keccak256", whole).hex()
                 number += 1
     assert number > 20

@@ -19,12 +19,12 @@ from embit import bip32 as independent
 from mpc.curves import ED25519
 from mpc.xprv import ExtendedPrivateKey
 from signers.backups import backup_restore, file_format
-from signers.backups.contents import Contents
-from signers.store.encryption import password
-from tests.live.secret_search import Search
+from signers.backups.contents import BackupContents
+from signers.store.encryption import parse_password
+from tests.live.secret_search import SecretSearch
 from tests.signers.world import VAULT, World
 from verifier import quorate_recover, quorate_verify
-from verifier.quorate_recover import Backup, PrivateKey, Share, quorums
+from verifier.quorate_recover import BackupFile, PrivateKey, Share, choose_share_sets
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +32,7 @@ CHEAP = 10
 Run = subprocess.CompletedProcess[str]
 
 
-class Desk:
+class OfflineMachine:
     """An offline machine with the two programs and the backups of some holders."""
 
     def __init__(self, folder: Path) -> None:
@@ -45,8 +45,10 @@ class Desk:
     def keep(self, world: World, name: str, path: str = "") -> None:
         """A backup of the node, under a password of its own."""
         place = self.folder / (path or name)
-        backup_restore.make(world.nodes[name], place, password(f"password of {name}"), CHEAP)
-        contents = Contents.parse(file_format.read(place).open(password(f"password of {name}")), name)
+        backup_restore.create_backup(world.nodes[name], place, parse_password(f"password of {name}"), CHEAP)
+        contents = BackupContents.parse(
+            file_format.read(place).decrypt(parse_password(f"password of {name}")), name
+        )
         self.secrets[f"identity of {name}"] = contents.identity[:32]
         for saved in contents.shares:
             for number, secret in enumerate(saved.share.secret_shares):
@@ -81,9 +83,9 @@ class Desk:
 
 
 @pytest.fixture(scope="session")
-def desk(tmp_path_factory: pytest.TempPathFactory) -> Desk:
+def offline_machine(tmp_path_factory: pytest.TempPathFactory) -> OfflineMachine:
     """alice, bob and carol hold a 2-of-3; `old`: from before a Refresh; zoe's is of another vault."""
-    desk = Desk(tmp_path_factory.mktemp("desk"))
+    desk = OfflineMachine(tmp_path_factory.mktemp("desk"))
     world = World(tmp_path_factory.mktemp("world"), ("alice", "bob", "carol"))
     world.keygen()
     for name in world.names:
@@ -109,11 +111,13 @@ def lines(done: Run, curve: str, path: str) -> dict[str, str]:
 
 @pytest.mark.many
 @pytest.mark.parametrize("names", [("alice", "bob"), ("carol", "alice"), ("bob", "carol", "alice")])
-def test_d04_enough_backups_give_the_key_that_the_nodes_showed(desk: Desk, names: tuple[str, ...]) -> None:
-    done = desk.run("reveal", *names, more=("--path", "m/0/7"))
+def test_d04_enough_backups_give_the_key_that_the_nodes_showed(
+    offline_machine: OfflineMachine, names: tuple[str, ...]
+) -> None:
+    done = offline_machine.run("reveal", *names, more=("--path", "m/0/7"))
     assert (done.returncode, done.stderr) == (0, "")
     root = independent.HDKey.from_string(lines(done, "secp256k1", "m")["xprv"])
-    assert root.to_public().to_string() == desk.roots["secp256k1"]
+    assert root.to_public().to_string() == offline_machine.roots["secp256k1"]
     child = lines(done, "secp256k1", "m/0/7")
     assert root.derive("m/0/7").to_string() == child["xprv"]
     assert root.derive("m/0/7").key.wif() == child["private key, WIF"]
@@ -121,7 +125,7 @@ def test_d04_enough_backups_give_the_key_that_the_nodes_showed(desk: Desk, names
         key = lines(done, "ed25519", path)
         scalar = bytes.fromhex(key["private scalar (no seed)"])
         assert ED25519.base_multiply(scalar).encoded.hex() == key["public key"]
-    assert desk.roots["ed25519"] in done.stdout
+    assert offline_machine.roots["ed25519"] in done.stdout
     other = ExtendedPrivateKey.parse(lines(done, "ed25519", "m")["for Cobo's tools"], "ed25519").derive(
         (0, 7)
     )
@@ -129,25 +133,25 @@ def test_d04_enough_backups_give_the_key_that_the_nodes_showed(desk: Desk, names
     assert done.stdout.count("by Cobo's rule") == 1
 
 
-def test_d04_old_backups_give_the_same_key_as_long_as_they_are_kept(desk: Desk) -> None:
+def test_d04_old_backups_give_the_same_key_as_long_as_they_are_kept(offline_machine: OfflineMachine) -> None:
     """So they are worth as much to a thief: docs/recovery.md has them destroyed after a Refresh."""
-    done = desk.run("reveal", "alice.old", "bob.old")
+    done = offline_machine.run("reveal", "alice.old", "bob.old")
     root = independent.HDKey.from_string(lines(done, "secp256k1", "m")["xprv"])
-    assert root.to_public().to_string() == desk.roots["secp256k1"]
+    assert root.to_public().to_string() == offline_machine.roots["secp256k1"]
 
 
-def test_verify_proves_it_and_reveals_nothing(desk: Desk) -> None:
-    revealed = lines(desk.run("reveal", "alice", "bob"), "secp256k1", "m")["private key, hex"]
-    search = Search({**desk.secrets, "root": bytes.fromhex(revealed)})
-    done = desk.run("verify", "alice", "bob")
+def test_verify_proves_it_and_reveals_nothing(offline_machine: OfflineMachine) -> None:
+    revealed = lines(offline_machine.run("reveal", "alice", "bob"), "secp256k1", "m")["private key, hex"]
+    search = SecretSearch({**offline_machine.secrets, "root": bytes.fromhex(revealed)})
+    done = offline_machine.run("verify", "alice", "bob")
     assert (done.returncode, done.stderr) == (0, "")
-    assert all(root in done.stdout for root in desk.roots.values())
+    assert all(root in done.stdout for root in offline_machine.roots.values())
     assert search.find([("output", done.stdout.encode())]) == set()
     assert search.find([("output", revealed.encode())])
 
 
-def test_d05_one_backup_too_few(desk: Desk) -> None:
-    done = desk.run("reveal", "alice")
+def test_d05_one_backup_too_few(offline_machine: OfflineMachine) -> None:
+    done = offline_machine.run("reveal", "alice")
     assert done.returncode == 1
     assert "1 more needed, of other holders" in done.stdout
     assert "xprv" not in done.stdout
@@ -163,9 +167,9 @@ def test_d05_one_backup_too_few(desk: Desk) -> None:
     ],
 )
 def test_d05_mixed_epochs_and_vaults_name_the_bad_file(
-    desk: Desk, files: tuple[str, ...], bad: str, why: str
+    offline_machine: OfflineMachine, files: tuple[str, ...], bad: str, why: str
 ) -> None:
-    done = desk.run("verify", *files)
+    done = offline_machine.run("verify", *files)
     assert done.returncode == 1
     assert f"BAD     {bad}: {why}" in done.stdout
     assert [line for line in done.stdout.splitlines() if line.startswith("BAD")] == [
@@ -173,15 +177,15 @@ def test_d05_mixed_epochs_and_vaults_name_the_bad_file(
     ]
 
 
-def test_d05_a_flipped_byte_names_the_file_and_the_others_still_do(desk: Desk) -> None:
-    data = bytearray((desk.folder / "carol").read_bytes())
+def test_d05_a_flipped_byte_names_the_file_and_the_others_still_do(offline_machine: OfflineMachine) -> None:
+    data = bytearray((offline_machine.folder / "carol").read_bytes())
     data[len(data) // 2] ^= 1
-    (desk.folder / "carol.flipped").write_bytes(data)
-    done = desk.run("verify", "carol.flipped", "alice", "bob")
+    (offline_machine.folder / "carol.flipped").write_bytes(data)
+    done = offline_machine.run("verify", "carol.flipped", "alice", "bob")
     assert done.returncode == 1
     assert "BAD     carol.flipped: is damaged" in done.stdout
     assert "ok      alice, bob give the private keys of" in done.stdout
-    assert "FAILED" in desk.run("verify", "carol.flipped", "alice").stdout
+    assert "FAILED" in offline_machine.run("verify", "carol.flipped", "alice").stdout
 
 
 @pytest.mark.parametrize(
@@ -196,25 +200,35 @@ def test_d05_a_flipped_byte_names_the_file_and_the_others_still_do(desk: Desk) -
     ids=["Windows", "old Mac", "no last line end", "mark, spaces and empty lines", "broken by mail"],
 )
 def test_a_backup_is_whole_however_editors_and_mail_have_saved_it(
-    desk: Desk, change: Callable[[bytes], bytes]
+    offline_machine: OfflineMachine, change: Callable[[bytes], bytes]
 ) -> None:
-    data = (desk.folder / "alice").read_bytes()
+    data = (offline_machine.folder / "alice").read_bytes()
     changed = change(data)
     assert changed != data
-    (desk.folder / "alice.changed").write_bytes(changed)
-    contents = file_format.read(desk.folder / "alice").open(password("password of alice"))
-    assert file_format.read(desk.folder / "alice.changed").open(password("password of alice")) == contents
+    (offline_machine.folder / "alice.changed").write_bytes(changed)
+    contents = file_format.read(offline_machine.folder / "alice").decrypt(parse_password("password of alice"))
+    assert (
+        file_format.read(offline_machine.folder / "alice.changed").decrypt(
+            parse_password("password of alice")
+        )
+        == contents
+    )
     opened = quorate_recover.read_backup("alice", changed).open("password of alice")
     assert opened == json.loads(contents)
 
 
-def test_whatever_happens_ends_in_words(desk: Desk, tmp_path: Path) -> None:
-    rewritten(desk, "bob", lambda share: share.pop("keys"))
-    (desk.folder / "alice.utf16").write_bytes((desk.folder / "alice").read_text().encode("utf-16"))
+def test_whatever_happens_ends_in_words(offline_machine: OfflineMachine, tmp_path: Path) -> None:
+    backup_with_other_share(offline_machine, "bob", lambda share: share.pop("keys"))
+    (offline_machine.folder / "alice.utf16").write_bytes(
+        (offline_machine.folder / "alice").read_text().encode("utf-16")
+    )
     cases = (
-        (desk.start("verify", "alice", "bob.forged"), "is written in a way that this program does not know"),
-        (desk.start("verify", "alice.utf16", "bob"), "alice.utf16: is saved as UTF-16"),
-        (desk.start("verify", "alice", "bob", passwords="\udcfc\n" * 2), "is not UTF-8"),
+        (
+            offline_machine.start("verify", "alice", "bob.forged"),
+            "is written in a way that this program does not know",
+        ),
+        (offline_machine.start("verify", "alice.utf16", "bob"), "alice.utf16: is saved as UTF-16"),
+        (offline_machine.start("verify", "alice", "bob", passwords="\udcfc\n" * 2), "is not UTF-8"),
     )
     for done, words in cases:
         assert done.returncode
@@ -226,22 +240,24 @@ def test_whatever_happens_ends_in_words(desk: Desk, tmp_path: Path) -> None:
     assert alone.stderr == "quorate_recover.py needs quorate_verify.py beside it: copy both\n"
 
 
-def test_n15_a_wrong_password_is_told_from_a_damaged_file(desk: Desk) -> None:
-    done = desk.run("reveal", "alice", "bob", passwords="password of alice\npassword of carol\n")
+def test_n15_a_wrong_password_is_told_from_a_damaged_file(offline_machine: OfflineMachine) -> None:
+    done = offline_machine.run("reveal", "alice", "bob", passwords="password of alice\npassword of carol\n")
     assert done.returncode == 1
     assert done.stdout == "FAILED  bob: is undamaged, and this password does not open it\n"
 
 
-def rewritten(desk: Desk, name: str, change: Callable[[dict[str, Any]], None]) -> None:
+def backup_with_other_share(
+    desk: OfflineMachine, name: str, change: Callable[[dict[str, Any]], None]
+) -> None:
     """The holder's file with another share in it, by somebody who knows its password: NAME.forged."""
-    opened, secret = file_format.read(desk.folder / name), password(f"password of {name}")
-    contents = json.loads(opened.open(secret))
+    opened, secret = file_format.read(desk.folder / name), parse_password(f"password of {name}")
+    contents = json.loads(opened.decrypt(secret))
     change(contents["shares"][0])
     forged = file_format.encode(opened.label, json.dumps(contents).encode(), secret, CHEAP)
     (desk.folder / f"{name}.forged").write_bytes(forged)
 
 
-def test_a_share_that_is_not_the_certified_one_is_blamed_on_its_file(desk: Desk) -> None:
+def test_a_share_that_is_not_the_certified_one_is_blamed_on_its_file(offline_machine: OfflineMachine) -> None:
     def other_share(share: dict[str, Any]) -> None:
         share["keys"][1]["secret_share"] = ED25519.encode_int(12345).hex()
 
@@ -252,26 +268,30 @@ def test_a_share_that_is_not_the_certified_one_is_blamed_on_its_file(desk: Desk)
         (other_share, "its ed25519 share is not the certified one"),
         (other_root, "says something else of this set than alice"),
     ):
-        rewritten(desk, "bob", change)
-        done = desk.run("reveal", "alice", "bob.forged")
+        backup_with_other_share(offline_machine, "bob", change)
+        done = offline_machine.run("reveal", "alice", "bob.forged")
         assert done.returncode == 1
         assert f"FAILED  bob.forged: {why}" in done.stdout
         assert "xprv" not in done.stdout
 
 
-def test_shares_that_do_not_give_the_root_key_reveal_nothing(desk: Desk) -> None:
+def test_shares_that_do_not_give_the_root_key_reveal_nothing(offline_machine: OfflineMachine) -> None:
     """All files agree about it, and each share is the certified one."""
     for name in ("alice", "bob"):
-        rewritten(desk, name, lambda share: share["keys"][0].update(root_key="02" + "ab" * 32))
-    done = desk.run("reveal", "alice.forged", "bob.forged")
+        backup_with_other_share(
+            offline_machine, name, lambda share: share["keys"][0].update(root_key="02" + "ab" * 32)
+        )
+    done = offline_machine.run("reveal", "alice.forged", "bob.forged")
     assert done.returncode == 1
     assert "its secp256k1 shares do not give its root key" in done.stdout
     assert "xprv" not in done.stdout
 
 
-def test_d04_it_works_when_nobody_reads_these_certificates_any_more(desk: Desk) -> None:
-    rewritten(desk, "bob", lambda share: share.update(certificate="of a format long forgotten"))
-    assert desk.run("verify", "alice", "bob.forged").returncode == 0
+def test_d04_it_works_when_nobody_reads_these_certificates_any_more(offline_machine: OfflineMachine) -> None:
+    backup_with_other_share(
+        offline_machine, "bob", lambda share: share.update(certificate="of a format long forgotten")
+    )
+    assert offline_machine.run("verify", "alice", "bob.forged").returncode == 0
 
 
 @pytest.mark.parametrize(
@@ -282,9 +302,11 @@ def test_d04_it_works_when_nobody_reads_these_certificates_any_more(desk: Desk) 
         ({"certificate_hash": "00" * 32}, "bob.forged: lacks the share that it names"),
     ],
 )
-def test_d05_contents_that_are_not_what_a_node_writes(desk: Desk, change: dict[str, Any], why: str) -> None:
-    rewritten(desk, "bob", lambda share: share.update(change))
-    done = desk.run("reveal", "alice", "bob.forged")
+def test_d05_contents_that_are_not_what_a_node_writes(
+    offline_machine: OfflineMachine, change: dict[str, Any], why: str
+) -> None:
+    backup_with_other_share(offline_machine, "bob", lambda share: share.update(change))
+    done = offline_machine.run("reveal", "alice", "bob.forged")
     assert (done.returncode, why in done.stdout) == (1, True)
 
 
@@ -310,24 +332,24 @@ def test_what_is_no_backup_or_a_newer_one_is_refused() -> None:
             quorate_recover.read_backup("file", data)
 
 
-def test_a_file_that_is_not_there_or_holds_no_share_is_named(desk: Desk) -> None:
-    (desk.folder / "empty").write_bytes(backup({}))
-    done = desk.run("verify", "alice", "bob", "none", "empty")
+def test_a_file_that_is_not_there_or_holds_no_share_is_named(offline_machine: OfflineMachine) -> None:
+    (offline_machine.folder / "empty").write_bytes(backup({}))
+    done = offline_machine.run("verify", "alice", "bob", "none", "empty")
     assert (done.returncode, "ok      alice, bob give" in done.stdout) == (1, True)
     assert "BAD     none: cannot be read: No such file" in done.stdout
     assert "BAD     empty: holds shares of no vault" in done.stdout
-    assert "FAILED  backups: hold no share of any key" in desk.run("verify", "empty").stdout
+    assert "FAILED  backups: hold no share of any key" in offline_machine.run("verify", "empty").stdout
 
 
 def test_files_of_two_vaults_give_the_keys_of_both() -> None:
     def share(vault: str, index: int) -> Share:
         return Share(f"set of {vault}", vault, f"main of {vault}", "main", 1, 2, 3, index)
 
-    def used(*files: Backup) -> list[tuple[str, list[int]]]:
-        return [(each.of.vault_id, sorted(each.files)) for each in quorums(files)[0]]
+    def used(*files: BackupFile) -> list[tuple[str, list[int]]]:
+        return [(each.share.vault_id, sorted(each.files)) for each in choose_share_sets(files)[0]]
 
     alice, bob, carol = (
-        Backup(name, shares, b"", b"", CHEAP, b"")
+        BackupFile(name, shares, b"", b"", CHEAP, b"")
         for name, shares in {
             "alice": (share("one", 1), share("two", 1)),
             "bob": (share("one", 2),),
@@ -347,34 +369,38 @@ def test_a_key_has_a_text_only_for_programs_that_make_its_children() -> None:
     assert texts & {*replace(root, rule="cobo").child(1).texts()} == {"for Cobo's tools"}
 
 
-def test_each_file_needs_its_password_in_the_list(desk: Desk, capsys: pytest.CaptureFixture[str]) -> None:
-    arguments = desk.arguments("verify", ("alice", "bob"), "password of alice\n")
-    with chdir(desk.folder), pytest.raises(SystemExit):
+def test_each_file_needs_its_password_in_the_list(
+    offline_machine: OfflineMachine, capsys: pytest.CaptureFixture[str]
+) -> None:
+    arguments = offline_machine.arguments("verify", ("alice", "bob"), "password of alice\n")
+    with chdir(offline_machine.folder), pytest.raises(SystemExit):
         quorate_recover.main(arguments)
     assert "has 1 passwords for 2 files" in capsys.readouterr().err
     spaced = "password of alice\n\npassword of bob\n"
-    assert desk.run("verify", "alice", "bob", passwords=spaced).returncode == 0
+    assert offline_machine.run("verify", "alice", "bob", passwords=spaced).returncode == 0
 
 
 def test_whoever_mistypes_a_password_is_asked_again(
-    desk: Desk, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    offline_machine: OfflineMachine, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     typed = iter(["password of bob", "password of alice", "password of bob"])
     monkeypatch.setattr(quorate_recover, "getpass", lambda prompt: next(typed))
-    with chdir(desk.folder):
+    with chdir(offline_machine.folder):
         assert quorate_recover.main(["verify", "alice", "bob"]) == 0
     assert "this password does not open it" in capsys.readouterr().err
 
 
-def test_a_python_without_scrypt_is_refused(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_python_without_scrypt_is_refused(
+    offline_machine: OfflineMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delattr(hashlib, "scrypt")
     with pytest.raises(SystemExit):
-        desk.run("verify", "alice", "bob")
+        offline_machine.run("verify", "alice", "bob")
 
 
-def test_two_backups_of_one_holder_count_once(desk: Desk) -> None:
-    shutil.copy(desk.folder / "alice", desk.folder / "alice.copy")
-    done = desk.run("verify", "alice", "alice.copy")
+def test_two_backups_of_one_holder_count_once(offline_machine: OfflineMachine) -> None:
+    shutil.copy(offline_machine.folder / "alice", offline_machine.folder / "alice.copy")
+    done = offline_machine.run("verify", "alice", "alice.copy")
     assert done.returncode == 1
     assert "BAD     alice.copy: holds the same share as alice" in done.stdout
 
@@ -413,7 +439,7 @@ def test_the_cipher_is_that_of_its_specification() -> None:
     assert quorate_recover.decrypt(key, nonce + sealed, additional + b"x") is None
 
 
-def test_the_second_line_alone_tells_what_belongs_together(desk: Desk) -> None:
-    line = json.loads((desk.folder / "bob").read_bytes().splitlines()[1])
+def test_the_second_line_alone_tells_what_belongs_together(offline_machine: OfflineMachine) -> None:
+    line = json.loads((offline_machine.folder / "bob").read_bytes().splitlines()[1])
     (only,) = line["sets"]
     assert (only["vault_id"], only["epoch"], only["index"], only["threshold"]) == (VAULT, 2, 2, 2)

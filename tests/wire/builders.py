@@ -13,16 +13,16 @@ from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
 from mpc.signing import Tweak
-from wire.approval import APPROVE, Approval
-from wire.audit_checkpoint import SEEN, Checkpoint, Witness
-from wire.ceremony_context import protocols_of
+from wire.approval import APPROVE, NodeApproval
+from wire.audit_checkpoint import SEEN, Checkpoint, WitnessStatement
+from wire.ceremony_context import allowed_protocols
 from wire.holder_card import HolderCard
 from wire.intent import (
     CURVES,
     ERASE,
     EXPORT,
-    FIRST_TYPES,
     IMPORT,
+    KEY_CREATION_TYPES,
     KEY_GEN,
     KEY_GEN_FROM_KEY_GROUP,
     POLICY_CHANGE,
@@ -35,21 +35,21 @@ from wire.intent import (
     ExpectedKey,
     GroupReference,
     Intent,
-    Replacement,
-    Requester,
+    IntentRequester,
+    NodeReplacement,
     RetiredSets,
 )
-from wire.introduction import Introduction
-from wire.key_import_export import Importer, Recipient
+from wire.introduction import SignedIntroduction
+from wire.key_import_export import ExportRecipient, Importer
 from wire.manifest import Manifest
-from wire.share_set_statement import SetStatement
-from wire.sign_batch import Batch, BatchItem
-from wire.trust_anchor import Anchor
+from wire.share_set_statement import SignedSetStatement
+from wire.sign_batch import BatchItem, SignBatch
+from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import VaultPolicy
 
 NOW = 1_700_000_000_000
 # The key that signs audit log checkpoints, and the key of the node that countersigns them.
-SITE, WITNESS = SigningKey(bytes(range(32))), SigningKey(bytes(range(1, 33)))
+COORDINATOR_KEY, WITNESS = SigningKey(bytes(range(32))), SigningKey(bytes(range(1, 33)))
 DAY = 24 * 3600 * 1000
 ORGANISATION = "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a001"
 VAULT = "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a002"
@@ -174,18 +174,18 @@ def rosters(type: str) -> tuple[Manifest, Manifest | None]:
 
 
 # The first item has a path and a tweak. The second has neither, so the root key signs it.
-BATCH = Batch(
+BATCH = SignBatch(
     scheme="bip340",
     hash="sha256",
     items=(BatchItem(b"pay 1", (0, 7), (Tweak(bytes(31) + b"\x02", True),)), BatchItem(b"pay 2")),
 )
 
 
-def recipient(name: str = "bob", vault_id: str = VAULT) -> Recipient:
+def recipient(name: str = "bob", vault_id: str = VAULT) -> ExportRecipient:
     """Return the named node as the recipient of one export of the vault."""
     key = bytes(encryption_key(f"export to {name}").public_key)
     keys = {"signing_key": card(name).signing_key, "encryption_key": card(name).encryption_key}
-    return Recipient.sign(signer(name), vault_id=vault_id, key=key, **keys)
+    return ExportRecipient.sign(signer(name), vault_id=vault_id, key=key, **keys)
 
 
 def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
@@ -194,7 +194,7 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
     # The share set that the target group holds before the request. A new group holds none.
     before = set_hash(signing_group() if type in (ROLE_CHANGE, SIGN, ERASE) else main_group())
     batch = BATCH if type == SIGN else None
-    in_place = type not in (*FIRST_TYPES, KEY_GEN_FROM_KEY_GROUP)
+    in_place = type not in (*KEY_CREATION_TYPES, KEY_GEN_FROM_KEY_GROUP)
     replaced = type in (RECOVERY, RESHARE)
     fields: dict[str, Any] = {
         "organisation_id": ORGANISATION,
@@ -205,7 +205,7 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
         "target": reference(target, before if in_place else b""),
         "expected": () if type == KEY_GEN else EXPECTED,
         "eligible": source.node_ids if source else (),
-        "replaces": (Replacement(*node_ids("carol", "ivan" if type == RECOVERY else "judy")),)
+        "replaces": (NodeReplacement(*node_ids("carol", "ivan" if type == RECOVERY else "judy")),)
         if replaced
         else (),
         "retires": (RetiredSets(target.group_id, 1, before),)
@@ -215,10 +215,12 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
         "original_main": RETIRED if type == ROLE_CHANGE else "",
         "operators_needed": 2,
         "curves": CURVES,
-        "protocol": protocols_of(type, batch)[0],
+        "protocol": allowed_protocols(type, batch)[0],
         "min_software": "0.1.0",
         "policy_hash": policy().hash(),
-        "requester": Requester(kind="robot", id="6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a004", api_key="ab" * 32),
+        "requester": IntentRequester(
+            kind="robot", id="6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a004", api_key="ab" * 32
+        ),
         "not_before": NOW,
         "expires": NOW + DAY,
         "nonce": bytes(range(32)),
@@ -232,14 +234,14 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
 
 def approval(
     name: str, digest: bytes, decision: str = APPROVE, time: int = NOW, reason: str = ""
-) -> Approval:
-    return Approval(
+) -> NodeApproval:
+    return NodeApproval(
         digest=digest, decision=decision, node_id=card(name).node_id, time=time, reason=reason
     ).signed_by(signer(name))
 
 
-def set_statement(name: str, state: str = "erased") -> SetStatement:
-    return SetStatement(
+def set_statement(name: str, state: str = "erased") -> SignedSetStatement:
+    return SignedSetStatement(
         state=state,
         vault_id=VAULT,
         group_id=GROUPS["main"],
@@ -250,15 +252,15 @@ def set_statement(name: str, state: str = "erased") -> SetStatement:
     ).signed_by(signer(name))
 
 
-def introduction(by: str, of: HolderCard, digest: bytes, kind: str = "", key: str = "") -> Introduction:
+def introduction(by: str, of: HolderCard, digest: bytes, kind: str = "", key: str = "") -> SignedIntroduction:
     """Return a holder's introduction of another node. `key` names the signer, if it is not that holder."""
     keys = of.signing_key, of.encryption_key
-    word = Introduction(digest, of.node_id, *keys, kind or of.kind, card(by).node_id)
+    word = SignedIntroduction(digest, of.node_id, *keys, kind or of.kind, card(by).node_id)
     return word.signed_by(signer(key or by))
 
 
-def anchor() -> Anchor:
-    return Anchor(
+def anchor() -> TrustAnchor:
+    return TrustAnchor(
         organisation_id=ORGANISATION,
         vault_id=VAULT,
         certificate_hash=set_hash(main_group()),
@@ -270,12 +272,12 @@ def anchor() -> Anchor:
 
 
 def checkpoint(sequence: int = 7, row_hash: bytes = bytes(32)) -> Checkpoint:
-    return Checkpoint(sequence=sequence, row_hash=row_hash, time=NOW, key=bytes(SITE.verify_key)).signed_by(
-        lambda message: SITE.sign(message).signature
-    )
+    return Checkpoint(
+        sequence=sequence, row_hash=row_hash, time=NOW, key=bytes(COORDINATOR_KEY.verify_key)
+    ).signed_by(lambda message: COORDINATOR_KEY.sign(message).signature)
 
 
-def witness(verdict: str = SEEN, earlier: Checkpoint | None = None) -> Witness:
-    return Witness(
+def witness(verdict: str = SEEN, earlier: Checkpoint | None = None) -> WitnessStatement:
+    return WitnessStatement(
         verdict=verdict, checkpoint=checkpoint(), earlier=earlier, node_id="quoNode", time=NOW + 1000
     ).signed_by(lambda message: WITNESS.sign(message).signature)

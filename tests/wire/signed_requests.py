@@ -6,7 +6,7 @@ from hashlib import sha256
 from coincurve import PrivateKey
 from nacl.signing import SigningKey
 
-from wire.signed_request import SignedCall, SignedRequest
+from wire.signed_request import SignedHttpRequest, SignedRequestChain
 
 
 class ApiClient:
@@ -21,11 +21,11 @@ class ApiClient:
 
     def call(self, path, body, time, method="POST"):
         message = f"{method}|/v2{path}|{time}||{json.dumps(body)}".encode()
-        return SignedCall(message, self._sign(sha256(sha256(message).digest()).digest()))
+        return SignedHttpRequest(message, self._sign(sha256(sha256(message).digest()).digest()))
 
 
 def forwarded(*calls):
-    return SignedRequest(calls).encode().decode()
+    return SignedRequestChain(calls).encode().decode()
 
 
 def evm_body(*transactions, **fields):

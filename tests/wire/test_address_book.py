@@ -6,45 +6,59 @@ from typing import Any
 
 import pytest
 
-from chains.decoders.effects import Allow, Asset, Pay, Text, Unknown
-from chains.decoders.registry import effects
+from chains.decoders.effects import AllowanceEffect, Asset, PaymentEffect, TextEffect, UnknownEffect
+from chains.decoders.registry import decode_effects
 from mpc.base58 import b58encode_check
 from mpc.bech32 import is_segwit_address, segwit_address
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, call, tokens, transaction
-from wire.address_book import EMPTY, Book, Payee, Token
+from tests.chains.evm_builders import (
+    BOOK,
+    PAYEE,
+    PAYEE_TEXT,
+    USDC,
+    USDC_TEXT,
+    abi_call,
+    transaction,
+    usdc_transfer,
+)
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient, NamedToken
 from wire.fields import WireError
-from wire.spending import total
-from wire.summaries.effects import sentence, summary
+from wire.spending import total_spent
+from wire.summaries.effects import describe_effect, summarize_effects
 
 FEE = "Fee at most 0.004 ETH."
 BITCOIN = segwit_address("bc", 0, PAYEE)
 
 
-def said(message: bytes, book: Book = BOOK) -> list[str]:
-    return [sentence(each, book) for each in effects("ecdsa", "keccak256", message)]
+def effect_sentences(message: bytes, book: AddressBook = BOOK) -> list[str]:
+    return [describe_effect(each, book) for each in decode_effects("ecdsa", "keccak256", message)]
 
 
 def test_a_payment_is_said_with_its_names_and_the_whole_address() -> None:
-    assert said(tokens()) == [f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum.", FEE]
-    assert summary([effects("ecdsa", "keccak256", tokens())], BOOK) == (
+    assert effect_sentences(usdc_transfer()) == [
+        f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum.",
+        FEE,
+    ]
+    assert summarize_effects([decode_effects("ecdsa", "keccak256", usdc_transfer())], BOOK) == (
         f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum; fee at most 0.004 ETH."
     )
     # The same address and contract are others on another chain.
-    elsewhere = transaction(USDC, call("transfer(address,uint256)", int.from_bytes(PAYEE), 5), chain=137)
-    assert said(elsewhere)[0] == f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Polygon."
+    elsewhere = transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 5), chain=137)
+    assert (
+        effect_sentences(elsewhere)[0] == f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Polygon."
+    )
 
 
 def test_an_allowance_of_a_known_token_is_no_item_of_a_collection() -> None:
-    allow = call("approve(address,uint256)", int.from_bytes(PAYEE), 2**256 - 1)
-    assert said(transaction(USDC, allow))[0] == (
+    allow = abi_call("approve(address,uint256)", int.from_bytes(PAYEE), 2**256 - 1)
+    assert effect_sentences(transaction(USDC, allow))[0] == (
         f"Let payroll ({PAYEE_TEXT}) take any amount of USDC on Ethereum, at any time."
     )
 
 
 def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
-    book = Book(tokens=(Token("chain 59144", "", "ETH", 18),))
+    book = AddressBook(tokens=(NamedToken("chain 59144", "", "ETH", 18),))
     payment = transaction(PAYEE, value=10**18, chain=59144)
-    assert said(payment, book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 59144.", FEE]
+    assert effect_sentences(payment, book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 59144.", FEE]
 
 
 @pytest.mark.parametrize(
@@ -57,8 +71,10 @@ def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
     ],
 )
 def test_a13_an_address_that_looks_like_a_payees_is_warned_of_first(address: str, warned: bool) -> None:
-    payments = [[Pay(Asset("chain 1", symbol="ETH", decimals=18), 1, to)] for to in (USDC_TEXT, address)]
-    words = summary(payments, BOOK)
+    payments = [
+        [PaymentEffect(Asset("chain 1", symbol="ETH", decimals=18), 1, to)] for to in (USDC_TEXT, address)
+    ]
+    words = summarize_effects(payments, BOOK)
     assert (f"MIND: this only looks like payroll, which is {PAYEE_TEXT}" in words) is warned
     assert words.index(address) < words.index(USDC_TEXT) or not warned
 
@@ -91,14 +107,14 @@ USDC_ENTRY = {"chain": "chain 1", "contract": USDC_TEXT, "symbol": "USDC", "deci
 )
 def test_a_payee_is_written_as_effects_have_it_or_not_at_all(changes: dict[str, str], field: str) -> None:
     with pytest.raises(WireError, match=rf"payee\.{field}"):
-        Payee.from_json(ENTRY | changes, "payee")
+        NamedRecipient.from_json(ENTRY | changes, "payee")
 
 
 @pytest.mark.parametrize(
     "address", [BITCOIN, segwit_address("bc", 1, bytes(32)), b58encode_check(b"\5" + PAYEE)]
 )
 def test_addresses_of_bitcoin_are_known_by_their_checksum(address: str) -> None:
-    assert Payee.from_json(ENTRY | {"chain": "Bitcoin", "address": address}).address == address
+    assert NamedRecipient.from_json(ENTRY | {"chain": "Bitcoin", "address": address}).address == address
     assert not is_segwit_address(BITCOIN.upper(), "bc")
 
 
@@ -115,7 +131,7 @@ def test_addresses_of_bitcoin_are_known_by_their_checksum(address: str) -> None:
 )
 def test_a_token_cannot_pass_for_a_coin(changes: dict[str, Any], field: str) -> None:
     with pytest.raises(WireError, match=rf"token\.{field}"):
-        Token.from_json(USDC_ENTRY | changes, "token")
+        NamedToken.from_json(USDC_ENTRY | changes, "token")
 
 
 @pytest.mark.parametrize(
@@ -134,22 +150,24 @@ def test_nothing_has_two_names_and_no_name_means_two(
     payees: list[Any], tokens: list[Any], twice: str
 ) -> None:
     with pytest.raises(WireError, match=twice):
-        Book.from_json({"payees": payees, "tokens": tokens}, "book")
+        AddressBook.from_json({"payees": payees, "tokens": tokens}, "book")
 
 
 def test_amounts_add_up_exactly_over_chains_and_what_is_unknown_adds_up_to_nothing() -> None:
-    other = Token("chain 56", USDC_TEXT, "USDC", 18)
-    book = Book(tokens=(*BOOK.tokens, other))
+    other = NamedToken("chain 56", USDC_TEXT, "USDC", 18)
+    book = AddressBook(tokens=(*BOOK.tokens, other))
     here, there = Asset("chain 1", USDC_TEXT), Asset("chain 56", USDC_TEXT)
-    assert total([Pay(here, 1, "a"), Pay(there, 1, "b"), Text("hello")], book) == {"USDC": 10**30 + 10**18}
-    assert total([Allow(here, 5, "a")], book) == {"USDC": 5 * 10**30}
+    assert total_spent(
+        [PaymentEffect(here, 1, "a"), PaymentEffect(there, 1, "b"), TextEffect("hello")], book
+    ) == {"USDC": 10**30 + 10**18}
+    assert total_spent([AllowanceEffect(here, 5, "a")], book) == {"USDC": 5 * 10**30}
     for unknown in (
-        Unknown("bytes"),
-        Allow(here, None, "a"),
-        Pay(Asset("chain 1", PAYEE_TEXT), 1, "a"),
-        Pay(Asset("chain 1", USDC_TEXT, number=7), 1, "a"),
+        UnknownEffect("bytes"),
+        AllowanceEffect(here, None, "a"),
+        PaymentEffect(Asset("chain 1", PAYEE_TEXT), 1, "a"),
+        PaymentEffect(Asset("chain 1", USDC_TEXT, number=7), 1, "a"),
         # The message says how the token counts, and the book does not agree.
-        Pay(Asset("chain 1", USDC_TEXT, decimals=18), 1, "a"),
+        PaymentEffect(Asset("chain 1", USDC_TEXT, decimals=18), 1, "a"),
     ):
-        assert total([Pay(here, 1, "a"), unknown], book) is None
-    assert not EMPTY
+        assert total_spent([PaymentEffect(here, 1, "a"), unknown], book) is None
+    assert not EMPTY_ADDRESS_BOOK

@@ -10,13 +10,13 @@ from embit.descriptor import Descriptor
 from embit.networks import NETWORKS
 from nacl.signing import SigningKey
 
-from chains.address_types import KINDS
-from chains.bitcoin.descriptors import for_electrum, with_checksum
+from chains.address_types import ADDRESS_TYPES
+from chains.bitcoin.descriptors import electrum_xpub, with_checksum
 from mpc.base58 import b58encode
 from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from signers import hd_keys
-from wire.address_list import MAX_COUNT, Wanted, address_list
+from wire.address_list import MAX_COUNT, AddressQuery, list_addresses
 from wire.fields import WireError
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
@@ -26,7 +26,7 @@ MNEMONIC = (*["abandon"] * 11, "about")
 
 
 def listed(*, chain: str, **wanted: Any) -> dict[str, Any]:
-    return address_list([ED_ROOT, ROOT], Wanted(chain=chain, **wanted))
+    return list_addresses([ED_ROOT, ROOT], AddressQuery(chain=chain, **wanted))
 
 
 @pytest.mark.parametrize(
@@ -56,24 +56,26 @@ def listed(*, chain: str, **wanted: Any) -> dict[str, Any]:
 )
 def test_published_addresses(chain: str, type: str, account: str, expected: list[str]) -> None:
     """These wallets have hardened steps, so the list begins below them."""
-    master = hd_keys.master_key(hd_keys.seed_of(MNEMONIC))
-    above = hd_keys.descendant(master, hd_keys.parse_path(account)).public
-    answer = address_list([above], Wanted(chain=chain, type=type, path="m", count=len(expected)))
+    master = hd_keys.derive_master_key(hd_keys.mnemonic_to_seed(MNEMONIC))
+    above = hd_keys.derive_key(master, hd_keys.parse_hardened_path(account)).public
+    answer = list_addresses([above], AddressQuery(chain=chain, type=type, path="m", count=len(expected)))
     assert [each["address"] for each in answer["addresses"]] == expected
 
 
 def test_the_published_address_on_solana() -> None:
     """Of the same mnemonic; no list has it, since all steps to it are hardened."""
-    path = hd_keys.parse_path("m/44h/501h/0h/0h")
-    key = SigningKey(hd_keys.ed25519_seed(hd_keys.seed_of(MNEMONIC), path)).verify_key.encode()
-    assert KINDS["sol"]["ed25519"].address(key) == "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"
+    path = hd_keys.parse_hardened_path("m/44h/501h/0h/0h")
+    key = SigningKey(
+        hd_keys.derive_ed25519_seed(hd_keys.mnemonic_to_seed(MNEMONIC), path)
+    ).verify_key.encode()
+    assert ADDRESS_TYPES["sol"]["ed25519"].address(key) == "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"
 
 
 def test_an_ed25519_child_as_an_independent_implementation_derives_it() -> None:
     # tests/mpc/test_xpub.py: the key at m/44/501/0/0/19.
     key = bytes.fromhex("15d21ccd7ee42959562fc8aa63224c8851fb3ec85a3faf66040d380fb9738673")
     root = ExtendedPublicKey("ed25519", key, bytes(range(32)))
-    answer = address_list([root], Wanted(chain="sol", path="m/44/501/0/0", first=19, count=1))
+    answer = list_addresses([root], AddressQuery(chain="sol", path="m/44/501/0/0", first=19, count=1))
     child = bytes.fromhex("018d3a99ca14bc0c726816f92e71651230697b23040e44cbf724d601651226ea")
     assert answer["addresses"] == [{"path": "m/44/501/0/0/19", "address": b58encode(child)}]
 
@@ -85,7 +87,7 @@ def test_solana_has_cobos_children_too() -> None:
     assert row not in listed(chain="sol", first=3, count=1)["addresses"]
 
 
-@pytest.mark.parametrize("type", KINDS["btc"])
+@pytest.mark.parametrize("type", ADDRESS_TYPES["btc"])
 @pytest.mark.parametrize(
     ("chain", "network"), [("btc", "main"), ("btc-test", "test"), ("btc-regtest", "regtest")]
 )
@@ -107,7 +109,7 @@ def test_another_library_watches_the_same_addresses(chain: str, network: str, ty
 def test_electrum_is_told_what_a_key_is_for(chain: str, network: str) -> None:
     for type, mark in (("p2wpkh", "zpub"), ("p2sh-p2wpkh", "ypub"), ("p2pkh", "xpub"), ("p2tr", "")):
         both = listed(chain=chain, type=type)["descriptors"][0]
-        key = for_electrum(both, type)
+        key = electrum_xpub(both, type)
         if mark:
             theirs = HDKey.from_string(key)
             assert theirs.version == NETWORKS[network][mark]
@@ -121,7 +123,7 @@ def test_the_checksum_of_a_descriptor() -> None:
 
 
 def test_usual_paths() -> None:
-    first = {chain: listed(chain=chain, count=1)["addresses"][0]["path"] for chain in KINDS}
+    first = {chain: listed(chain=chain, count=1)["addresses"][0]["path"] for chain in ADDRESS_TYPES}
     assert first == {
         "btc": "m/84/0/0/0/0",
         "btc-test": "m/84/1/0/0/0",
@@ -166,4 +168,4 @@ def test_the_last_address_there_is() -> None:
 
 def test_a_chain_needs_a_key_on_its_curve() -> None:
     with pytest.raises(WireError, match="no key on ed25519"):
-        address_list([ROOT], Wanted(chain="sol"))
+        list_addresses([ROOT], AddressQuery(chain="sol"))

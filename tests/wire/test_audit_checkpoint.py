@@ -5,8 +5,16 @@ from typing import Any
 
 import pytest
 
-from tests.wire.builders import SITE, WITNESS, checkpoint, witness
-from wire.audit_checkpoint import FORK, SEEN, Checkpoint, Witness, follow, judge, parse_checkpoint
+from tests.wire.builders import COORDINATOR_KEY, WITNESS, checkpoint, witness
+from wire.audit_checkpoint import (
+    FORK,
+    SEEN,
+    Checkpoint,
+    WitnessStatement,
+    compare_checkpoints,
+    extend_hash_chain,
+    parse_checkpoint,
+)
 from wire.canonical_json import CanonicalError, canonical_bytes
 from wire.fields import WireError
 
@@ -18,10 +26,10 @@ def test_a_checkpoint_survives_its_file(made: Checkpoint) -> None:
 
 
 @pytest.mark.parametrize("word", [witness(), witness(FORK, checkpoint(5))])
-def test_a_word_survives_and_its_checkpoint_can_be_taken_from_it(word: Witness) -> None:
-    assert Witness.from_json(word.to_json()) == word
+def test_a_word_survives_and_its_checkpoint_can_be_taken_from_it(word: WitnessStatement) -> None:
+    assert WitnessStatement.from_json(word.to_json()) == word
     assert word.verify(bytes(WITNESS.verify_key))
-    assert not word.verify(bytes(SITE.verify_key))
+    assert not word.verify(bytes(COORDINATOR_KEY.verify_key))
     assert parse_checkpoint(canonical_bytes(word.to_json())) == checkpoint()
 
 
@@ -53,6 +61,6 @@ def test_a_file_that_is_too_large_is_refused_unread() -> None:
 
 def test_digests_lead_from_one_hash_to_the_next() -> None:
     digests = [bytes([n]) * 32 for n in range(3)]
-    end = follow(bytes(32), digests)
-    assert judge(checkpoint(), checkpoint(10, end), digests) == SEEN
-    assert judge(checkpoint(), checkpoint(10, end), reversed(digests)) == FORK
+    end = extend_hash_chain(bytes(32), digests)
+    assert compare_checkpoints(checkpoint(), checkpoint(10, end), digests) == SEEN
+    assert compare_checkpoints(checkpoint(), checkpoint(10, end), reversed(digests)) == FORK

@@ -13,8 +13,8 @@ from wire.ceremony_context import (
     IMPORT_PROTOCOL,
     KEYGEN_PROTOCOL,
     RESHARE_PROTOCOL,
+    allowed_protocols,
     choose_dealers,
-    protocols_of,
     session_context,
 )
 from wire.fields import WireError
@@ -30,7 +30,7 @@ def context_of(type: str, dealers: Sequence[str] = (), attempt: int = 1) -> Sess
 
 
 def test_the_protocol_follows_from_the_type() -> None:
-    assert {type: protocols_of(type)[0] for type in SHARING_TYPES} == {
+    assert {type: allowed_protocols(type)[0] for type in SHARING_TYPES} == {
         "KeyGen": KEYGEN_PROTOCOL,
         "KeyGenFromKeyGroup": RESHARE_PROTOCOL,
         "Recovery": RESHARE_PROTOCOL,

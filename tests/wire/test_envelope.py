@@ -13,7 +13,7 @@ from wire.envelope import ABORT, MAX_BODY, ROUND_MESSAGE, Envelope, EnvelopeErro
 KEY = card("alice").signing_key
 
 
-def sealed(**changes: Any) -> Envelope:
+def sealed_envelope(**changes: Any) -> Envelope:
     fields: dict[str, Any] = {
         "type": ROUND_MESSAGE,
         "session_id": bytes(range(32)),
@@ -28,13 +28,13 @@ def sealed(**changes: Any) -> Envelope:
 
 
 def test_round_trip() -> None:
-    assert Envelope.parse(sealed().encode()) == sealed()
-    assert sealed().verify(KEY)
+    assert Envelope.parse(sealed_envelope().encode()) == sealed_envelope()
+    assert sealed_envelope().verify(KEY)
 
 
 def test_1_wrong_signature() -> None:
-    assert not replace(sealed(), signature=bytes(64)).verify(KEY)
-    assert not sealed().verify(card("bob").signing_key)
+    assert not replace(sealed_envelope(), signature=bytes(64)).verify(KEY)
+    assert not sealed_envelope().verify(card("bob").signing_key)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def test_1_wrong_signature() -> None:
     ids=lambda changes: next(iter(changes)),
 )
 def test_3_each_header_field_is_signed(changes: dict[str, Any]) -> None:
-    changed = replace(sealed(), **changes)
+    changed = replace(sealed_envelope(), **changes)
     assert Envelope.parse(changed.encode()) == changed
     assert not changed.verify(KEY)
 
@@ -59,32 +59,32 @@ def test_3_each_header_field_is_signed(changes: dict[str, Any]) -> None:
 @pytest.mark.parametrize("cut", [1, 64, 65, 80])
 def test_5_truncated(cut: int) -> None:
     with pytest.raises(EnvelopeError):
-        Envelope.parse(sealed().encode()[:-cut])
+        Envelope.parse(sealed_envelope().encode()[:-cut])
 
 
 def test_5_extended() -> None:
     with pytest.raises(EnvelopeError):
-        Envelope.parse(sealed().encode() + b"\x00")
+        Envelope.parse(sealed_envelope().encode() + b"\x00")
 
 
 @pytest.mark.parametrize(("sender", "recipient"), [(1, 1), (0, 1)])
 def test_8_sender_and_recipient_are_two_participants(sender: int, recipient: int) -> None:
     with pytest.raises(EnvelopeError, match="not two participants"):
-        Envelope.parse(replace(sealed(), sender=sender, recipient=recipient).encode())
+        Envelope.parse(replace(sealed_envelope(), sender=sender, recipient=recipient).encode())
 
 
 def test_14_oversize() -> None:
     with pytest.raises(EnvelopeError, match="at most"):
-        sealed(body=bytes(MAX_BODY + 1))
+        sealed_envelope(body=bytes(MAX_BODY + 1))
     with pytest.raises(EnvelopeError, match=r"^an envelope has at most") as caught:
         Envelope.parse(bytes(100_000_000))
     assert caught.value.code == "too_large"
-    assert Envelope.parse(sealed(body=bytes(MAX_BODY)).encode()).body == bytes(MAX_BODY)
+    assert Envelope.parse(sealed_envelope(body=bytes(MAX_BODY)).encode()).body == bytes(MAX_BODY)
 
 
 @pytest.mark.parametrize(("position", "value", "code"), [(0, 2, "unknown_version"), (1, 9, "unknown_type")])
 def test_15_unknown_version_or_type(position: int, value: int, code: str) -> None:
-    data = bytearray(sealed().encode())
+    data = bytearray(sealed_envelope().encode())
     data[position] = value
     with pytest.raises(EnvelopeError) as caught:
         Envelope.parse(bytes(data))
@@ -99,7 +99,7 @@ def test_n06_random_bytes_never_crash_the_parser(data: bytes) -> None:
 
 @given(st.integers(0, 179), st.integers(1, 255))
 def test_n06_one_flipped_byte_is_never_accepted(position: int, flip: int) -> None:
-    data = bytearray(sealed().encode())
+    data = bytearray(sealed_envelope().encode())
     data[position % len(data)] ^= flip
     try:
         envelope = Envelope.parse(bytes(data))

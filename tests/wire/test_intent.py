@@ -13,12 +13,19 @@ import pytest
 from tests.wire.builders import EXPECTED, VAULT, card, intent, main_group, recipient, set_hash
 from wire.canonical_json import CanonicalError, canonical_bytes
 from wire.fields import WireError
-from wire.intent import DECREE_TYPES, FIRST_TYPES, SHARING_TYPES, TYPES, Intent, intent_digest
+from wire.intent import (
+    GOVERNANCE_TYPES,
+    KEY_CREATION_TYPES,
+    REQUEST_TYPES,
+    SHARING_TYPES,
+    Intent,
+    intent_digest,
+)
 from wire.manifest import Manifest
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 Path = tuple[str | int, ...]
-INTENTS = {type: intent(type).to_json() for type in TYPES}
+INTENTS = {type: intent(type).to_json() for type in REQUEST_TYPES}
 HASH = "ab" * 32
 ITEM, PLAIN = INTENTS["Sign"]["sign"]["items"]
 DIGEST = PLAIN | {"message": HASH}
@@ -36,7 +43,7 @@ def leaves(value: Any, path: Path = ()) -> Iterator[Path]:
         yield path
 
 
-def changed(value: Any) -> Any:
+def different_value(value: Any) -> Any:
     """Another value of the same kind, so that only its content differs."""
     if isinstance(value, bool):
         return not value
@@ -52,7 +59,7 @@ def changed(value: Any) -> Any:
 
 
 @pytest.mark.parametrize("name", ["sign", "export", "import"])
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: str) -> None:
     for empty in (None, {}, ""):
         with pytest.raises(WireError) as caught:
@@ -60,27 +67,27 @@ def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: s
         assert caught.value.field.startswith(f"intent.{name}")
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_round_trips(type: str) -> None:
     read = Intent.parse(intent(type).encode())
     assert (read, read.digest()) == (intent(type), intent(type).digest())
 
 
-def put(value: Any, path: Path) -> Any:
+def with_leaf(value: Any, path: Path) -> Any:
     """A copy of a JSON value in which one leaf differs."""
     value = copy.deepcopy(value)
     holder = value
     for step in path[:-1]:
         holder = holder[step]
-    holder[path[-1]] = changed(holder[path[-1]])
+    holder[path[-1]] = different_value(holder[path[-1]])
     return value
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_p09_every_field_of_the_intent_is_in_the_digest(type: str) -> None:
     digest = intent(type).digest()
     for path in leaves(INTENTS[type]):
-        assert intent_digest(canonical_bytes(put(INTENTS[type], path))) != digest, path
+        assert intent_digest(canonical_bytes(with_leaf(INTENTS[type], path))) != digest, path
 
 
 @pytest.mark.parametrize(
@@ -133,8 +140,8 @@ def _misplaced() -> Iterator[tuple[str, str, Any]]:
     yield "KeyGen", "eligible", ["x"]
     yield "Import", "source", source
     yield "Import", "eligible", ["x"]
-    for type in TYPES:
-        if type not in FIRST_TYPES:
+    for type in REQUEST_TYPES:
+        if type not in KEY_CREATION_TYPES:
             yield type, "source", None
             yield type, "source", source | {"certificate_hash": ""}
             yield type, "eligible", []
@@ -142,7 +149,7 @@ def _misplaced() -> Iterator[tuple[str, str, Any]]:
             yield type, "expected", []
             yield type, "expected", [EXPECTED[1].to_json(), EXPECTED[0].to_json()]
             yield type, "expected", [EXPECTED[0].to_json()]
-        yield type, "protocol", "reshare/1" if type in DECREE_TYPES else ""
+        yield type, "protocol", "reshare/1" if type in GOVERNANCE_TYPES else ""
         if type not in ("Recovery", "Reshare"):
             yield type, "replaces", [{"old": "x", "new": "y"}]
         yield type, "remaining_recovery", HASH
@@ -156,7 +163,7 @@ def _misplaced() -> Iterator[tuple[str, str, Any]]:
                 yield type, owner.lower(), INTENTS[owner][owner.lower()]
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_r8_a_field_that_the_type_does_not_use_is_empty(type: str) -> None:
     misplaced = [(field, value) for owner, field, value in _misplaced() if owner == type]
     assert misplaced
@@ -212,8 +219,8 @@ def test_r8_what_is_signed_has_one_form(field: str, changes: dict[str, Any]) -> 
 def test_r18_a_bare_digest_is_32_bytes_whatever_hashes_them_again(
     hash: str, sizes: tuple[int, ...], bare: bool
 ) -> None:
-    batch = Batch("bip340", hash, tuple(BatchItem(bytes(size)) for size in sizes))
-    assert bool(batch.opaque) is bare
+    batch = SignBatch("bip340", hash, tuple(BatchItem(bytes(size)) for size in sizes))
+    assert bool(batch.blind_signing_reasons) is bare
 
 
 def test_r8_the_scheme_signs_with_a_root_key_that_the_intent_names() -> None:

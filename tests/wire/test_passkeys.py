@@ -16,9 +16,9 @@ from tests.wire.builders import NOW, approval, card, intent, main_group, signer
 from wire.fields import WireError
 from wire.holder_card import HolderCard
 from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey
-from wire.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, Credential
-from wire.vote_checks import check_passkey, complete, holder_cards
+from wire.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, PasskeyCredential
+from wire.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
 INTENT = intent()
@@ -34,7 +34,7 @@ def authenticator(name: str = "alice", algorithm: str = ES256) -> Authenticator:
 
 
 def with_passkeys(
-    name: str, *credentials: Credential, method: str = "passkey", version: int = 2
+    name: str, *credentials: PasskeyCredential, method: str = "passkey", version: int = 2
 ) -> HolderCard:
     unsigned = replace(card(name, version=version), method=method, credentials=credentials)
     return replace(unsigned, signature=signer(name)(unsigned.signed_bytes()))
@@ -45,7 +45,7 @@ def vote(device: Authenticator | None = None, **changes: Any) -> PasskeyApproval
     return (device or authenticator()).vote(**fields)
 
 
-def refused(given: PasskeyApproval, device: Authenticator | None = None) -> str:
+def refusal_code(given: PasskeyApproval, device: Authenticator | None = None) -> str:
     with pytest.raises(PasskeyError) as caught:
         given.verify((device or authenticator()).credential())
     assert str(caught.value) == caught.value.message
@@ -86,16 +86,16 @@ def test_a_card_with_passkeys_is_read_back(algorithm: str) -> None:
 )
 def test_r7_a_malformed_credential_names_its_field(field: str, value: Any) -> None:
     with pytest.raises(WireError) as caught:
-        Credential.from_json({**authenticator().credential().to_json(), field: value})
+        PasskeyCredential.from_json({**authenticator().credential().to_json(), field: value})
     assert caught.value.field.startswith(f"credential.{field}")
 
 
 def test_an_origin_lies_under_the_rp_id() -> None:
     good = authenticator().credential(rp_id="example.com", origins=("https://a.example.com:8443",))
-    assert Credential.from_json(good.to_json()) == good
+    assert PasskeyCredential.from_json(good.to_json()) == good
     bad = replace(good, origins=("https://notexample.com",))
     with pytest.raises(WireError, match=r"origins\[0\]"):
-        Credential.from_json(bad.to_json())
+        PasskeyCredential.from_json(bad.to_json())
 
 
 def test_r7_a_card_that_asks_for_a_passkey_has_one() -> None:
@@ -118,13 +118,13 @@ def test_r9_a_vote_verifies_and_is_read_back(algorithm: str, decision: str) -> N
     device = authenticator(algorithm=algorithm)
     given = vote(device, decision=decision, reason="because")
     assert given.verify(device.credential()) == device.counter == 1
-    assert is_passkey(given.to_json())
+    assert is_passkey_approval(given.to_json())
     assert PasskeyApproval.from_json(json.loads(json.dumps(given.to_json()))) == given
 
 
 def test_a_decision_of_a_node_is_told_from_a_passkeys() -> None:
     for value in (approval("alice", DIGEST).to_json(), "credential_id", None):
-        assert not is_passkey(value)
+        assert not is_passkey_approval(value)
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_a_decision_of_a_node_is_told_from_a_passkeys() -> None:
     ],
 )
 def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: dict[str, Any]) -> None:
-    assert refused(vote(**changes)) == code
+    assert refusal_code(vote(**changes)) == code
 
 
 @pytest.mark.parametrize(
@@ -158,26 +158,26 @@ def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: d
     ],
 )
 def test_p09_r9_every_field_of_a_vote_is_in_the_challenge(field: str, value: Any) -> None:
-    assert refused(replace(vote(), **{field: value})) == "wrong_challenge"
+    assert refusal_code(replace(vote(), **{field: value})) == "wrong_challenge"
 
 
 def test_p11_another_credential_or_algorithm_is_refused() -> None:
     other = authenticator("bob")
-    assert refused(vote(other)) == "unknown_credential"
-    assert refused(replace(vote(other), credential_id=authenticator().id)) == "wrong_challenge"
+    assert refusal_code(vote(other)) == "unknown_credential"
+    assert refusal_code(replace(vote(other), credential_id=authenticator().id)) == "wrong_challenge"
     mixed = authenticator(algorithm=EDDSA)
-    assert refused(vote(), mixed) == refused(vote(mixed)) == "forged_passkey"
+    assert refusal_code(vote(), mixed) == refusal_code(vote(mixed)) == "forged_passkey"
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b"{", b'{"type":"a","type":"webauthn.get"}', b"\xff"])
 def test_p11_client_data_has_one_reading(data: bytes) -> None:
-    assert refused(replace(vote(), client_data=data)) in ("bad_client_data", "wrong_type")
+    assert refusal_code(replace(vote(), client_data=data)) in ("bad_client_data", "wrong_type")
 
 
 def test_p11_authenticator_data_has_one_length() -> None:
     given = vote()
     for data in (b"", given.authenticator_data[:-1], given.authenticator_data + b"\x00"):
-        assert refused(replace(given, authenticator_data=data)) == "bad_authenticator_data"
+        assert refusal_code(replace(given, authenticator_data=data)) == "bad_authenticator_data"
 
 
 def test_older_browsers_say_nothing_of_frames_and_some_keys_add_extensions() -> None:
@@ -204,7 +204,7 @@ def test_p18_the_other_s_says_the_same_and_other_der_nothing() -> None:
     padded = bytes([0x30, given.signature[1] + 1, 2, r_size + 1, 0]) + given.signature[4:]
     long_form = b"\x30\x81" + given.signature[1:]
     for bad in (padded, long_form, given.signature + b"\x00", b"", bytes(70)):
-        assert refused(replace(given, signature=bad)) == "forged_passkey"
+        assert refusal_code(replace(given, signature=bad)) == "forged_passkey"
 
 
 def test_p18_ed25519_is_strict() -> None:
@@ -213,7 +213,7 @@ def test_p18_ed25519_is_strict() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
     s = int.from_bytes(given.signature[32:], "little") + order
     bad = given.signature[:32] + s.to_bytes(32, "little")
-    assert refused(replace(given, signature=bad), device) == "forged_passkey"
+    assert refusal_code(replace(given, signature=bad), device) == "forged_passkey"
 
 
 def test_rs256_has_one_form_and_no_short_keys() -> None:
@@ -223,16 +223,16 @@ def test_rs256_has_one_form_and_no_short_keys() -> None:
     modulus = device.public_key
     for bad in (modulus[:128], modulus[1:], b"\x00" + modulus, modulus[:-1] + b"\x02", modulus * 3):
         with pytest.raises(WireError) as caught:
-            Credential.from_json({**written, "public_key": bad.hex()})
+            PasskeyCredential.from_json({**written, "public_key": bad.hex()})
         assert caught.value.field == "credential.public_key"
     given = vote(device)
     for signature in (given.signature[:-1], given.signature + b"\x00", bytes(256), b"\x00" + given.signature):
-        assert refused(replace(given, signature=signature), device) == "forged_passkey"
+        assert refusal_code(replace(given, signature=signature), device) == "forged_passkey"
 
 
 def check(given: PasskeyApproval, *holders: HolderCard) -> int:
     roster = replace(main_group(), holders=holders)
-    return check_passkey(given, INTENT, DIGEST, holder_cards(roster, None))
+    return verify_passkey_for_intent(given, INTENT, DIGEST, holder_cards(roster, None))
 
 
 @pytest.mark.parametrize(
@@ -267,7 +267,7 @@ def test_r7_a_vote_needs_every_signature_of_its_card() -> None:
     credential = authenticator().credential()
     for method in ("passkey", "both"):
         cards = {ALICE: with_passkeys("alice", credential, method=method)}
-        assert complete(cards, {ALICE}, set()) == set()
-        assert complete(cards, set(), {ALICE}) == set()
-        assert complete(cards, {ALICE}, {ALICE}) == {ALICE}
-    assert complete({ALICE: card("alice")}, {ALICE, card("dave").node_id}, set()) == {ALICE}
+        assert complete_voters(cards, {ALICE}, set()) == set()
+        assert complete_voters(cards, set(), {ALICE}) == set()
+        assert complete_voters(cards, {ALICE}, {ALICE}) == {ALICE}
+    assert complete_voters({ALICE: card("alice")}, {ALICE, card("dave").node_id}, set()) == {ALICE}

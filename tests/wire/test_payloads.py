@@ -6,43 +6,43 @@ from dataclasses import replace
 import pytest
 
 from mpc.message_hash import hash_message
-from tests.chains.eip712_builders import data, permit
-from tests.chains.evm_builders import tokens
+from tests.chains.eip712_builders import encode_document, permit
+from tests.chains.evm_builders import usdc_transfer
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_signed_output import SIGNED as SIGNED_HEX
 from tests.chains.test_solana import TRANSFER
 from tests.wire.builders import EXPECTED, intent
-from wire.address_book import EMPTY
+from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.fields import WireError
 from wire.intent import Intent
-from wire.payloads import completed
-from wire.sign_batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
-from wire.summaries.effects import sentence
+from wire.payloads import complete_new_batch
+from wire.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
+from wire.summaries.effects import describe_effect
 
 ROOT = EXPECTED[0].extended()
 PATH = (44, 60, 0, 0, 0)
-PERMIT = Payload("evm-typed", data(permit()), PATH)
+PERMIT = SignPayload("evm-typed", encode_document(permit()), PATH)
 SIGNED = bytes.fromhex(SIGNED_HEX)
-PAYMENT = Payload("evm", tokens(), (44, 60, 0, 0, 1))
+PAYMENT = SignPayload("evm", usdc_transfer(), (44, 60, 0, 0, 1))
 
 
-def batch(*payloads: Payload, scheme: str = "ecdsa", hash: str = "") -> Batch:
-    return completed(Batch(scheme, hash, (), payloads), ROOT)
+def batch(*payloads: SignPayload, scheme: str = "ecdsa", hash: str = "") -> SignBatch:
+    return complete_new_batch(SignBatch(scheme, hash, (), payloads), ROOT)
 
 
-def signing(batch: Batch) -> Intent:
+def make_sign_intent(batch: SignBatch) -> Intent:
     return intent("Sign", sign=batch)
 
 
 def test_what_shows_itself_becomes_an_item_and_leaves_no_trace() -> None:
     """So that nodes of 0.1.0 sign it."""
-    assert batch(PAYMENT) == Batch("ecdsa", "keccak256", (BatchItem(PAYMENT.data, PAYMENT.path),))
-    solana = Payload("solana", TRANSFER, (44, 501))
+    assert batch(PAYMENT) == SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT.data, PAYMENT.path),))
+    solana = SignPayload("solana", TRANSFER, (44, 501))
     assert batch(solana, scheme="ed25519").hash == "none"
-    assert batch(Payload("raw", b"pay 1"), hash="sha256").items == (BatchItem(b"pay 1"),)
-    (reading,) = signing(batch(Payload("raw", b"pay 1"), hash="sha256")).readings
+    assert batch(SignPayload("raw", b"pay 1"), hash="sha256").items == (BatchItem(b"pay 1"),)
+    (reading,) = make_sign_intent(batch(SignPayload("raw", b"pay 1"), hash="sha256")).decoded_payloads
     assert (reading.text, reading.data) == ("pay 1", b"pay 1")
-    assert signing(batch(PAYMENT)).readings[0].text is None
+    assert make_sign_intent(batch(PAYMENT)).decoded_payloads[0].text is None
 
 
 def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
@@ -51,11 +51,11 @@ def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
     assert [len(item.message) for item in made.items] == [66, len(PAYMENT.data)]
     assert [item.path for item in made.items] == [PERMIT.path, PAYMENT.path]
     # The one form that people read is the one that everybody approves (R8).
-    parsed = Intent.parse(signing(made).encode())
+    parsed = Intent.parse(make_sign_intent(made).encode())
     assert parsed.sign == made
-    assert [each.items for each in parsed.readings] == [(item,) for item in made.items]
-    assert "value: 12500000000" in (parsed.readings[0].text or "")
-    assert made.opaque == ()
+    assert [each.items for each in parsed.decoded_payloads] == [(item,) for item in made.items]
+    assert "value: 12500000000" in (parsed.decoded_payloads[0].text or "")
+    assert made.blind_signing_reasons == ()
 
 
 @pytest.mark.parametrize(
@@ -77,19 +77,19 @@ def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
     ],
 )
 def test_r34_nobody_shows_one_thing_and_has_another_signed(
-    field: str, changed: Callable[[Batch], Batch]
+    field: str, changed: Callable[[SignBatch], SignBatch]
 ) -> None:
     spoilt = changed(batch(PERMIT, PAYMENT))
     with pytest.raises(WireError) as refused:
-        Intent.parse(signing(spoilt).encode())
+        Intent.parse(make_sign_intent(spoilt).encode())
     assert refused.value.field == f"intent.{field}"
 
 
 def test_another_value_in_the_typed_data_is_another_signature() -> None:
     made = batch(PERMIT)
-    payee = data(permit(spender="0x" + "66" * 20))
+    payee = encode_document(permit(spender="0x" + "66" * 20))
     with pytest.raises(WireError, match="are not what the payloads give"):
-        Intent.parse(signing(replace(made, payloads=(replace(PERMIT, data=payee),))).encode())
+        Intent.parse(make_sign_intent(replace(made, payloads=(replace(PERMIT, data=payee),))).encode())
     assert hash_message("keccak256", batch(replace(PERMIT, data=payee)).items[0].message) != hash_message(
         "keccak256", made.items[0].message
     )
@@ -97,39 +97,41 @@ def test_another_value_in_the_typed_data_is_another_signature() -> None:
 
 def test_a_psbt_is_signed_for_each_of_its_inputs() -> None:
     psbt = payment(ROOT, [Coin(10**8), Coin(10**8, "p2pkh")], [(10**8, PAYEE)])
-    made = batch(Payload("psbt", psbt.serialize()))
+    made = batch(SignPayload("psbt", psbt.serialize()))
     assert [item.path[0] for item in made.items] == [84, 44]
-    assert (made.hash, made.opaque) == ("none", ())
-    parsed = Intent.parse(signing(made).encode())
-    assert [sentence(each, EMPTY) for each in parsed.readings[0].effects][1] == "Fee at most 1 BTC."
+    assert (made.hash, made.blind_signing_reasons) == ("none", ())
+    parsed = Intent.parse(make_sign_intent(made).encode())
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in parsed.decoded_payloads[0].effects][
+        1
+    ] == "Fee at most 1 BTC."
     psbt.outputs[0].value += 1
-    changed = replace(made, payloads=(Payload("psbt", psbt.serialize()),))
+    changed = replace(made, payloads=(SignPayload("psbt", psbt.serialize()),))
     with pytest.raises(WireError, match="are not what the payloads give"):
-        Intent.parse(signing(changed).encode())
+        Intent.parse(make_sign_intent(changed).encode())
 
 
 def test_payloads_are_no_longer_than_people_can_look_at() -> None:
     """What is signed for them may be short."""
     long = replace(PERMIT, data=PERMIT.data + b" " * (MAX_MESSAGE_BYTES // 2))
     with pytest.raises(WireError, match="payloads: have more than"):
-        Intent.parse(signing(batch(long, long)).encode())
+        Intent.parse(make_sign_intent(batch(long, long)).encode())
 
 
 @pytest.mark.parametrize(
     ("payloads", "hash", "field"),
     [
-        ((Payload("raw", b"x"),), "", "hash: is missing"),
+        ((SignPayload("raw", b"x"),), "", "hash: is missing"),
         ((PAYMENT,), "sha256", "hash: must be that of all"),
-        ((Payload("solana", b"x"),), "", "payloads[0].as"),
-        ((PAYMENT, Payload("evm-typed", b"[]")), "", "payloads[1].data"),
+        ((SignPayload("solana", b"x"),), "", "payloads[0].as"),
+        ((PAYMENT, SignPayload("evm-typed", b"[]")), "", "payloads[1].data"),
         # A text, or a transaction that is signed already.
-        ((Payload("evm", b"Hello"),), "", "payloads[0].data"),
-        ((Payload("evm", SIGNED),), "", "payloads[0].data"),
-        ((Payload("psbt", b"psbt\xff"),), "", "payloads[0].data"),
-        ((Payload("psbt", payment(ROOT, [Coin(9)], []).serialize(), (84,)),), "", "payloads[0].data"),
+        ((SignPayload("evm", b"Hello"),), "", "payloads[0].data"),
+        ((SignPayload("evm", SIGNED),), "", "payloads[0].data"),
+        ((SignPayload("psbt", b"psbt\xff"),), "", "payloads[0].data"),
+        ((SignPayload("psbt", payment(ROOT, [Coin(9)], []).serialize(), (84,)),), "", "payloads[0].data"),
     ],
 )
-def test_what_no_payload_is_has_a_name(payloads: tuple[Payload, ...], hash: str, field: str) -> None:
+def test_what_no_payload_is_has_a_name(payloads: tuple[SignPayload, ...], hash: str, field: str) -> None:
     with pytest.raises(WireError) as refused:
         batch(*payloads, hash=hash)
     assert str(refused.value).startswith(field)

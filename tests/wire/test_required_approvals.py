@@ -6,47 +6,53 @@ from dataclasses import replace
 
 import pytest
 
-from tests.chains.evm_builders import BOOK, PAYEE, USDC, tokens, transaction
+from tests.chains.evm_builders import BOOK, PAYEE, USDC, transaction, usdc_transfer
 from tests.wire.builders import intent, node_ids, policy, rosters
-from wire.intent import TYPES
+from wire.intent import REQUEST_TYPES
 from wire.manifest import Manifest
-from wire.required_approvals import SOURCE, TARGET, Vote, voters, votes
-from wire.sign_batch import Batch, BatchItem
-from wire.vault_policy import Spending, VaultPolicy
+from wire.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
+from wire.sign_batch import BatchItem, SignBatch
+from wire.vault_policy import SpendingTier, VaultPolicy
 
 MAIN = node_ids("alice", "bob", "carol")
 SIGNING = node_ids("dave", "erin")
 RECOVERY = node_ids("frank", "grace", "heidi")
 
 
-def votes_of(type: str, rules: VaultPolicy | None = None) -> tuple[Vote, ...]:
+def votes_of(type: str, rules: VaultPolicy | None = None) -> tuple[RequiredVote, ...]:
     target, _ = rosters(type)
-    return votes(intent(type), target, rules or policy())
+    return required_votes(intent(type), target, rules or policy())
 
 
 @pytest.mark.parametrize(
     ("type", "expected"),
     [
-        ("KeyGen", (Vote(TARGET, MAIN, 3),)),
-        ("KeyGenFromKeyGroup", (Vote(SOURCE, MAIN, 2), Vote(TARGET, SIGNING, 2))),
-        ("Recovery", (Vote(SOURCE, RECOVERY, 2), Vote(TARGET, node_ids("alice", "bob", "ivan"), 3))),
-        ("Refresh", (Vote(TARGET, MAIN, 3),)),
+        ("KeyGen", (RequiredVote(TARGET, MAIN, 3),)),
+        ("KeyGenFromKeyGroup", (RequiredVote(SOURCE, MAIN, 2), RequiredVote(TARGET, SIGNING, 2))),
+        (
+            "Recovery",
+            (RequiredVote(SOURCE, RECOVERY, 2), RequiredVote(TARGET, node_ids("alice", "bob", "ivan"), 3)),
+        ),
+        ("Refresh", (RequiredVote(TARGET, MAIN, 3),)),
         (
             "Reshare",
-            (Vote(SOURCE, MAIN, 2), Vote(TARGET, node_ids("alice", "bob", "judy", "mallory"), 4)),
+            (
+                RequiredVote(SOURCE, MAIN, 2),
+                RequiredVote(TARGET, node_ids("alice", "bob", "judy", "mallory"), 4),
+            ),
         ),
-        ("RoleChange", (Vote(SOURCE, MAIN, 2), Vote(TARGET, SIGNING, 2))),
-        ("PolicyChange", (Vote(SOURCE, MAIN, 2),)),
-        ("Sign", (Vote(SOURCE, SIGNING, 2),)),
-        ("Import", (Vote(TARGET, MAIN, 3),)),
-        ("Export", (Vote(SOURCE, MAIN, 2),)),
+        ("RoleChange", (RequiredVote(SOURCE, MAIN, 2), RequiredVote(TARGET, SIGNING, 2))),
+        ("PolicyChange", (RequiredVote(SOURCE, MAIN, 2),)),
+        ("Sign", (RequiredVote(SOURCE, SIGNING, 2),)),
+        ("Import", (RequiredVote(TARGET, MAIN, 3),)),
+        ("Export", (RequiredVote(SOURCE, MAIN, 2),)),
     ],
 )
-def test_who_votes(type: str, expected: tuple[Vote, ...]) -> None:
+def test_who_votes(type: str, expected: tuple[RequiredVote, ...]) -> None:
     assert votes_of(type) == expected
 
 
-@pytest.mark.parametrize("type", TYPES)
+@pytest.mark.parametrize("type", REQUEST_TYPES)
 def test_r12_a_policy_asks_for_more_source_holders_and_never_for_fewer(type: str) -> None:
     for vote in votes_of(type, policy(required_approvals=3)):
         assert vote.needed == (3 if vote.side == SOURCE else len(vote.node_ids))
@@ -56,62 +62,62 @@ def test_r12_a_policy_asks_for_more_source_holders_and_never_for_fewer(type: str
     assert source is not None
     # The source set's own threshold is 3 here, the policy asks for 2.
     demanding = intent("Reshare", source=source, eligible=big.node_ids)
-    assert votes(demanding, big, policy())[0].needed == 3
+    assert required_votes(demanding, big, policy())[0].needed == 3
 
 
 def test_r12_an_export_has_a_number_of_its_own() -> None:
     rules = policy(creators={"Export": ("admin",), "Sign": ("admin",)}, export_approvals=3)
-    assert votes_of("Export", rules) == (Vote(SOURCE, MAIN, 3),)
-    assert votes_of("Sign", rules) == (Vote(SOURCE, SIGNING, 2),)
+    assert votes_of("Export", rules) == (RequiredVote(SOURCE, MAIN, 3),)
+    assert votes_of("Sign", rules) == (RequiredVote(SOURCE, SIGNING, 2),)
     # Two could else lower it, and then export.
-    assert votes_of("PolicyChange", rules) == (Vote(SOURCE, MAIN, 3),)
-    assert votes_of("PolicyChange", replace(rules, export_approvals=5)) == (Vote(SOURCE, MAIN, 3),)
+    assert votes_of("PolicyChange", rules) == (RequiredVote(SOURCE, MAIN, 3),)
+    assert votes_of("PolicyChange", replace(rules, export_approvals=5)) == (RequiredVote(SOURCE, MAIN, 3),)
 
 
 def test_r35_more_holders_approve_more_money() -> None:
     usdc, eth = 12_500 * 10**36, 10**36
-    steps = (Spending({"USDC": usdc, "ETH": eth}, 3), Spending({"USDC": 10 * usdc, "ETH": eth}, 4))
+    steps = (SpendingTier({"USDC": usdc, "ETH": eth}, 3), SpendingTier({"USDC": 10 * usdc, "ETH": eth}, 4))
     rules = policy(book=BOOK, spending=steps)
 
     def needed(*messages: bytes, hash: str = "keccak256") -> int:
-        batch = Batch("ecdsa", hash, tuple(BatchItem(each) for each in messages))
+        batch = SignBatch("ecdsa", hash, tuple(BatchItem(each) for each in messages))
         target, _ = rosters("Sign")
-        return votes(intent("Sign", sign=batch), target, rules)[0].needed
+        return required_votes(intent("Sign", sign=batch), target, rules)[0].needed
 
-    assert needed(tokens()) == 2
-    assert needed(tokens(12_500_000_001)) == needed(tokens(), tokens(1)) == 3
-    assert needed(tokens(125_000_000_001)) == 4
+    assert needed(usdc_transfer()) == 2
+    assert needed(usdc_transfer(12_500_000_001)) == needed(usdc_transfer(), usdc_transfer(1)) == 3
+    assert needed(usdc_transfer(125_000_000_001)) == 4
     # What nobody can read, or has no name, may be worth all.
-    assert needed(tokens(), hash="sha256") == needed(transaction(PAYEE, b"call")) == 4
+    assert needed(usdc_transfer(), hash="sha256") == needed(transaction(PAYEE, b"call")) == 4
     assert needed(transaction(USDC, value=1, chain=5)) == 4
     assert needed(b"\x19Ethereum Signed Message:\n5hello") == 2
     # Two could else lower it, and then pay.
-    assert votes_of("PolicyChange", rules) == (Vote(SOURCE, MAIN, 3),)
+    assert votes_of("PolicyChange", rules) == (RequiredVote(SOURCE, MAIN, 3),)
 
 
 def test_r16_a_promotion_needs_only_enough_holders_of_the_promoted_group() -> None:
     target, _ = rosters("Reshare")
-    _, promoted = votes(intent("RoleChange"), target, policy())
+    _, promoted = required_votes(intent("RoleChange"), target, policy())
     assert (promoted.needed, promoted.unanimous) == (3, False)
-    assert promoted.won(target.node_ids[1:])
-    assert not promoted.won(target.node_ids[2:])
+    assert promoted.is_won(target.node_ids[1:])
+    assert not promoted.is_won(target.node_ids[2:])
 
 
 def test_r21_only_eligible_source_holders_count() -> None:
     target, _ = rosters("KeyGenFromKeyGroup")
     named = intent("KeyGenFromKeyGroup", eligible=MAIN[:2])
-    source, _ = votes(named, target, policy())
+    source, _ = required_votes(named, target, policy())
     assert source.unanimous
-    assert not source.won({MAIN[0], MAIN[2]})
-    assert source.won({MAIN[0], MAIN[1]})
+    assert not source.is_won({MAIN[0], MAIN[2]})
+    assert source.is_won({MAIN[0], MAIN[1]})
 
 
 def test_p03_a_vote_counts_once_a_holder() -> None:
     (vote,) = votes_of("PolicyChange")
-    assert vote.counted([MAIN[0], MAIN[0], "stranger"]) == (MAIN[0],)
-    assert not vote.won([MAIN[0], MAIN[0], "stranger"])
+    assert vote.approvers([MAIN[0], MAIN[0], "stranger"]) == (MAIN[0],)
+    assert not vote.is_won([MAIN[0], MAIN[0], "stranger"])
 
 
 def test_everybody_who_votes_is_asked_once_source_holders_first() -> None:
     alice, bob, carol = MAIN
-    assert voters(votes_of("Reshare")) == (alice, bob, carol, *node_ids("judy", "mallory"))
+    assert all_voters(votes_of("Reshare")) == (alice, bob, carol, *node_ids("judy", "mallory"))

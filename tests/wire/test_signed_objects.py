@@ -20,28 +20,28 @@ from tests.wire.builders import (
     set_hash,
     set_statement,
 )
-from wire.approval import DECISIONS, Approval
+from wire.approval import DECISIONS, NodeApproval
 from wire.canonical_json import CanonicalError, canonical_bytes
-from wire.ceremony_handshake import MAX_SETS, Notes, SetNote
+from wire.ceremony_handshake import MAX_SETS, HandshakeNotes, ShareSetNote
 from wire.fields import WireError
 from wire.holder_card import HolderCard, node_id
 from wire.intent import Intent
-from wire.introduction import Introduction
+from wire.introduction import SignedIntroduction
 from wire.manifest import Manifest
-from wire.share_set_statement import STATES, SetStatement
-from wire.trust_anchor import Anchor
+from wire.share_set_statement import STATES, SignedSetStatement
+from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import VaultPolicy
 
 ROSTER = main_group()
 DIGEST = intent().digest()
 
 
-def notes() -> Notes:
-    return Notes(
+def notes() -> HandshakeNotes:
+    return HandshakeNotes(
         decisions=(approval("alice", DIGEST), approval("bob", DIGEST, "withdraw", reason="lost my phone")),
         sets=(
-            SetNote(ROSTER.group_id, 2, 3, bytes(32), set_hash(ROSTER), "prepared"),
-            SetNote(ROSTER.group_id, 1, 1, bytes(range(32)), b"", "final"),
+            ShareSetNote(ROSTER.group_id, 2, 3, bytes(32), set_hash(ROSTER), "prepared"),
+            ShareSetNote(ROSTER.group_id, 1, 1, bytes(range(32)), b"", "final"),
         ),
         abandoned=(set_statement("carol", "abandoned"),),
     )
@@ -50,14 +50,14 @@ def notes() -> Notes:
 def test_round_trips() -> None:
     assert HolderCard.from_json(card("alice").to_json()) == card("alice")
     assert Manifest.parse(ROSTER.encode()) == ROSTER
-    assert Anchor.parse(anchor().encode()) == anchor()
-    assert Notes.parse(notes().encode()) == notes()
+    assert TrustAnchor.parse(anchor().encode()) == anchor()
+    assert HandshakeNotes.parse(notes().encode()) == notes()
     for decision in DECISIONS:
         signed = approval("alice", DIGEST, decision)
-        assert Approval.from_json(signed.to_json()) == signed
+        assert NodeApproval.from_json(signed.to_json()) == signed
     for state in STATES:
         statement = set_statement("alice", state)
-        assert SetStatement.from_json(statement.to_json()) == statement
+        assert SignedSetStatement.from_json(statement.to_json()) == statement
 
 
 def test_r4_a_card_cannot_claim_another_id() -> None:
@@ -173,7 +173,7 @@ def test_r28_a_set_statement_covers_each_of_its_fields(changes: dict[str, Any]) 
 )
 def test_a_set_statement_has_one_form(changes: dict[str, Any]) -> None:
     with pytest.raises(WireError):
-        SetStatement.from_json(set_statement("alice").to_json() | changes)
+        SignedSetStatement.from_json(set_statement("alice").to_json() | changes)
 
 
 NEW = card("dave")
@@ -210,9 +210,9 @@ def test_r5_an_introduction_covers_each_of_its_fields(changes: dict[str, Any]) -
 )
 def test_r5_an_introduction_has_one_form(changes: dict[str, Any]) -> None:
     document = introduction("alice", NEW, DIGEST).to_json()
-    assert Introduction.from_json(document).to_json() == document
+    assert SignedIntroduction.from_json(document).to_json() == document
     with pytest.raises(WireError):
-        Introduction.from_json(document | changes)
+        SignedIntroduction.from_json(document | changes)
 
 
 @pytest.mark.parametrize(
@@ -234,12 +234,12 @@ def test_r5_an_introduction_has_one_form(changes: dict[str, Any]) -> None:
 def test_notes_of_a_stranger_are_read_strictly(field: str, value: Any) -> None:
     document = json.loads(notes().encode()) | {field: value}
     with pytest.raises(WireError, match=rf"notes\.{field}"):
-        Notes.parse(canonical_bytes(document))
+        HandshakeNotes.parse(canonical_bytes(document))
 
 
 def test_notes_must_be_canonical_bytes() -> None:
     with pytest.raises(CanonicalError, match="canonical"):
-        Notes.parse(json.dumps(json.loads(notes().encode()), indent=1).encode())
+        HandshakeNotes.parse(json.dumps(json.loads(notes().encode()), indent=1).encode())
 
 
 def test_r6_every_field_of_an_anchor_is_in_its_words() -> None:
@@ -253,8 +253,8 @@ def test_r6_every_field_of_an_anchor_is_in_its_words() -> None:
         {"main_group_id": "another"},
         {"main_since": 1},
     ]
-    words = {replace(anchor(), **changes).words() for changes in changed}  # type: ignore[arg-type]
-    assert len(words | {anchor().words()}) == len(changed) + 1
+    words = {replace(anchor(), **changes).fingerprint() for changes in changed}  # type: ignore[arg-type]
+    assert len(words | {anchor().fingerprint()}) == len(changed) + 1
 
 
 @pytest.mark.parametrize(
@@ -273,7 +273,7 @@ def test_r6_every_field_of_an_anchor_is_in_its_words() -> None:
 )
 def test_an_anchor_has_one_form(changes: dict[str, Any]) -> None:
     with pytest.raises(WireError, match=next(iter(changes))):
-        Anchor.parse(canonical_bytes(anchor().to_json() | changes))
+        TrustAnchor.parse(canonical_bytes(anchor().to_json() | changes))
 
 
 @pytest.mark.parametrize(
@@ -282,8 +282,8 @@ def test_an_anchor_has_one_form(changes: dict[str, Any]) -> None:
         (Intent.parse, intent().encode()),
         (Manifest.parse, ROSTER.encode()),
         (VaultPolicy.parse, policy().encode()),
-        (Notes.parse, notes().encode()),
-        (Anchor.parse, anchor().encode()),
+        (HandshakeNotes.parse, notes().encode()),
+        (TrustAnchor.parse, anchor().encode()),
     ],
     ids=["intent", "manifest", "policy", "notes", "anchor"],
 )

@@ -5,24 +5,28 @@ from dataclasses import replace
 
 import pytest
 
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
 from tests.chains.psbt_builders import Coin, payment
 from tests.wire.builders import intent
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.batch_input import read_batch, resolved
-from wire.fee_bump import replacing_batch
+from wire.batch_input import parse_batch_input, resolve_batch
+from wire.fee_bump import build_replacement_batch
 from wire.fields import WireError
-from wire.intent import Requester
+from wire.intent import IntentRequester
 from wire.quorum_overlap import overlap_warning
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 from wire.signed_request import MAX_CREATION_DELAY_MS, verify
 
 CLIENT, PAYMENT = ApiClient(), transaction(PAYEE, value=5)
-BATCH = Batch("ecdsa", "keccak256", (BatchItem(PAYMENT, (0, 1)),))
+BATCH = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (0, 1)),))
 INTENT = intent(
-    "Sign", sign=BATCH, requester=Requester("robot", "1", CLIENT.key), description="", overlap_accepted=False
+    "Sign",
+    sign=BATCH,
+    requester=IntentRequester("robot", "1", CLIENT.key),
+    description="",
+    overlap_accepted=False,
 )
 INTENT = replace(INTENT, vault_id="6e46d04f-86f5-4b3c-8c5f-0d5f5b6c9a10")
 PATH, NOW = f"/vaults/{INTENT.vault_id}/requests", INTENT.not_before
@@ -39,7 +43,7 @@ def fault(text, asked=INTENT):
 @pytest.mark.parametrize("curve", ["ed25519", "secp256k1"])
 def test_both_kinds_of_api_keys_are_verified(curve):
     client = ApiClient(2, curve)
-    asked = replace(INTENT, requester=Requester("robot", "1", client.key), description="café")
+    asked = replace(INTENT, requester=IntentRequester("robot", "1", client.key), description="café")
     body = evm_body(
         PAYMENT,
         description="cafe\u0301",
@@ -72,7 +76,7 @@ def item(**changes):
         ({"overlap_accepted": True}, "accept_overlap"),
         ({"not_before": NOW + MAX_CREATION_DELAY_MS + 1}, "timestamp"),
         ({"not_before": NOW - MAX_CREATION_DELAY_MS - 1}, "timestamp"),
-        ({"requester": Requester("robot", "rpc", "")}, "requester"),
+        ({"requester": IntentRequester("robot", "rpc", "")}, "requester"),
     ],
 )
 def test_an_intent_that_the_client_did_not_ask_for_is_not_verified(changes, field):
@@ -107,12 +111,12 @@ def test_other_calls_of_the_same_key_ask_for_nothing():
 def test_a_replacement_is_rebuilt_from_all_its_signed_calls():
     bump = CLIENT.call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW + 1)
     cancel = CLIENT.call("/requests/20260102/replace", {"external_id": "inv-17", "call_off": True}, NOW + 2)
-    bumped = replace(INTENT, sign=replacing_batch(INTENT, 50, call_off=False))
-    cancelled = replace(INTENT, sign=replacing_batch(bumped, None, call_off=True))
+    bumped = replace(INTENT, sign=build_replacement_batch(INTENT, 50, call_off=False))
+    cancelled = replace(INTENT, sign=build_replacement_batch(bumped, None, call_off=True))
     chains = [(INTENT, CREATED), (bumped, CREATED, bump), (cancelled, CREATED, bump, cancel)]
     assert len({verify(forwarded(*calls), asked).payments_hash for asked, *calls in chains}) == 1
     assert fault(forwarded(CREATED), bumped) == fault(forwarded(CREATED, bump), cancelled) == "sign"
-    twice = replace(INTENT, sign=replacing_batch(bumped, 50, call_off=False))
+    twice = replace(INTENT, sign=build_replacement_batch(bumped, 50, call_off=False))
     assert fault(forwarded(CREATED, bump, bump), twice) == "path"
     of_another_payment = CLIENT.call(REPLACE, {"external_id": "inv-18", "rise": 50}, NOW)
     assert fault(forwarded(CREATED, of_another_payment), bumped) == "external_id"
@@ -123,20 +127,22 @@ def test_a_replacement_is_rebuilt_from_all_its_signed_calls():
 def test_the_retries_of_one_fee_bump_do_not_add_up():
     """A coordinator that answers 500 gets the same call again, with a new timestamp and signature."""
     tries = [CLIENT.call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW + at) for at in range(2)]
-    once = replace(INTENT, sign=replacing_batch(INTENT, 50, call_off=False))
+    once = replace(INTENT, sign=build_replacement_batch(INTENT, 50, call_off=False))
     assert verify(forwarded(CREATED, tries[1]), once)
-    twice = replace(INTENT, sign=replacing_batch(once, 50, call_off=False))
+    twice = replace(INTENT, sign=build_replacement_batch(once, 50, call_off=False))
     assert fault(forwarded(CREATED, *tries), twice) == "path"
 
 
 def payments_hash(body, vault_id=INTENT.vault_id):
-    asked = replace(INTENT, vault_id=vault_id, sign=resolved(read_batch(body["sign"]), INTENT.expected))
+    asked = replace(
+        INTENT, vault_id=vault_id, sign=resolve_batch(parse_batch_input(body["sign"]), INTENT.expected)
+    )
     return verify(forwarded(CLIENT.call(f"/vaults/{vault_id}/requests", body, NOW)), asked).payments_hash
 
 
 def test_only_fees_may_differ_within_one_external_id():
     def changed(**changes):
-        return payments_hash(evm_body(replace(Transaction.parse(PAYMENT), **changes).encode()))
+        return payments_hash(evm_body(replace(EvmTransaction.parse(PAYMENT), **changes).encode()))
 
     assert changed() == changed(gas_price=10**12, tip=10**10, gas=90_000) == changed(type=0, tip=0)
     others = [

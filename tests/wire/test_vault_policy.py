@@ -10,14 +10,14 @@ from tests.chains.evm_builders import BOOK
 from tests.wire.builders import DAY, policy
 from wire.canonical_json import canonical_bytes
 from wire.fields import WireError
-from wire.vault_policy import MAX_GRACE_MS, Spending, VaultPolicy
+from wire.vault_policy import MAX_GRACE_MS, SpendingTier, VaultPolicy
 
 
 def test_round_trips() -> None:
     second = policy(predecessor=policy().hash(), creators={"Refresh": ("robot",)}, shared_nodes=False)
     assert VaultPolicy.parse(policy().encode()) == policy()
     assert VaultPolicy.parse(second.encode()) == second
-    paying = policy(book=BOOK, spending=(Spending({"ETH": 5 * 10**35, "USDC": 0}, 3),))
+    paying = policy(book=BOOK, spending=(SpendingTier({"ETH": 5 * 10**35, "USDC": 0}, 3),))
     assert paying.to_json()["spending"] == [{"above": {"ETH": "0.5", "USDC": "0"}, "approvals": 3}]
     assert VaultPolicy.parse(paying.encode()) == paying
     assert second.request_types == ("Refresh",)
@@ -35,7 +35,7 @@ def test_round_trips() -> None:
         {"shared_nodes": False},
         {"predecessor": bytes(32)},
         {"book": BOOK},
-        {"spending": (Spending({"ETH": 10**36}, 3),)},
+        {"spending": (SpendingTier({"ETH": 10**36}, 3),)},
     ],
     ids=str,
 )

@@ -18,19 +18,19 @@ PUBLISHED = json.loads(FILE.read_text())
 
 
 @pytest.fixture(scope="module")
-def made():
+def generated_vectors():
     return make()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PUBLISHED)
-def test_published_vectors(made, name: str) -> None:
+def test_published_vectors(generated_vectors, name: str) -> None:
     """Another value is another protocol: nodes and backups of before would not know it."""
-    assert made[name] == PUBLISHED[name]
+    assert generated_vectors[name] == PUBLISHED[name]
 
 
-def test_none_is_left_out(made) -> None:
-    assert set(made) == set(PUBLISHED)
+def test_none_is_left_out(generated_vectors) -> None:
+    assert set(generated_vectors) == set(PUBLISHED)
 
 
 def test_a_published_value_is_never_written_over(tmp_path: Path) -> None:

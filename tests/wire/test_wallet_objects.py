@@ -13,14 +13,14 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from wire.canonical_json import CanonicalError, canonical_bytes, parse_json
 from wire.fields import WireError
 from wire.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
-from wire.wallet_order import Invitation, Operation, WalletOrder
+from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 NOW = 1_800_000_000
 CLAIMS: dict[str, Any] = {"iss": "shop", "sub": "alice", "jti": "1", "exp": NOW + 60, "environment_id": "e"}
 EC_KEY = ec.generate_private_key(ec.SECP256R1())
 RSA_KEY = rsa.generate_private_key(65537, 2048)
 ORDER = WalletOrder(
-    operation=Operation.REFRESH,
+    operation=WalletOperation.REFRESH,
     environment_id="e",
     wallet_id="w",
     room_id="r",
@@ -32,15 +32,18 @@ ORDER = WalletOrder(
 )
 
 
-def public(key: Any) -> str:
+def public_pem(key: Any) -> str:
     text: bytes = key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     return text.decode()
 
 
-ISSUERS = (Issuer("shop", "ES256", public(EC_KEY)), Issuer("shop", "RS256", public(RSA_KEY), "wallets"))
+ISSUERS = (
+    Issuer("shop", "ES256", public_pem(EC_KEY)),
+    Issuer("shop", "RS256", public_pem(RSA_KEY), "wallets"),
+)
 
 
-def code(text: str, now: int = NOW) -> str:
+def refusal_code(text: str, now: int = NOW) -> str:
     with pytest.raises(TokenError) as refused:
         verify(text, ISSUERS, now=now)
     return refused.value.code
@@ -62,30 +65,40 @@ def test_times_in_milliseconds_are_read_as_that() -> None:
     """As an issuer writes them that forgets to divide: the token must expire none the later."""
     written = token(exp=1000 * (NOW + 60), iat=1000 * NOW)
     assert verify(written, ISSUERS, now=NOW).expires == NOW + 60
-    assert code(written, NOW + 60) == "expired"
+    assert refusal_code(written, NOW + 60) == "expired"
 
 
 def test_tokens_that_say_nothing() -> None:
-    assert code(token(), NOW + 60) == "expired"
-    assert code(token(iat=NOW + 61)) == code(token(nbf=NOW + 61)) == "not_yet_valid"
-    assert code(token(iss="bank")) == "unknown_issuer"
-    assert code(token(ec.generate_private_key(ec.SECP256R1()))) == "bad_signature"
-    assert code(token(RSA_KEY, "RS256", aud="others")) == "bad_signature"
+    assert refusal_code(token(), NOW + 60) == "expired"
+    assert refusal_code(token(iat=NOW + 61)) == refusal_code(token(nbf=NOW + 61)) == "not_yet_valid"
+    assert refusal_code(token(iss="bank")) == "unknown_issuer"
+    assert refusal_code(token(ec.generate_private_key(ec.SECP256R1()))) == "bad_signature"
+    assert refusal_code(token(RSA_KEY, "RS256", aud="others")) == "bad_signature"
     # The issuer's algorithm counts, not the one that a token asks for (RFC 8725, 3.1).
-    assert code(token("x" * 64, "HS256")) == "bad_signature"
+    assert refusal_code(token("x" * 64, "HS256")) == "bad_signature"
     for name in ("sub", "jti", "exp", "environment_id"):
         missing: dict[str, Any] = {name: None}
-        assert code(token(**missing)) == "malformed"
-    assert code(token(exp="soon")) == code(token(sub="x" * 201)) == code(token(sub="a\nb")) == "malformed"
-    assert code(token(environment_id=1)) == code(token(sub="")) == "malformed"
+        assert refusal_code(token(**missing)) == "malformed"
+    assert (
+        refusal_code(token(exp="soon"))
+        == refusal_code(token(sub="x" * 201))
+        == refusal_code(token(sub="a\nb"))
+        == "malformed"
+    )
+    assert refusal_code(token(environment_id=1)) == refusal_code(token(sub="")) == "malformed"
     for exp in (True, -1, 2**53, float("inf")):
-        assert code(token(exp=exp)) == "malformed", exp
+        assert refusal_code(token(exp=exp)) == "malformed", exp
 
 
 def test_texts_that_are_no_tokens() -> None:
-    assert code(token(more="x" * MAX_TOKEN)) == code("e30") == code(token() + ".") == "malformed"
+    assert (
+        refusal_code(token(more="x" * MAX_TOKEN))
+        == refusal_code("e30")
+        == refusal_code(token() + ".")
+        == "malformed"
+    )
     for claims in (b"[]", b"{", b"\xff", b"[" * 6000):
-        assert code(f"e30.{urlsafe_b64encode(claims).decode()}.") == "malformed", claims[:9]
+        assert refusal_code(f"e30.{urlsafe_b64encode(claims).decode()}.") == "malformed", claims[:9]
 
 
 def test_times_are_those_of_the_callers_clock() -> None:
@@ -99,12 +112,12 @@ def test_times_are_those_of_the_callers_clock() -> None:
 def test_an_issuer_has_a_public_key_of_its_algorithm() -> None:
     private = EC_KEY.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     for name, algorithm, key in (
-        ("", "ES256", public(EC_KEY)),
+        ("", "ES256", public_pem(EC_KEY)),
         ("shop", "HS256", "a secret of 32 bytes or somewhat more"),
         ("shop", "ES256", private),
-        ("shop", "ES256", public(RSA_KEY)),
-        ("shop", "RS256", public(EC_KEY)),
-        ("shop", "EdDSA", public(EC_KEY)),
+        ("shop", "ES256", public_pem(RSA_KEY)),
+        ("shop", "RS256", public_pem(EC_KEY)),
+        ("shop", "EdDSA", public_pem(EC_KEY)),
         ("shop", "ES256", "no key"),
         ("shop", "EdDSA", "no key"),
     ):
@@ -117,8 +130,8 @@ def test_an_order_has_one_text() -> None:
     assert WalletOrder.parse(ORDER.encode()) == ORDER
     with pytest.raises(CanonicalError):
         WalletOrder.parse(ORDER.encode() + b" ")
-    invitation = Invitation(ORDER, ("server",))
-    assert Invitation.parse(invitation.encode()) == invitation
+    invitation = RoomInvitation(ORDER, ("server",))
+    assert RoomInvitation.parse(invitation.encode()) == invitation
 
 
 @pytest.mark.parametrize(

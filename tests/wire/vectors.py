@@ -16,7 +16,15 @@ from mpc.encoding import encode_fields, tagged_hash
 from mpc.protocol import Outgoing
 from mpc.schemes import start
 from mpc.session import PairSetup
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ECDSA_1, SIGN_ED25519, Item, SigningContext, Tweak
+from mpc.signing import (
+    SIGN_BIP340,
+    SIGN_ECDSA,
+    SIGN_ECDSA_1,
+    SIGN_ED25519,
+    SigningContext,
+    SigningItem,
+    Tweak,
+)
 from mpc.xpub import ExtendedPublicKey
 from tests.mpc.ceremony import Ceremony, make_context, signer, signing_key
 from tests.wire.builders import (
@@ -41,7 +49,7 @@ from wire.ceremony_context import session_context, signing_context
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.erase_proof import is_proved
 from wire.holder_card import fingerprint_words
-from wire.intent import ERASE, TYPES
+from wire.intent import ERASE, REQUEST_TYPES
 
 FILE = Path(__file__).resolve().parents[2] / "docs" / "vectors.json"
 DIGEST = intent().digest()
@@ -109,10 +117,10 @@ def _documents() -> Json:
     return {
         "manifest": {"text": main_group().encode().decode(), "hash": main_group().hash().hex()},
         "policy": {"text": policy().encode().decode(), "hash": policy().hash().hex()},
-        "anchor": {"text": anchor().encode().decode(), "words": anchor().words()},
+        "anchor": {"text": anchor().encode().decode(), "words": anchor().fingerprint()},
         "credential": {
             "text": canonical_bytes(credential.to_json()).decode(),
-            "words": credential.words(),
+            "words": credential.fingerprint_words(),
         },
         "passkey_challenge": {
             "digest": said.digest.hex(),
@@ -125,7 +133,7 @@ def _documents() -> Json:
         },
         "intents": {
             type: {"text": intent(type).encode().decode(), "digest": intent(type).digest().hex()}
-            for type in TYPES
+            for type in REQUEST_TYPES
             if type != ERASE
         },
     }
@@ -193,7 +201,7 @@ def _sessions() -> Json:
     return sessions
 
 
-class _Drawn:
+class _RecordedRandom:
     """A participant's deterministic source of randomness (SHAKE256), which records every value."""
 
     def __init__(self, name: str) -> None:
@@ -209,7 +217,7 @@ def _keygen(ceremony: Ceremony) -> Json:
     """Run the ceremony to its end, and return its vectors."""
     context, drawn = ceremony.context, {}
     for index in context.indices:
-        drawn[index] = _Drawn(f"keygen {index}")
+        drawn[index] = _RecordedRandom(f"keygen {index}")
         ceremony.machines[index], step = Dealing.start(
             context, index, ceremony.signer(index), random=drawn[index], notes=b"notes"
         )
@@ -235,17 +243,17 @@ def _signing() -> Json:
     paired = Ceremony(make_context(2, 2, curves=("secp256k1",), pair_setup=PairSetup.BASE_OT))
     plain = Ceremony(make_context(2, 2, curves=("ed25519",)))
     sets = {"secp256k1": _keygen(paired), "ed25519": _keygen(plain)}
-    tweaked = Item(b"pay 1", (0, 7), (Tweak(bytes(31) + b"\x02", True),))
+    tweaked = SigningItem(b"pay 1", (0, 7), (Tweak(bytes(31) + b"\x02", True),))
     runs = {
-        SIGN_BIP340: _sign(paired, SIGN_BIP340, (tweaked, Item(b"pay 2"))),
-        SIGN_ED25519: _sign(plain, SIGN_ED25519, (Item(b"pay 1", (0, 7)), Item(b"pay 2"))),
-        SIGN_ECDSA: _sign(paired, SIGN_ECDSA, (Item(sha256(b"pay 1").digest(), (0, 7)),)),
-        SIGN_ECDSA_1: _sign(paired, SIGN_ECDSA_1, (Item(sha256(b"pay 1").digest(), (0, 7)),)),
+        SIGN_BIP340: _sign(paired, SIGN_BIP340, (tweaked, SigningItem(b"pay 2"))),
+        SIGN_ED25519: _sign(plain, SIGN_ED25519, (SigningItem(b"pay 1", (0, 7)), SigningItem(b"pay 2"))),
+        SIGN_ECDSA: _sign(paired, SIGN_ECDSA, (SigningItem(sha256(b"pay 1").digest(), (0, 7)),)),
+        SIGN_ECDSA_1: _sign(paired, SIGN_ECDSA_1, (SigningItem(sha256(b"pay 1").digest(), (0, 7)),)),
     }
     return {"sets": sets, "runs": runs}
 
 
-def _sign(ceremony: Ceremony, protocol: str, items: tuple[Item, ...]) -> Json:
+def _sign(ceremony: Ceremony, protocol: str, items: tuple[SigningItem, ...]) -> Json:
     statement = ceremony.statement
     context = SigningContext(
         domain="vault",
@@ -256,7 +264,7 @@ def _sign(ceremony: Ceremony, protocol: str, items: tuple[Item, ...]) -> Json:
         signers=statement.context.participants,
         items=items,
     )
-    drawn = {index: _Drawn(f"{protocol} {index}") for index in context.indices}
+    drawn = {index: _RecordedRandom(f"{protocol} {index}") for index in context.indices}
     machines, said, signatures = {}, {}, set()
     for index in context.indices:
         machines[index], step = start(
@@ -299,7 +307,7 @@ def _children() -> Json:
     ]
 
 
-def _in_order(drawn: Mapping[int, _Drawn]) -> Json:
+def _in_order(drawn: Mapping[int, _RecordedRandom]) -> Json:
     return [[value.hex() for value in drawn[index].values] for index in sorted(drawn)]
 
 

@@ -1,13 +1,13 @@
 """API views for TSS requests that are compatible with Cobo's API."""
 
 from tss import responses, selectors, services
-from tss.builders.params import COMPATIBLE, Wish
+from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import COMPATIBLE_TYPES, RequestType, TssRequest
 from tss.representation import serialize_request
-from vaults.api.base import ApiView, Call
-from vaults.api.body import Body
-from vaults.api.operations import UUID, Operation, Parameter, ref
-from vaults.api.pagination import page
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.body import RequestBody
+from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
@@ -20,35 +20,37 @@ MAX_DESCRIPTION = 1000
 
 
 class CompatibleRequestListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.read",
         "List a group's TSS requests",
         "TSS requests",
         (
-            Parameter("key_share_holder_group_id", UUID, "The target group", required=True),
+            QueryParameter("key_share_holder_group_id", UUID, "The target group", required=True),
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, call: Call, **ids: str) -> Page[responses.TSSRequest]:
+    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.TSSRequest]:
         vault = require_vault(call, ids["vault_id"])
-        group_id = call.query("key_share_holder_group_id")
+        group_id = call.query_value("key_share_holder_group_id")
         if not group_id:
             raise missing("key_share_holder_group_id")
         if parse_id(group_id) is None:
             raise invalid("key_share_holder_group_id", "must be a UUID")
         group = get_group(vault=vault, group_id=group_id)
-        rows = selectors.compatible_requests(vault=vault, group_id=group.id)
-        return page(rows, call, total=selectors.number_of_group(group.id), shape=serialize_request)
+        rows = selectors.select_compatible_requests(vault=vault, group_id=group.id)
+        return paginate(
+            rows, call, total=selectors.count_compatible_requests(group.id), shape=serialize_request
+        )
 
-    @Operation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(call, ids["vault_id"])
         body = call.body()
         type = body.text("type")
         if type not in COMPATIBLE_TYPES:
             raise invalid("type", f"must be one of {', '.join(COMPATIBLE_TYPES)}")
         source_group_id, source_node_ids = _parse_source(body, type)
-        params = Wish(
+        params = RequestParams(
             actor=call.actor,
             vault=vault,
             type=type,
@@ -62,28 +64,28 @@ class CompatibleRequestListView(ApiView):
 
 
 class CompatibleRequestDetailView(ApiView):
-    @Operation("mpc_key_group.read", "Get a TSS request", "TSS requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation("mpc_key_group.read", "Get a TSS request", "TSS requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         return serialize_request(_get_request(call, ids))
 
 
 class CompatibleRequestCancelView(ApiView):
-    @Operation("mpc_key_group.delete", "Cancel a TSS request", "TSS requests")
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation("mpc_key_group.delete", "Cancel a TSS request", "TSS requests")
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         cancelled = services.cancel_request(actor=call.actor, request=_get_request(call, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
         return {**serialize_request(cancelled), "status": "Success"}
 
 
-def parse_description(body: Body) -> str:
+def parse_description(body: RequestBody) -> str:
     """Validate and return the description of a new request. Raises ServiceError 2006."""
     text = body.optional_text("description")
     return check_text(text, field="description", max_length=MAX_DESCRIPTION)
 
 
-def _parse_source(body: Body, type: str) -> tuple[str, list[str] | None]:
+def _parse_source(body: RequestBody, type: str) -> tuple[str, list[str] | None]:
     """Return the source group's id and the node ids that the client chose. Raises ServiceError 2003, 2006."""
-    source = body.child(COMPATIBLE.source_object)
+    source = body.optional_object(COMPATIBLE.source_object)
     # Cobo's demo backend sends {"key_share_holder_group_id": ""} with a KeyGen.
     if source is None or (type == RequestType.KEY_GEN and not any(source.fields().values())):
         return "", None
@@ -92,6 +94,6 @@ def _parse_source(body: Body, type: str) -> tuple[str, list[str] | None]:
     )
 
 
-def _get_request(call: Call, ids: dict[str, str]) -> TssRequest:
+def _get_request(call: ApiRequest, ids: dict[str, str]) -> TssRequest:
     vault = require_vault(call, ids["vault_id"])
     return selectors.get_compatible_request(vault=vault, request_id=ids["tss_request_id"])

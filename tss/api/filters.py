@@ -9,9 +9,9 @@ from django.db.models import QuerySet
 from tss import selectors
 from tss.models import RequestType, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, STATUSES
-from vaults.api.base import Call
-from vaults.api.pagination import Order
-from vaults.api.timestamps import moment
+from vaults.api.base import ApiRequest
+from vaults.api.pagination import PageOrder
+from vaults.api.timestamps import parse_timestamp
 from vaults.errors import invalid
 from vaults.selectors import parse_id
 
@@ -32,44 +32,44 @@ TIME_FILTERS = {
 MIN_TEXT, MAX_TEXT = 3, 100
 
 
-def apply_filters(rows: "QuerySet[TssRequest]", call: Call) -> "QuerySet[TssRequest]":
+def apply_filters(rows: "QuerySet[TssRequest]", call: ApiRequest) -> "QuerySet[TssRequest]":
     """Apply the query's filters. A repeated filter matches any of its values.
 
     Raises ServiceError 2006 with the name of the invalid parameter.
     """
-    if types := call.choices("type", RequestType.values):
+    if types := call.query_choices("type", RequestType.values):
         rows = rows.filter(type__in=types)
-    if states := call.choices("state", State.values):
+    if states := call.query_choices("state", State.values):
         rows = rows.filter(state__in=states)
-    if statuses := call.choices("status", STATUSES):
+    if statuses := call.query_choices("status", STATUSES):
         rows = rows.filter(state__in=[state for state, name in COMPATIBLE_STATUS.items() if name in statuses])
     if groups := parse_uuids(call, "group"):
         rows = rows.filter(target_group__in=groups)
     for name, lookup in TIME_FILTERS.items():
-        if text := call.query(name):
+        if text := call.query_value(name):
             rows = rows.filter(**{lookup: _parse_time(name, text)})
-    if text := unicodedata.normalize("NFC", call.query("text")):
+    if text := unicodedata.normalize("NFC", call.query_value("text")):
         if not MIN_TEXT <= len(text) <= MAX_TEXT or "\x00" in text:
             raise invalid("text", f"must have {MIN_TEXT} to {MAX_TEXT} characters")
-        rows = selectors.described(rows, text)
+        rows = selectors.filter_by_description(rows, text)
     return rows
 
 
-def parse_order(call: Call) -> Order:
+def parse_order(call: ApiRequest) -> PageOrder:
     """Return the requested sort order, newest first by default. Raises ServiceError 2006."""
     for name, allowed in (("sort_by", SORT_BY), ("direction", DIRECTIONS)):
-        call.choices(name, allowed)
-    sort_by = call.query("sort_by") or "created_timestamp"
-    return Order(SORT_BY[sort_by], descending=call.query("direction") != "ASC")
+        call.query_choices(name, allowed)
+    sort_by = call.query_value("sort_by") or "created_timestamp"
+    return PageOrder(SORT_BY[sort_by], descending=call.query_value("direction") != "ASC")
 
 
-def parse_uuids(call: Call, name: str) -> list[uuid.UUID]:
+def parse_uuids(call: ApiRequest, name: str) -> list[uuid.UUID]:
     """Return the values of a query parameter as UUIDs. Raises ServiceError 2006."""
-    ids = [key for text in call.queries(name) if (key := parse_id(text))]
-    if len(ids) != len(call.queries(name)):
+    ids = [key for text in call.query_values(name) if (key := parse_id(text))]
+    if len(ids) != len(call.query_values(name)):
         raise invalid(name, "must be a UUID")
     return ids
 
 
 def _parse_time(name: str, text: str) -> datetime:
-    return moment(name, int(text) if text.isascii() and text.isdecimal() and len(text) <= 15 else -1)
+    return parse_timestamp(name, int(text) if text.isascii() and text.isdecimal() and len(text) <= 15 else -1)

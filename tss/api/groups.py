@@ -5,8 +5,8 @@ from tss.nodes import backup_status
 from tss.services import group_changes
 from vaults import representation, selectors
 from vaults.api import schemas
-from vaults.api.base import ApiView, Call
-from vaults.api.operations import BOOLEAN, NODE_ID, Operation, body_object, choice
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice
 from vaults.api.views import require_group, require_vault
 from vaults.errors import invalid
 from vaults.models import GroupStatus
@@ -23,11 +23,11 @@ _DELETION_WARNING = (
 
 
 class GroupDetailView(ApiView):
-    @Operation("mpc_key_group.read", "Get a group", "Groups")
-    def handle_get(self, call: Call, **ids: str) -> KeyShareHolderGroup:
+    @ApiOperation("mpc_key_group.read", "Get a group", "Groups")
+    def handle_get(self, call: ApiRequest, **ids: str) -> KeyShareHolderGroup:
         return representation.group(require_group(call, ids))
 
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.update",
         "Request a group's promotion",
         "Groups",
@@ -36,7 +36,7 @@ class GroupDetailView(ApiView):
             {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
         ),
     )
-    def handle_put(self, call: Call, **ids: str) -> responses.GroupPromotion:
+    def handle_put(self, call: ApiRequest, **ids: str) -> responses.GroupPromotion:
         group = require_group(call, ids)
         body = call.body()
         if body.text("update_key_share_holder_group_action") != _UPGRADE_ACTION:
@@ -54,8 +54,8 @@ class GroupDetailView(ApiView):
 
 
 class GroupDeleteView(ApiView):
-    @Operation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
-    def handle_post(self, call: Call, **ids: str) -> responses.GroupDeletion:
+    @ApiOperation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.GroupDeletion:
         group = group_changes.delete_group(actor=call.actor, group=require_group(call, ids))
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
@@ -65,15 +65,15 @@ class GroupDeleteView(ApiView):
 class HolderReplaceView(ApiView):
     """The replacement node of a holder. Not part of Cobo's API."""
 
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.update",
         "Set the node that will replace a holder",
         "Groups",
         body=body_object({"new_tss_node_id": NODE_ID}),
     )
-    def handle_post(self, call: Call, **ids: str) -> responses.HolderReplacement:
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.HolderReplacement:
         group = require_group(call, ids)
-        holder = selectors.get_member(group=group, tss_node_id=ids["tss_node_id"])
+        holder = selectors.get_group_holder(group=group, tss_node_id=ids["tss_node_id"])
         new_node_id = call.body().text("new_tss_node_id")
         group_changes.replace_holder(actor=call.actor, holder=holder, new_tss_node_id=new_node_id)
         changed = selectors.get_group(vault=group.vault, group_id=str(group.id))
@@ -89,20 +89,20 @@ class HolderReplaceView(ApiView):
 class VaultBackupsView(ApiView):
     """The backup status: whether the keys would survive the loss of all nodes. Not part of Cobo's API."""
 
-    @Operation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
-    def handle_get(self, call: Call, **ids: str) -> responses.VaultBackups:
-        return backup_status.overview(require_vault(call, ids["vault_id"]))
+    @ApiOperation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.VaultBackups:
+        return backup_status.serialize_backup_status(require_vault(call, ids["vault_id"]))
 
 
 class VaultPolicyView(ApiView):
     """A vault's policy, which can be set directly only until it has a key. Not part of Cobo's API."""
 
-    @Operation("mpc_vault.read", "Get the current policy", "Vaults")
-    def handle_get(self, call: Call, **ids: str) -> Policy:
+    @ApiOperation("mpc_vault.read", "Get the current policy", "Vaults")
+    def handle_get(self, call: ApiRequest, **ids: str) -> Policy:
         return representation.policy(require_vault(call, ids["vault_id"]))
 
-    @Operation("mpc_vault.update", "Set the first policy's rules", "Vaults", body=schemas.POLICY_CHANGES)
-    def handle_put(self, call: Call, **ids: str) -> Policy:
+    @ApiOperation("mpc_vault.update", "Set the first policy's rules", "Vaults", body=schemas.POLICY_CHANGES)
+    def handle_put(self, call: ApiRequest, **ids: str) -> Policy:
         vault = require_vault(call, ids["vault_id"])
         changes = call.body().fields()
         return representation.policy(

@@ -3,23 +3,23 @@
 from dataclasses import dataclass
 from typing import Annotated
 
-from tss.builders.params import Brought
-from wire.fields import Fields, WireError
+from tss.builders.params import ImportedKeys
+from wire.fields import FieldReader, WireError
 from wire.intent import CURVES, ExpectedKey
 from wire.key_import_export import Importer
-from wire.record import several
+from wire.record import list_of
 
 
 @dataclass(frozen=True)
 class KeyImportBody(Importer):
     """The importing node, and the public keys of the private keys that it imports."""
 
-    keys: Annotated[tuple[ExpectedKey, ...], several(ExpectedKey, len(CURVES))]
+    keys: Annotated[tuple[ExpectedKey, ...], list_of(ExpectedKey, len(CURVES))]
 
-    def check(self, fields: Fields) -> None:
+    def check(self, fields: FieldReader) -> None:
         given = [key.curve for key in self.keys]
         if not given or given != [name for name in CURVES if name in given]:
             raise WireError(fields.path("keys"), f"must be of some of {', '.join(CURVES)}, in that order")
 
-    def imported_keys(self) -> Brought:
-        return Brought(Importer(self.node_id), self.keys)
+    def imported_keys(self) -> ImportedKeys:
+        return ImportedKeys(Importer(self.node_id), self.keys)

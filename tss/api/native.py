@@ -10,26 +10,26 @@ from tss.api import filters
 from tss.api.cobo_compatible import parse_description
 from tss.api.key_import import KeyImportBody
 from tss.api.schemas import LIST_PARAMETERS
-from tss.builders.params import NATIVE, Wish
+from tss.builders.params import NATIVE, RequestParams
 from tss.ceremonies import signatures
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports import explanation, timeline, verification_documents
 from tss.representation import serialize_request
-from tss.requests.lifecycle import end_key
-from vaults.api.base import ApiView, Call
-from vaults.api.body import Body
-from vaults.api.operations import UUID, Operation, Parameter, ref
-from vaults.api.pagination import page_without_total
+from tss.requests.lifecycle import end_wakeup_key
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.body import RequestBody
+from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
+from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors
 from vaults.selectors import get_vault, vault_queries
 from vaults.services import HolderChoice
-from wire.batch_input import read_batch
-from wire.key_import_export import Recipient
+from wire.batch_input import parse_batch_input
+from wire.key_import_export import ExportRecipient
 from wire.manifest import MAX_PARTICIPANTS
 from wire.record import Record, text
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 from wire.signed_request import read_external_id
 from wire.summaries import transaction_expiry
 
@@ -41,7 +41,7 @@ _UNTIL_ENDED = "the request has ended"
 class _ReshareHolder(Record):
     """A holder in the body of a Reshare request."""
 
-    DEFAULTS = True
+    ALLOW_DEFAULTS = True
 
     tss_node_id: Annotated[str, text()]
     name: Annotated[str, text(empty=True)] = ""
@@ -49,29 +49,29 @@ class _ReshareHolder(Record):
 
 
 class VaultRequestListView(ApiView):
-    def asked_first(self, request: Call, **ids: str) -> Sequence[BoundQuery]:
+    def preload_queries(self, request: ApiRequest, **ids: str) -> Sequence[BoundQuery]:
         return vault_queries(request.organisation, ids["vault_id"])
 
-    @Operation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
-    def handle_get(self, call: Call, **ids: str) -> responses.RequestPage:
+    @ApiOperation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.RequestPage:
         vault = require_vault(call, ids["vault_id"])
-        rows = filters.apply_filters(selectors.requests(call.organisation).filter(vault=vault), call)
-        return page_without_total(rows, call, shape=serialize_request, order=filters.parse_order(call))
+        rows = filters.apply_filters(selectors.select_requests(call.organisation).filter(vault=vault), call)
+        return paginate_without_total(rows, call, shape=serialize_request, order=filters.parse_order(call))
 
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.create",
         "Create a request of any type",
         "Requests",
         body=ref("NewRequest"),
         waits_until=_UNTIL_ENDED,
     )
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(call, ids["vault_id"])
         body = call.body()
-        holders = body.parts("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
-        key_import = body.part("import", KeyImportBody)
+        holders = body.records("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
+        key_import = body.optional_record("import", KeyImportBody)
         external_id = _parse_external_id(body)
-        params = Wish(
+        params = RequestParams(
             actor=call.actor,
             vault=vault,
             type=body.text("type"),
@@ -82,44 +82,44 @@ class VaultRequestListView(ApiView):
             accept_overlap=body.boolean("accept_overlap"),
             holders=[HolderChoice(each.tss_node_id, each.name, signer=each.signer) for each in holders],
             threshold=body.optional_integer("threshold"),
-            policy=body.document("policy"),
+            policy=body.optional_dict("policy"),
             original_main=body.optional_text("original_main"),
             batch=_parse_batch(body),
-            recipient=body.part("export", Recipient),
+            recipient=body.optional_record("export", ExportRecipient),
             brought=key_import.imported_keys() if key_import else None,
             external_id=external_id,
             signed_call=call.credential.call if external_id else None,
             names=NATIVE,
         )
         request = services.create_request(params, savepoint=False)
-        call.listen(end_key(request.pk))
+        call.listen(end_wakeup_key(request.pk))
         _wait(call, request.pk)
         return _serialize_with_notes(request)
 
 
-def _parse_batch(body: Body) -> Batch | None:
+def _parse_batch(body: RequestBody) -> SignBatch | None:
     with as_api_errors():
-        return read_batch(body.take("sign")) if body.has("sign") else None
+        return parse_batch_input(body.take("sign")) if body.has("sign") else None
 
 
-def _parse_external_id(body: Body) -> str:
+def _parse_external_id(body: RequestBody) -> str:
     return read_external_id(body) if body.has("external_id") else ""
 
 
 class RequestListView(ApiView):
-    @Operation(
+    @ApiOperation(
         _READ_SCOPE,
         "List the requests of all vaults",
         "Requests",
-        (Parameter("vault_id", UUID, "Filter by vault"), *LIST_PARAMETERS),
+        (QueryParameter("vault_id", UUID, "Filter by vault"), *LIST_PARAMETERS),
         references_objects=True,
     )
-    def handle_get(self, call: Call, **ids: str) -> responses.RequestPage:
-        rows = selectors.requests(call.organisation)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.RequestPage:
+        rows = selectors.select_requests(call.organisation)
         if vault_ids := filters.parse_uuids(call, "vault_id"):
             vaults = [get_vault(organisation=call.organisation, vault_id=str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
-        return page_without_total(
+        return paginate_without_total(
             filters.apply_filters(rows, call), call, shape=serialize_request, order=filters.parse_order(call)
         )
 
@@ -127,10 +127,10 @@ class RequestListView(ApiView):
 class RequestDetailView(ApiView):
     """A single request. A Sign request includes its signatures once they exist."""
 
-    @Operation(_READ_SCOPE, "Get a request", "Requests", waits_until=_UNTIL_ENDED)
-    def handle_get(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation(_READ_SCOPE, "Get a request", "Requests", waits_until=_UNTIL_ENDED)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         request_id = ids["tss_request_id"]
-        call.listen(end_key(request_id))
+        call.listen(end_wakeup_key(request_id))
         with preload(*_queries(call, request_id)):
             result, ended = _load_request(call, request_id)
         if not ended:
@@ -138,106 +138,109 @@ class RequestDetailView(ApiView):
         return result
 
 
-def _queries(call: Call, request_id: str) -> list[BoundQuery]:
-    return [*selectors.queries(call.organisation, request_id), signatures.query(request_id)]
+def _queries(call: ApiRequest, request_id: str) -> list[BoundQuery]:
+    return [
+        *selectors.request_queries(call.organisation, request_id),
+        signatures.signatures_query(request_id),
+    ]
 
 
-def _load_request(call: Call, request_id: str) -> tuple[responses.TSSRequest, bool]:
+def _load_request(call: ApiRequest, request_id: str) -> tuple[responses.TSSRequest, bool]:
     """Return the request with its signatures, and whether the request has ended."""
     request = selectors.get_request(organisation=call.organisation, request_id=request_id)
     ended = request.state not in OPEN_STATES
     if request.type != RequestType.SIGN:
         return serialize_request(request), ended
-    stored = signatures.represent(request)
+    stored = signatures.serialize_signatures(request)
     # The decoders in `wire` build these entries, and `wire` cannot import the response type.
-    signed = cast(list[responses.Signed], signatures.signed(request, stored))
+    signed = cast(list[responses.Signed], signatures.assemble_signed_payloads(request, stored))
     return {**_serialize_with_notes(request), "signatures": stored, "signed": signed}, ended
 
 
-def _wait(call: Call, request_id: str) -> None:
-    call.wait(_READ_SCOPE, lambda: _load_request(call, request_id), _queries(call, request_id))
+def _wait(call: ApiRequest, request_id: str) -> None:
+    call.wait_until_final(_READ_SCOPE, lambda: _load_request(call, request_id), _queries(call, request_id))
 
 
 def _serialize_with_notes(request: TssRequest) -> responses.TSSRequest:
     """Serialize a request with the notes that the requester of a signature should read before the vote."""
-    batch = intent_of(request.intent).sign
+    batch = parse_intent(request.intent).sign
     result = serialize_request(request)
     if batch:
-        result["notes"] = [*transaction_expiry.notes(batch)]
+        result["notes"] = [*transaction_expiry.expiry_notes(batch)]
     return result
 
 
 class ExportPackageView(ApiView):
     """The result of an Export, which the recipient's node opens with `export open`."""
 
-    @Operation(_READ_SCOPE, "Get an Export's package, which only its recipient can open", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.ExportPackage:
-        return verification_documents.export_package(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "Get an Export's package, which only its recipient can open", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.ExportPackage:
+        return verification_documents.build_export_package(_get_request(call, ids))
 
 
 class ExplanationView(ApiView):
-    @Operation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.Explanation:
-        return explanation.explain(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Explanation:
+        return explanation.explain_request(_get_request(call, ids))
 
 
 class TimelineView(ApiView):
-    @Operation(_READ_SCOPE, "List a request's events in order", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.Timeline:
-        return timeline.timeline(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "List a request's events in order", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Timeline:
+        return timeline.build_timeline(_get_request(call, ids))
 
 
 class IntentDossierView(ApiView):
     """The documents that the offline verifier needs (R3)."""
 
-    @Operation(_READ_SCOPE, "Get the documents for the offline verifier", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.IntentDossier:
-        return verification_documents.intent(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "Get the documents for the offline verifier", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.IntentDossier:
+        return verification_documents.build_intent_documents(_get_request(call, ids))
 
 
 class ReceiptView(ApiView):
     """A receipt from which the offline verifier reports who approved which signature."""
 
-    @Operation(_READ_SCOPE, "Get a receipt to verify approvals and signatures offline", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.Receipt:
-        return verification_documents.receipt(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "Get a receipt to verify approvals and signatures offline", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Receipt:
+        return verification_documents.build_receipt(_get_request(call, ids))
 
 
 class ApprovalsView(ApiView):
     """The holders' decisions, exactly as they were signed."""
 
-    @Operation(_READ_SCOPE, "List signed decisions and refusals", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.Approvals:
-        return verification_documents.approvals(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "List signed decisions and refusals", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Approvals:
+        return verification_documents.serialize_decisions(_get_request(call, ids))
 
 
 class EvidenceView(ApiView):
     """Pairs of conflicting signed messages, which cannot both be honest (R22)."""
 
-    @Operation(_READ_SCOPE, "List conflicting signed messages", "Requests")
-    def handle_get(self, call: Call, **ids: str) -> responses.Evidence:
-        return verification_documents.evidence(_get_request(call, ids))
+    @ApiOperation(_READ_SCOPE, "List conflicting signed messages", "Requests")
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Evidence:
+        return verification_documents.serialize_evidence(_get_request(call, ids))
 
 
 class RequestCancelView(ApiView):
-    @Operation("mpc_key_group.delete", "Cancel a request", "Requests")
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation("mpc_key_group.delete", "Cancel a request", "Requests")
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         return serialize_request(services.cancel_request(actor=call.actor, request=_get_request(call, ids)))
 
 
 class RequestRetryView(ApiView):
-    @Operation("mpc_key_group.create", "Retry a failed request", "Requests")
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    @ApiOperation("mpc_key_group.create", "Retry a failed request", "Requests")
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         return serialize_request(services.retry_request(actor=call.actor, request=_get_request(call, ids)))
 
 
 class RequestReplaceView(ApiView):
     """The replacement of a payment that is signed but not mined."""
 
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=ref("Replacement")
     )
-    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
         body = call.body()
         external_id = _parse_external_id(body)
         replacement = services.replace_request(
@@ -252,5 +255,5 @@ class RequestReplaceView(ApiView):
         return serialize_request(replacement)
 
 
-def _get_request(call: Call, ids: dict[str, str]) -> TssRequest:
+def _get_request(call: ApiRequest, ids: dict[str, str]) -> TssRequest:
     return selectors.get_request(organisation=call.organisation, request_id=ids["tss_request_id"])

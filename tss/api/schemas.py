@@ -13,7 +13,7 @@ from vaults.api.operations import (
     NODE_ID,
     TEXT,
     UUID,
-    Parameter,
+    QueryParameter,
     Schema,
     array,
     body_object,
@@ -23,10 +23,10 @@ from vaults.api.operations import (
 )
 from vaults.api.schemas import PAGE_PARAMETERS, PARTICIPANTS, POLICY_CHANGES
 from vaults.api.timestamps import MAX_TIMESTAMP
-from wire.fee_bump import LEAST_RISE, MAX_RISE
+from wire.fee_bump import MAX_RISE, MIN_RISE
 from wire.intent import CURVES
 from wire.manifest import MAX_PARTICIPANTS
-from wire.sign_batch import KINDS, PROTOCOLS
+from wire.sign_batch import PAYLOAD_KINDS, PROTOCOLS
 
 _TYPE = choice(*RequestType.values)
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}
@@ -38,32 +38,32 @@ _SOURCE_NODE_IDS = array(NODE_ID, maxItems=MAX_PARTICIPANTS)
 
 LIST_PARAMETERS = (
     *PAGE_PARAMETERS,
-    Parameter("type", _TYPE, "Filter by type"),
-    Parameter("state", choice(*State.values), "Filter by state"),
-    Parameter("status", choice(*STATUSES), "Filter by Cobo's status"),
-    Parameter("group", UUID, "Filter by target group"),
+    QueryParameter("type", _TYPE, "Filter by type"),
+    QueryParameter("state", choice(*State.values), "Filter by state"),
+    QueryParameter("status", choice(*STATUSES), "Filter by Cobo's status"),
+    QueryParameter("group", UUID, "Filter by target group"),
     *(
-        Parameter(
+        QueryParameter(
             name,
             {"type": "integer", "minimum": 0, "maximum": MAX_TIMESTAMP},
             f"{'Not before' if lookup.endswith('gte') else 'Not after'} this time, in Unix milliseconds",
         )
         for name, lookup in TIME_FILTERS.items()
     ),
-    Parameter(
+    QueryParameter(
         "text",
         {"type": "string", "minLength": MIN_TEXT, "maxLength": MAX_TEXT},
         "Text that the description contains (on SQLite: starts with), ignoring case",
     ),
-    Parameter("sort_by", {**choice(*SORT_BY), "default": "created_timestamp"}, "The field to sort by"),
-    Parameter("direction", {**choice(*DIRECTIONS), "default": "DESC"}, "DESC lists the latest first"),
+    QueryParameter("sort_by", {**choice(*SORT_BY), "default": "created_timestamp"}, "The field to sort by"),
+    QueryParameter("direction", {**choice(*DIRECTIONS), "default": "DESC"}, "DESC lists the latest first"),
 )
 
 REQUEST_BODIES: dict[str, Schema] = {
     "Payloads": strict_object(
         {
             "payloads": array(
-                strict_object({"as": choice(*KINDS), "data": _DATA}, {"path": _PATH}),
+                strict_object({"as": choice(*PAYLOAD_KINDS), "data": _DATA}, {"path": _PATH}),
                 minItems=1,
                 maxItems=MAX_ITEMS,
             ),
@@ -138,7 +138,7 @@ REQUEST_BODIES: dict[str, Schema] = {
         {},
         {
             "call_off": BOOLEAN,
-            "rise": {"type": "integer", "minimum": LEAST_RISE, "maximum": MAX_RISE},
+            "rise": {"type": "integer", "minimum": MIN_RISE, "maximum": MAX_RISE},
             "external_id": _EXTERNAL_ID,
             "description": _DESCRIPTION,
         },

@@ -1,28 +1,40 @@
-"""Request builders: one function for each request type, which validates a `Wish` and returns a `Draft`."""
+"""Request builders: one function for each request type, which validates a `RequestParams` and returns a
+`Draft`.
+"""
 
 from collections.abc import Callable
 
 from tss.builders.draft import Draft
-from tss.builders.erase import erase
-from tss.builders.governance_changes import policy_change, role_change
-from tss.builders.key_import_export import export, import_key
-from tss.builders.keygen_reshare import key_gen, key_gen_from_key_group, recovery, refresh, reshare
-from tss.builders.params import Wish
-from tss.builders.signing import sign
+from tss.builders.erase import build_erase
+from tss.builders.governance_changes import build_policy_change, build_role_change
+from tss.builders.key_import_export import build_export, build_import
+from tss.builders.keygen_reshare import (
+    build_key_gen,
+    build_key_gen_from_key_group,
+    build_recovery,
+    build_refresh,
+    build_reshare,
+)
+from tss.builders.params import RequestParams
+from tss.builders.signing import build_sign
 from tss.models import RequestType
 
-BUILDERS: dict[RequestType, Callable[[Wish], Draft]] = {
-    RequestType.KEY_GEN: key_gen,
-    RequestType.KEY_GEN_FROM_KEY_GROUP: key_gen_from_key_group,
-    RequestType.RECOVERY: recovery,
-    RequestType.REFRESH: refresh,
-    RequestType.RESHARE: reshare,
-    RequestType.SIGN: sign,
-    RequestType.IMPORT: import_key,
-    RequestType.EXPORT: export,
-    RequestType.ROLE_CHANGE: role_change,
-    RequestType.POLICY_CHANGE: policy_change,
-    RequestType.ERASE: erase,
+BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
+    RequestType.KEY_GEN: build_key_gen,
+    RequestType.KEY_GEN_FROM_KEY_GROUP: build_key_gen_from_key_group,
+    RequestType.RECOVERY: build_recovery,
+    RequestType.REFRESH: build_refresh,
+    RequestType.RESHARE: build_reshare,
+    RequestType.SIGN: build_sign,
+    RequestType.IMPORT: build_import,
+    RequestType.EXPORT: build_export,
+    RequestType.ROLE_CHANGE: build_role_change,
+    RequestType.POLICY_CHANGE: build_policy_change,
+    RequestType.ERASE: build_erase,
 }
 
-__all__ = ["BUILDERS", "Draft", "Wish"]
+__all__ = ["BUILDERS", "Draft", "RequestParams"]
+
+# An alias for the name in release 0.2.0.
+Wish = RequestParams
+__all__ += ["Wish"]

@@ -5,13 +5,13 @@ from dataclasses import dataclass, field
 
 from tss.models import ShareSet
 from vaults.models import Group, Holder
-from wire.intent import ExpectedKey, GroupReference, Replacement, RetiredSets
+from wire.intent import ExpectedKey, GroupReference, NodeReplacement, RetiredSets
 from wire.manifest import Manifest
-from wire.sign_batch import Batch
+from wire.sign_batch import SignBatch
 
 
 @dataclass(frozen=True)
-class HeldSet:
+class ActiveShareSet:
     """The share set that a group currently uses, with the manifest of its holders."""
 
     group: Group
@@ -24,7 +24,7 @@ class HeldSet:
 
     def reference(self) -> GroupReference:
         """Return the reference by which an intent names this set as its source."""
-        return reference(self.manifest, self.certificate_hash)
+        return build_group_reference(self.manifest, self.certificate_hash)
 
     def retired(self) -> RetiredSets:
         """Return the entry by which an intent retires this set."""
@@ -32,18 +32,18 @@ class HeldSet:
 
 
 @dataclass(frozen=True)
-class Source:
+class SourceHolders:
     """The source share set of a request, and its `eligible` holders, who may vote and deal.
 
     The holders are listed in order of preference (R21).
     """
 
-    held: HeldSet
+    held: ActiveShareSet
     eligible: Sequence[Holder]
 
 
 @dataclass(frozen=True)
-class Seat:
+class HolderInfo:
     """The display name of a holder in the target roster, and whether the holder signs routinely."""
 
     name: str
@@ -61,25 +61,25 @@ class Draft:
 
     target: Group
     manifest: Manifest
-    seats: Mapping[str, Seat]
-    held: HeldSet | None = None
-    source: Source | None = None
+    seats: Mapping[str, HolderInfo]
+    held: ActiveShareSet | None = None
+    source: SourceHolders | None = None
     expected: tuple[ExpectedKey, ...] = ()
-    replaces: tuple[Replacement, ...] = ()
+    replaces: tuple[NodeReplacement, ...] = ()
     retires: tuple[RetiredSets, ...] = ()
     told: Mapping[str, str] = field(default_factory=dict)
     new_policy: str = ""
     new_policy_hash: bytes = b""
     original_main: str = ""
-    batch: Batch | None = None
+    batch: SignBatch | None = None
     remaining_recovery: bytes = b""
 
     def target_reference(self) -> GroupReference:
         """Return the intent's reference to the target group, which names its current share set, if any."""
-        return reference(self.manifest, self.held.certificate_hash if self.held else b"")
+        return build_group_reference(self.manifest, self.held.certificate_hash if self.held else b"")
 
 
-def reference(manifest: Manifest, certificate_hash: bytes) -> GroupReference:
+def build_group_reference(manifest: Manifest, certificate_hash: bytes) -> GroupReference:
     """Return the reference by which an intent names a roster and the certificate of its share set."""
     return GroupReference(
         group_id=manifest.group_id,

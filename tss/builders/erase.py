@@ -2,47 +2,47 @@
 
 from django.db.models import Q
 
-from tss.builders.draft import Draft, HeldSet
-from tss.builders.node_versions import can_erase
-from tss.builders.params import Wish
-from tss.builders.source_holders import electors, expected_keys, held_by, members
-from tss.documents import manifest_of
+from tss.builders.draft import ActiveShareSet, Draft
+from tss.builders.node_versions import supports_erase
+from tss.builders.params import RequestParams
+from tss.builders.source_holders import get_expected_keys, load_holders, require_active_set, select_all_voters
+from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
-from tss.requests.preconditions import unfinished_dealing
+from tss.requests.preconditions import find_unfinished_dealing
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
 
 
-def erase(wish: Wish) -> Draft:
+def build_erase(params: RequestParams) -> Draft:
     """Draft an Erase of a Signing, Recovery or former Main group, which may be deleted already."""
-    group, main = wish.target(retired_too=True), wish.active_main()
+    group, main = params.target(retired_too=True), params.active_main()
     if main is None:
         raise wrong_state("the vault has no active MainGroup")
     if group.pk == main.pk:
-        raise invalid(wish.names.target, "the MainGroup cannot be erased: promote another group first")
-    if wish.source_group_id and wish.source().pk != main.pk:
-        raise invalid(wish.names.source, "only the MainGroup approves an Erase")
+        raise invalid(params.names.target, "the MainGroup cannot be erased: promote another group first")
+    if params.source_group_id and params.source().pk != main.pk:
+        raise invalid(params.names.source, "only the MainGroup approves an Erase")
     share_set = group.share_sets.order_by("-epoch").first()
     if share_set is None:
-        raise wrong_state("the group has no shares to erase: delete it instead", wish.names.target)
-    if problem := unfinished_dealing(group):
-        raise wrong_state(problem, wish.names.target)
-    held = HeldSet(group, share_set, manifest_of(share_set.manifest))
+        raise wrong_state("the group has no shares to erase: delete it instead", params.names.target)
+    if problem := find_unfinished_dealing(group):
+        raise wrong_state(problem, params.names.target)
+    held = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest))
     return Draft(
         target=group,
         manifest=held.manifest,
         seats={},
         held=held,
-        source=electors(held_by(main, wish.names.source), wish),
-        expected=expected_keys(held),
+        source=select_all_voters(require_active_set(main, params.names.source), params),
+        expected=get_expected_keys(held),
         retires=(held.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
-        told={holder.node_id: holder.name for holder in members(group) if can_erase(holder.node)},
-        remaining_recovery=_remaining_recovery(group) if held.manifest.role == "recovery" else b"",
+        told={holder.node_id: holder.name for holder in load_holders(group) if supports_erase(holder.node)},
+        remaining_recovery=_find_remaining_recovery(group) if held.manifest.role == "recovery" else b"",
     )
 
 
-def _remaining_recovery(group: Group) -> bytes:
+def _find_remaining_recovery(group: Group) -> bytes:
     """Return the certificate hash of another Recovery group that stays, or b"" if there is none.
 
     Nodes do not count a group whose Erase they have approved, because they cannot know that it failed.

@@ -5,62 +5,64 @@ These requests run no ceremony. Nodes learn of an approved change from the docum
 
 from tss import freezes
 from tss.builders.draft import Draft
-from tss.builders.node_versions import check_all_know_erase
-from tss.builders.params import Wish
-from tss.builders.quorum_safety import check_can_decide
-from tss.builders.rosters import seats_of
-from tss.builders.source_holders import electors, expected_keys, held_by
+from tss.builders.node_versions import check_all_support_erase
+from tss.builders.params import RequestParams
+from tss.builders.quorum_safety import check_enough_approvers
+from tss.builders.rosters import get_holder_info
+from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
 from wire.intent import CONVERTED, ERASE, RETIRED
 
 
-def role_change(wish: Wish) -> Draft:
+def build_role_change(params: RequestParams) -> Draft:
     """Draft the promotion of a Signing group to Main group (R16).
 
     A threshold of the old Main group and a threshold of the promoted group must approve. If the old Main
     group is lost, the caller names a Recovery group to approve instead.
     """
-    if wish.original_main not in (RETIRED, CONVERTED):
+    if params.original_main not in (RETIRED, CONVERTED):
         raise invalid("original_main", f"must be {RETIRED} or {CONVERTED}")
-    group = wish.target()
+    group = params.target()
     if group.type != GroupType.SIGNING:
-        raise invalid(wish.names.target, "only a SigningGroup can become the MainGroup")
-    held = held_by(group, wish.names.target)
-    check_can_decide(held.manifest, wish)
-    deciding = wish.source() if wish.source_group_id else _main(wish)
+        raise invalid(params.names.target, "only a SigningGroup can become the MainGroup")
+    held = require_active_set(group, params.names.target)
+    check_enough_approvers(held.manifest, params)
+    deciding = params.source() if params.source_group_id else _require_main_group(params)
     if deciding.type not in (GroupType.MAIN, GroupType.RECOVERY):
-        raise invalid(wish.names.source, "the MainGroup decides, or a RecoveryGroup where it is lost")
-    source = electors(held_by(deciding, wish.names.source), wish)
+        raise invalid(params.names.source, "the MainGroup decides, or a RecoveryGroup where it is lost")
+    source = select_all_voters(require_active_set(deciding, params.names.source), params)
     return Draft(
         target=group,
         manifest=held.manifest,
-        seats=seats_of(group),
+        seats=get_holder_info(group),
         held=held,
         source=source,
-        expected=expected_keys(held),
-        original_main=wish.original_main,
+        expected=get_expected_keys(held),
+        original_main=params.original_main,
     )
 
 
-def policy_change(wish: Wish) -> Draft:
+def build_policy_change(params: RequestParams) -> Draft:
     """Draft a change of the vault's policy, which the Main group approves under the current policy (R12)."""
-    if wish.policy is None:
+    if params.policy is None:
         raise missing("policy")
-    unknown = sorted(set(wish.policy) - set(policies.RULES))
+    unknown = sorted(set(params.policy) - set(policies.RULES))
     if unknown:
         raise invalid(f"policy.{unknown[0]}", f"is none of {', '.join(policies.RULES)}")
-    main = _main(wish)
-    if wish.target_group_id and wish.target().pk != main.pk:
-        raise invalid(wish.names.target, "the MainGroup decides on the vault's policy")
-    held = held_by(main, wish.names.target)
-    policy = policies.amended(wish.vault_policy, wish.policy, predecessor=wish.vault_policy.hash())
-    unchanged = policies.amended(wish.vault_policy, {}, predecessor=wish.vault_policy.hash())
-    if policy == unchanged and freezes.standing(wish.vault.pk) is None:
+    main = _require_main_group(params)
+    if params.target_group_id and params.target().pk != main.pk:
+        raise invalid(params.names.target, "the MainGroup decides on the vault's policy")
+    held = require_active_set(main, params.names.target)
+    policy = policies.apply_changes(
+        params.vault_policy, params.policy, predecessor=params.vault_policy.hash()
+    )
+    unchanged = policies.apply_changes(params.vault_policy, {}, predecessor=params.vault_policy.hash())
+    if policy == unchanged and freezes.find_active_freeze(params.vault.pk) is None:
         raise invalid("policy", "changes nothing")
-    if ERASE in policy.creators and ERASE not in wish.vault_policy.creators:
-        check_all_know_erase(wish.vault)
+    if ERASE in policy.creators and ERASE not in params.vault_policy.creators:
+        check_all_support_erase(params.vault)
     for name in ("required_approvals", "export_approvals"):
         if getattr(policy, name) <= held.manifest.participants:
             continue
@@ -73,14 +75,14 @@ def policy_change(wish: Wish) -> Draft:
         manifest=held.manifest,
         seats={},
         held=held,
-        source=electors(held, wish),
-        expected=expected_keys(held),
+        source=select_all_voters(held, params),
+        expected=get_expected_keys(held),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
     )
 
 
-def _main(params: Wish) -> Group:
+def _require_main_group(params: RequestParams) -> Group:
     main = params.active_main()
     if main is None:
         raise wrong_state("the vault has no active MainGroup")

@@ -1,49 +1,51 @@
 """Builders for the import and export of whole private keys (R8, R11, R19)."""
 
 from tss.builders.draft import Draft
-from tss.builders.keygen_reshare import key_gen
-from tss.builders.params import Wish
-from tss.builders.rosters import seats_of
-from tss.builders.source_holders import electors, expected_keys, held_by
+from tss.builders.keygen_reshare import build_key_gen
+from tss.builders.params import RequestParams
+from tss.builders.rosters import get_holder_info
+from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
 
 
-def import_key(wish: Wish) -> Draft:
+def build_import(params: RequestParams) -> Draft:
     """Draft the import of private keys by one holder of a New Main group. Every holder must approve."""
-    if wish.brought is None:
+    if params.brought is None:
         raise missing("import")
-    draft = key_gen(wish)
-    if wish.brought.importer.node_id not in draft.manifest.node_ids:
+    draft = build_key_gen(params)
+    if params.brought.importer.node_id not in draft.manifest.node_ids:
         raise invalid("import.node_id", "must be a holder of the group that gets the key")
-    _refuse_service(wish.brought.importer.node_id, "import.node_id")
-    return Draft(target=draft.target, manifest=draft.manifest, seats=draft.seats, expected=wish.brought.keys)
-
-
-def export(wish: Wish) -> Draft:
-    """Draft the export of the private keys to one recipient. All holders of the Main group may vote."""
-    if wish.recipient is None:
-        raise missing("export")
-    if not wish.recipient.verify(str(wish.vault.id)):
-        raise invalid("export.signature", "is not the recipient's for this vault: run `export offer`")
-    _refuse_service(wish.recipient.node_id, "export.node_id")
-    main = wish.active_main()
-    if main is None:
-        raise wrong_state("the vault has no key yet")
-    if wish.source_group_id or (wish.target_group_id and wish.target().pk != main.pk):
-        raise invalid(wish.names.target, "the MainGroup alone lets the private keys go")
-    held = held_by(main, wish.names.target)
+    _refuse_service_node(params.brought.importer.node_id, "import.node_id")
     return Draft(
-        target=main,
-        manifest=held.manifest,
-        seats=seats_of(main),
-        held=held,
-        source=electors(held, wish),
-        expected=expected_keys(held),
+        target=draft.target, manifest=draft.manifest, seats=draft.seats, expected=params.brought.keys
     )
 
 
-def _refuse_service(node_id: str, field: str) -> None:
+def build_export(params: RequestParams) -> Draft:
+    """Draft the export of the private keys to one recipient. All holders of the Main group may vote."""
+    if params.recipient is None:
+        raise missing("export")
+    if not params.recipient.verify(str(params.vault.id)):
+        raise invalid("export.signature", "is not the recipient's for this vault: run `export offer`")
+    _refuse_service_node(params.recipient.node_id, "export.node_id")
+    main = params.active_main()
+    if main is None:
+        raise wrong_state("the vault has no key yet")
+    if params.source_group_id or (params.target_group_id and params.target().pk != main.pk):
+        raise invalid(params.names.target, "the MainGroup alone lets the private keys go")
+    held = require_active_set(main, params.names.target)
+    return Draft(
+        target=main,
+        manifest=held.manifest,
+        seats=get_holder_info(main),
+        held=held,
+        source=select_all_voters(held, params),
+        expected=get_expected_keys(held),
+    )
+
+
+def _refuse_service_node(node_id: str, field: str) -> None:
     # R1: every node would refuse this. Checking here tells the requester before any holder is asked.
     if Node.objects.filter(tss_node_id=node_id, kind=NodeKind.SERVICE).exists():
         raise invalid(field, "is a node of the service, which must never hold a whole private key")

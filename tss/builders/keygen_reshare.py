@@ -1,152 +1,158 @@
 """Builders for the requests that create shares of a new or an existing key (R6, R21, R26, R29)."""
 
-from tss.builders.draft import Draft, HeldSet
-from tss.builders.params import Wish
-from tss.builders.quorum_safety import check_can_decide, check_overlap
+from tss.builders.draft import ActiveShareSet, Draft
+from tss.builders.params import RequestParams
+from tss.builders.quorum_safety import check_enough_approvers, check_overlap
 from tss.builders.rosters import (
-    as_named,
-    check_service,
-    check_shared,
-    first_roster,
-    next_epoch,
-    seats_of,
-    with_replacements,
+    build_first_roster,
+    build_next_roster,
+    build_reshare_roster,
+    build_roster_with_replacements,
+    check_service_signer,
+    check_shared_nodes,
+    get_holder_info,
 )
-from tss.builders.source_holders import chosen, everyone, expected_keys, held_by, members
+from tss.builders.source_holders import (
+    choose_source_holders,
+    get_expected_keys,
+    load_holders,
+    rank_all_holders,
+    require_active_set,
+)
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, RootKey
-from wire.intent import Replacement
+from wire.intent import NodeReplacement
 
 
-def key_gen(wish: Wish) -> Draft:
+def build_key_gen(params: RequestParams) -> Draft:
     """Draft the generation of a new key for a New Main group. All its holders must approve."""
-    if wish.source_group_id or wish.source_node_ids is not None:
-        raise invalid(wish.names.source_object, "KeyGen makes a new key and has no source group")
-    group = wish.target()
-    field = wish.names.target
+    if params.source_group_id or params.source_node_ids is not None:
+        raise invalid(params.names.source_object, "KeyGen makes a new key and has no source group")
+    group = params.target()
+    field = params.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "KeyGen needs a MainGroup")
-    if wish.active_main() not in (None, group):
+    if params.active_main() not in (None, group):
         raise wrong_state("the vault has an active MainGroup already", field)
     if group.status != GroupStatus.NEW:
         raise wrong_state(f"the group is {group.status}, KeyGen needs a New one", field)
-    if RootKey.objects.filter(vault=wish.vault).exists():
+    if RootKey.objects.filter(vault=params.vault).exists():
         raise wrong_state("the vault has a key already; a New MainGroup gets shares by Recovery", field)
-    manifest = first_roster(group)
-    check_service(manifest, wish)
-    check_can_decide(manifest, wish)
-    return Draft(target=group, manifest=manifest, seats=seats_of(group))
+    manifest = build_first_roster(group)
+    check_service_signer(manifest, params)
+    check_enough_approvers(manifest, params)
+    return Draft(target=group, manifest=manifest, seats=get_holder_info(group))
 
 
-def key_gen_from_key_group(wish: Wish) -> Draft:
+def build_key_gen_from_key_group(params: RequestParams) -> Draft:
     """Draft a request that gives a New Signing or Recovery group shares of the Main group's key."""
-    source = _other_source(wish, GroupType.MAIN)
-    group = wish.target()
+    source = _require_source_group(params, GroupType.MAIN)
+    group = params.target()
     if group.type == GroupType.MAIN:
-        raise invalid(wish.names.target, "KeyGenFromKeyGroup is for a SigningGroup or a RecoveryGroup")
+        raise invalid(params.names.target, "KeyGenFromKeyGroup is for a SigningGroup or a RecoveryGroup")
     if group.status != GroupStatus.NEW:
-        raise wrong_state(f"the group is {group.status}, it has shares already", wish.names.target)
-    held = held_by(source, wish.names.source)
-    manifest = first_roster(group)
+        raise wrong_state(f"the group is {group.status}, it has shares already", params.names.target)
+    held = require_active_set(source, params.names.source)
+    manifest = build_first_roster(group)
     if group.type == GroupType.RECOVERY:
-        check_overlap(manifest, wish)
-        check_can_decide(manifest, wish)
-    check_service(manifest, wish)
-    check_shared(manifest, [], wish)
+        check_overlap(manifest, params)
+        check_enough_approvers(manifest, params)
+    check_service_signer(manifest, params)
+    check_shared_nodes(manifest, [], params)
     return Draft(
         target=group,
         manifest=manifest,
-        seats=seats_of(group),
-        source=chosen(held, wish),
-        expected=expected_keys(held),
+        seats=get_holder_info(group),
+        source=choose_source_holders(held, params),
+        expected=get_expected_keys(held),
     )
 
 
-def recovery(wish: Wish) -> Draft:
+def build_recovery(params: RequestParams) -> Draft:
     """Draft a request by which a Recovery group restores the Main group.
 
     The target is either the current Main group with its lost holders replaced, or a New Main group.
     """
-    source_group = _other_source(wish, GroupType.RECOVERY)
-    group, main, field = wish.target(), wish.active_main(), wish.names.target
+    source_group = _require_source_group(params, GroupType.RECOVERY)
+    group, main, field = params.target(), params.active_main(), params.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "a Recovery is for a MainGroup")
-    held = held_by(source_group, wish.names.source)
-    current_set = held_by(group, field) if group == main else None
-    replaces: tuple[Replacement, ...] = ()
+    held = require_active_set(source_group, params.names.source)
+    current_set = require_active_set(group, field) if group == main else None
+    replaces: tuple[NodeReplacement, ...] = ()
     if current_set is None:
-        manifest, seats = first_roster(group), seats_of(group)
+        manifest, seats = build_first_roster(group), get_holder_info(group)
     else:
-        manifest, seats, replaces = with_replacements(current_set)
+        manifest, seats, replaces = build_roster_with_replacements(current_set)
         if not replaces:
             raise wrong_state(
                 "no holder of the group is being replaced: say first which node replaces which", field
             )
-    check_service(manifest, wish)
-    check_can_decide(manifest, wish)
-    check_shared(manifest, [main] if main else [], wish)
+    check_service_signer(manifest, params)
+    check_enough_approvers(manifest, params)
+    check_shared_nodes(manifest, [main] if main else [], params)
     return Draft(
         target=group,
         manifest=manifest,
         seats=seats,
         held=current_set,
-        source=chosen(held, wish),
-        expected=expected_keys(held),
+        source=choose_source_holders(held, params),
+        expected=get_expected_keys(held),
         replaces=replaces,
-        retires=(held_by(main, field).retired(),) if main else (),
+        retires=(require_active_set(main, field).retired(),) if main else (),
         # R17: all holders of the Main group are notified, including the lost holder.
-        told={holder.node_id: holder.name for holder in members(main)} if main else {},
+        told={holder.node_id: holder.name for holder in load_holders(main)} if main else {},
     )
 
 
-def refresh(wish: Wish) -> Draft:
+def build_refresh(params: RequestParams) -> Draft:
     """Draft a key share refresh with the same holders and threshold. Every holder must approve (test 37)."""
-    if wish.holders or wish.threshold is not None:
+    if params.holders or params.threshold is not None:
         raise invalid("threshold", "a Refresh changes neither holders nor threshold: ask for a Reshare")
-    if wish.source_node_ids is not None:
-        raise invalid(wish.names.source_nodes, "every holder takes part in a Refresh")
-    held = _own_set(wish)
-    leaving = [holder.name for holder in members(held.group) if holder.replacement_id]
+    if params.source_node_ids is not None:
+        raise invalid(params.names.source_nodes, "every holder takes part in a Refresh")
+    held = _require_target_share_set(params)
+    leaving = [holder.name for holder in load_holders(held.group) if holder.replacement_id]
     if leaving:
         raise wrong_state(
-            f"{', '.join(leaving)} is being replaced: ask for a Recovery or a Reshare", wish.names.target
+            f"{', '.join(leaving)} is being replaced: ask for a Recovery or a Reshare", params.names.target
         )
-    manifest = next_epoch(held)
-    check_service(manifest, wish)
+    manifest = build_next_roster(held)
+    check_service_signer(manifest, params)
     return Draft(
         target=held.group,
         manifest=manifest,
-        seats=seats_of(held.group),
+        seats=get_holder_info(held.group),
         held=held,
-        source=everyone(held),
-        expected=expected_keys(held),
+        source=rank_all_holders(held),
+        expected=get_expected_keys(held),
         retires=(held.retired(),),
     )
 
 
-def reshare(wish: Wish) -> Draft:
+def build_reshare(params: RequestParams) -> Draft:
     """Draft a change of the holders or the threshold of a group that has shares."""
-    held = _own_set(wish)
-    manifest, seats, replaces = as_named(held, wish)
+    held = _require_target_share_set(params)
+    manifest, seats, replaces = build_reshare_roster(held, params)
     if held.group.type == GroupType.RECOVERY:
-        check_overlap(manifest, wish)
+        check_overlap(manifest, params)
     if held.group.type != GroupType.SIGNING:
-        check_can_decide(manifest, wish)
-    check_service(manifest, wish)
-    check_shared(manifest, [], wish)
+        check_enough_approvers(manifest, params)
+    check_service_signer(manifest, params)
+    check_shared_nodes(manifest, [], params)
     return Draft(
         target=held.group,
         manifest=manifest,
         seats=seats,
         held=held,
-        source=chosen(held, wish),
-        expected=expected_keys(held),
+        source=choose_source_holders(held, params),
+        expected=get_expected_keys(held),
         replaces=replaces,
         retires=(held.retired(),),
     )
 
 
-def _other_source(params: Wish, type: GroupType) -> Group:
+def _require_source_group(params: RequestParams, type: GroupType) -> Group:
     """Return the source group, which must have the given type and must differ from the target group."""
     if not params.source_group_id:
         raise missing(params.names.source_object)
@@ -159,9 +165,9 @@ def _other_source(params: Wish, type: GroupType) -> Group:
     return source
 
 
-def _own_set(params: Wish) -> HeldSet:
+def _require_target_share_set(params: RequestParams) -> ActiveShareSet:
     """Return the target group's active share set, for a request whose source is the target group itself."""
     group = params.target()
     if params.source_group_id and params.source().pk != group.pk:
         raise invalid(params.names.source, f"the source of a {params.type} is its target")
-    return held_by(group, params.names.target)
+    return require_active_set(group, params.names.target)

@@ -1,8 +1,8 @@
 """Version compatibility of signer nodes: which software version each protocol and feature requires.
 
 A node refuses an intent, policy, card or manifest that contains an unknown feature, even before it reads
-`min_software`. Every feature of these documents is therefore listed in `SINCE`, and `Asked` checks whether
-the voters' nodes support it.
+`min_software`. Every feature of these documents is therefore listed in `FEATURE_VERSIONS`, and
+`RequestVoters` checks whether the voters' nodes support it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,10 +26,10 @@ from wire.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROT
 from wire.intent import ERASE
 from wire.manifest import Manifest
 from wire.passkey_credential import RS256
-from wire.payloads import Reading
-from wire.required_approvals import DECODING_SINCE, Vote, tier_approvals, voters
-from wire.sign_batch import Batch
-from wire.software_version import version_of
+from wire.payloads import DecodedPayload
+from wire.required_approvals import DECODING_SINCE, RequiredVote, all_voters, tier_approvals
+from wire.sign_batch import SignBatch
+from wire.software_version import parse_version
 from wire.vault_policy import VaultPolicy
 
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
@@ -40,7 +40,7 @@ _ERASE = f"policy.{ERASE}"
 
 # The first node version that supports each feature. A key is a protocol, or the path of a document field such
 # as `policy.limits`. The empty key stands for no particular feature.
-SINCE = {
+FEATURE_VERSIONS = {
     "": "0.1.0",
     KEYGEN_PROTOCOL: "0.1.0",
     RESHARE_PROTOCOL: "0.1.0",
@@ -61,34 +61,37 @@ SINCE = {
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.
-_WHY = {
+_UPGRADE_ALTERNATIVES = {
     _RS256: "; or take the passkey of the kind RS256 off its holder's card",
     "policy.book": "; or leave `book` out of the vault's policy",
     "policy.spending": "; or leave `spending` out of the vault's policy",
     _DECODING: "; older nodes decode this transaction wrongly, and would demand too few approvals",
     _ERASE: f"; or leave {ERASE} out of `creators` in the vault's policy",
 }
-_IN_POLICIES = {"policy.book": "book", "policy.spending": "spending"}
+_POLICY_FEATURES = {"policy.book": "book", "policy.spending": "spending"}
 
 
-def newer_in(
-    batch: Batch | None, manifests: Iterable[Manifest | None], policies: Iterable[VaultPolicy | None]
+def find_newest_feature(
+    batch: SignBatch | None, manifests: Iterable[Manifest | None], policies: Iterable[VaultPolicy | None]
 ) -> str:
-    """Return the newest feature in `SINCE` that nodes need to parse these documents, or "" for none."""
+    """Return the newest feature in `FEATURE_VERSIONS` that nodes need to parse these documents, or "" for
+    none.
+    """
     cards = (card for each in manifests if each for card in each.holders)
     features = [_RS256 for card in cards for each in card.credentials if each.algorithm == RS256]
     if batch is not None and batch.payloads:
         features.append(_PAYLOADS)
     for policy in filter(None, policies):
-        features += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
+        features += [member for member, name in _POLICY_FEATURES.items() if getattr(policy, name)]
         features += [_ERASE] if ERASE in policy.creators else []
-    return max(features, key=lambda member: version_of(SINCE[member]), default="")
+    return max(features, key=lambda member: parse_version(FEATURE_VERSIONS[member]), default="")
 
 
-def decoding_for(
-    policy: VaultPolicy, signed: Sequence[Reading], threshold: int, nodes: Iterable[Node]
+def find_decoding_feature(
+    policy: VaultPolicy, signed: Sequence[DecodedPayload], threshold: int, nodes: Iterable[Node]
 ) -> str:
-    """Return the feature in `SINCE` that keeps nodes with older decoders out of a Sign request, or "".
+    """Return the feature in `FEATURE_VERSIONS` that keeps nodes with older decoders out of a Sign request, or
+    "".
 
     Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
     as long as a holder runs such a node, and the request then collects their higher number
@@ -97,22 +100,22 @@ def decoding_for(
     current, legacy = tier_approvals(policy, signed)
     # A tier has no effect if it requires no more approvals than every request needs.
     current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
-    upgraded = all(version_of(each.software) >= version_of(DECODING_SINCE) for each in nodes)
+    upgraded = all(parse_version(each.software) >= parse_version(DECODING_SINCE) for each in nodes)
     return _DECODING if current > legacy or (current < legacy and upgraded) else ""
 
 
-def can_read(node: Node, card: Mapping[str, Any]) -> bool:
+def can_parse_card(node: Node, card: Mapping[str, Any]) -> bool:
     """Return whether the node's software can parse another node's holder card."""
     uses_rs256 = any(credential["algorithm"] == RS256 for credential in card["card"]["credentials"])
-    return not uses_rs256 or version_of(node.software) >= version_of(SINCE[_RS256])
+    return not uses_rs256 or parse_version(node.software) >= parse_version(FEATURE_VERSIONS[_RS256])
 
 
-def can_erase(node: Node) -> bool:
+def supports_erase(node: Node) -> bool:
     """Return whether the node's software knows the request type Erase."""
-    return version_of(node.software) >= version_of(SINCE[_ERASE])
+    return parse_version(node.software) >= parse_version(FEATURE_VERSIONS[_ERASE])
 
 
-def check_all_know_erase(vault: Vault) -> None:
+def check_all_support_erase(vault: Vault) -> None:
     """Refuse a policy that names Erase while a node of any group in use could not read it.
 
     Only the Main group votes on a policy, but every later request of every group carries it. Raises
@@ -122,52 +125,57 @@ def check_all_know_erase(vault: Vault) -> None:
     old = {
         f"{holder.name} ({holder.node.software or 'unknown'})"
         for holder in holders.select_related("node")
-        if not can_erase(holder.node)
+        if not supports_erase(holder.node)
     }
     if old:
         raise wrong_state(
-            f"software_too_old: a policy that allows {ERASE} needs {SINCE[_ERASE]} or newer on the nodes of"
-            f" all groups: {', '.join(sorted(old))}. Upgrade these nodes, replace them or delete their group"
+            f"software_too_old: a policy that allows {ERASE} needs {FEATURE_VERSIONS[_ERASE]} or newer on"
+            f" the nodes of all groups: {', '.join(sorted(old))}. Upgrade these nodes, replace them or"
+            " delete their group"
         )
 
 
 @dataclass(frozen=True)
-class Asked:
+class RequestVoters:
     """The votes that a request needs, with the voters' nodes and display names by node id."""
 
-    votes: tuple[Vote, ...]
+    votes: tuple[RequiredVote, ...]
     nodes: Mapping[str, Node]
     names: Mapping[str, str]
 
-    def newest(self, values: Iterable[str], held: str = "") -> tuple[str, str]:
+    def choose_protocol(self, values: Iterable[str], held: str = "") -> tuple[str, str]:
         """Choose one of several equivalent protocols, and return it with the node version that it requires.
 
         `values` lists the protocols, newest first. The chosen protocol excludes the fewest nodes as too old,
         and the remaining nodes must be able to win every vote. `held` is a feature that the request uses in
         any case. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
         """
-        base_version = max(settings.QUORATE["MIN_SOFTWARE"], SINCE[held], key=version_of)
-        choices = [(value, max(base_version, SINCE[value], key=version_of)) for value in values]
-        possible = [(value, needed) for value, needed in choices if self._won_without(self._older(needed))]
+        base_version = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[held], key=parse_version)
+        choices = [(value, max(base_version, FEATURE_VERSIONS[value], key=parse_version)) for value in values]
+        possible = [
+            (value, needed)
+            for value, needed in choices
+            if self._can_win_without(self._find_older_nodes(needed))
+        ]
         if not possible:
-            raise self._too_old(choices[-1][1], _WHY.get(held, ""))
-        return min(possible, key=lambda choice: len(self._older(choice[1])))
+            raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(held, ""))
+        return min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
 
-    def _older(self, version: str) -> set[str]:
+    def _find_older_nodes(self, version: str) -> set[str]:
         """Return the ids of the voters whose nodes last reported a version older than `version`."""
         return {
             node_id
-            for node_id in voters(self.votes)
-            if version_of(self.nodes[node_id].software) < version_of(version)
+            for node_id in all_voters(self.votes)
+            if parse_version(self.nodes[node_id].software) < parse_version(version)
         }
 
-    def _won_without(self, node_ids: set[str]) -> bool:
+    def _can_win_without(self, node_ids: set[str]) -> bool:
         return all(len(set(vote.node_ids) - node_ids) >= vote.needed for vote in self.votes)
 
-    def _too_old(self, version: str, why: str) -> ServiceError:
+    def _build_too_old_error(self, version: str, why: str) -> ServiceError:
         holders = sorted(
             f"{self.names[node_id]} ({self.nodes[node_id].software or 'unknown'})"
-            for node_id in self._older(version)
+            for node_id in self._find_older_nodes(version)
         )
         return wrong_state(
             f"software_too_old: it needs {version} or newer on the holders' nodes: {', '.join(holders)}{why}"

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from tss.documents import policy_of
+from tss.documents import parse_policy
 from tss.models import TssRequest
 from vaults.actors import Actor
 from vaults.errors import invalid, missing, not_found
@@ -13,9 +13,9 @@ from vaults.selectors import parse_id
 from vaults.services import HolderChoice
 from wire.canonical_json import Json
 from wire.intent import ExpectedKey
-from wire.key_import_export import Importer, Recipient
-from wire.sign_batch import Batch
-from wire.signed_request import SignedCall
+from wire.key_import_export import ExportRecipient, Importer
+from wire.sign_batch import SignBatch
+from wire.signed_request import SignedHttpRequest
 from wire.vault_policy import VaultPolicy
 
 
@@ -43,7 +43,7 @@ NATIVE = FieldNames(
 )
 
 
-class Brought(NamedTuple):
+class ImportedKeys(NamedTuple):
     """The node that imports private keys, and the public keys that belong to them."""
 
     importer: Importer
@@ -51,7 +51,7 @@ class Brought(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wish:
+class RequestParams:
     """The parameters of a new request. docs/api.md lists which of them each request type takes.
 
     * `source_node_ids`: the source holders; None lets the coordinator choose.
@@ -78,26 +78,26 @@ class Wish:
     threshold: int | None = None
     policy: Mapping[str, Json] | None = None
     original_main: str = ""
-    batch: Batch | None = None
-    recipient: Recipient | None = None
-    brought: Brought | None = None
+    batch: SignBatch | None = None
+    recipient: ExportRecipient | None = None
+    brought: ImportedKeys | None = None
     replaces: TssRequest | None = None
     external_id: str = ""
-    signed_call: SignedCall | None = None
+    signed_call: SignedHttpRequest | None = None
     names: FieldNames = COMPATIBLE
 
     @property
     def vault_policy(self) -> VaultPolicy:
         """Return the vault's current policy, which governs the request."""
-        return policy_of(self.vault.policy)
+        return parse_policy(self.vault.policy)
 
     def target(self, *, retired_too: bool = False) -> Group:
         """Load the target group. Raises ServiceError 2003, 2006 or 2028."""
-        return self._group(self.target_group_id, self.names.target, "target", retired_too=retired_too)
+        return self._load_group(self.target_group_id, self.names.target, "target", retired_too=retired_too)
 
     def source(self) -> Group:
         """Load the source group, whose holders deal and vote. Raises ServiceError 2003, 2006 or 2028."""
-        return self._group(self.source_group_id, self.names.source, "source")
+        return self._load_group(self.source_group_id, self.names.source, "source")
 
     def active_main(self) -> Group | None:
         """Return the vault's active Main group, or None if the vault has no key yet."""
@@ -105,7 +105,7 @@ class Wish:
             vault=self.vault, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at__isnull=True
         ).first()
 
-    def _group(self, group_id: str, field: str, side: str, *, retired_too: bool = False) -> Group:
+    def _load_group(self, group_id: str, field: str, side: str, *, retired_too: bool = False) -> Group:
         if not group_id:
             raise missing(field)
         key = parse_id(group_id)

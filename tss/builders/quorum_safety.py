@@ -8,19 +8,19 @@ from typing import Any
 from django.db.models import Count, F, Q, QuerySet
 
 from quorate.db import BoundQuery, CompiledQuery
-from tss.builders.params import Wish
-from tss.documents import manifest_of
+from tss.builders.params import RequestParams
+from tss.documents import parse_manifest
 from tss.models import ShareSet
 from vaults.errors import invalid
 from vaults.models import Node, NodeKind, Vault
-from vaults.recovery_overlap import overlap
+from vaults.recovery_overlap import overlap_warning
 from wire.manifest import Manifest
 from wire.share_set_statement import ERASED
 
 _SERVICE = "service"
 
 
-def _not_erased(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
+def _select_unerased_sets(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     """Select the manifest of each share set of the vault, and how many holders have erased it."""
     erased = Count("ceremony__statements", filter=Q(ceremony__statements__state=ERASED))
     sets = ShareSet.objects.filter(group__vault=vault).annotate(erased=erased)
@@ -28,15 +28,15 @@ def _not_erased(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
 
 
-_OF_USE = CompiledQuery(_not_erased)
+_UNERASED_SETS = CompiledQuery(_select_unerased_sets)
 
 
-def query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `operators_needed` runs, for `preload`."""
-    return _OF_USE.bind(vault=vault_id)
+def unerased_sets_query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `count_operators_needed` runs, for `preload`."""
+    return _UNERASED_SETS.bind(vault=vault_id)
 
 
-def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
+def count_operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
     """Return the smallest number of operators that could use the key once the new share set exists.
 
     The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
@@ -45,51 +45,53 @@ def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]
     """
     rosters = [
         roster
-        for text, erased in query(vault.pk)()
-        if (roster := manifest_of(text)).participants - erased >= roster.threshold
+        for text, erased in unerased_sets_query(vault.pk)()
+        if (roster := parse_manifest(text)).participants - erased >= roster.threshold
     ]
     rosters.append(manifest)
     node_ids = {node_id for roster in rosters for node_id in roster.node_ids}
-    operators = {node.pk: _operator(node) for node in nodes_of(node_ids, known).values()}
-    return min(_fewest([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters)
+    operators = {node.pk: _get_operator(node) for node in load_nodes(node_ids, known).values()}
+    return min(
+        _count_fewest_operators([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters
+    )
 
 
-def check_overlap(manifest: Manifest, wish: Wish) -> None:
+def check_overlap(manifest: Manifest, params: RequestParams) -> None:
     """Raise ServiceError 2006 if the roster overlaps too much with the Main group, unless that is accepted.
 
     The check made at the group's creation is repeated, because the holders or the Main group may have
     changed.
     """
-    main = wish.active_main()
-    if main is None or wish.accept_overlap:
+    main = params.active_main()
+    if main is None or params.accept_overlap:
         return
-    if problem := overlap(manifest, manifest_of(main.manifest)):
+    if problem := overlap_warning(manifest, parse_manifest(main.manifest)):
         raise invalid(
-            wish.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
+            params.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
         )
 
 
-def check_can_decide(manifest: Manifest, wish: Wish) -> None:
+def check_enough_approvers(manifest: Manifest, params: RequestParams) -> None:
     """Raise ServiceError 2006 if the roster has fewer holders than the policy requires approvals.
 
     Such a Main or Recovery group could never approve a request (R12).
     """
-    if wish.vault_policy.required_approvals > manifest.participants:
+    if params.vault_policy.required_approvals > manifest.participants:
         raise invalid(
-            wish.names.target,
-            f"the vault's policy asks for {wish.vault_policy.required_approvals} approvals, and the group "
+            params.names.target,
+            f"the vault's policy asks for {params.vault_policy.required_approvals} approvals, and the group "
             f"would have {manifest.participants} holders: nothing could be approved by it",
         )
 
 
-def nodes_of(node_ids: Collection[str], known: Mapping[str, Node]) -> dict[str, Node]:
+def load_nodes(node_ids: Collection[str], known: Mapping[str, Node]) -> dict[str, Node]:
     """Return the nodes with these ids, querying only those that are missing from `known`."""
     cached = {node_id: known[node_id] for node_id in node_ids if node_id in known}
     missing_ids = [node_id for node_id in node_ids if node_id not in known]
     return cached | (Node.objects.in_bulk(missing_ids) if missing_ids else {})
 
 
-def _operator(node: Node) -> str:
+def _get_operator(node: Node) -> str:
     """Return an id for the node's operator: its owner, or the node itself if it has no owner.
 
     All service signers count as one operator (R1).
@@ -99,7 +101,7 @@ def _operator(node: Node) -> str:
     return node.pk if node.owner_id is None else str(node.owner_id)
 
 
-def _fewest(operators: Sequence[str], threshold: int) -> int:
+def _count_fewest_operators(operators: Sequence[str], threshold: int) -> int:
     """Return the fewest operators that together hold `threshold` shares. Pass one operator per share."""
     shares = 0
     for number, (_, held) in enumerate(Counter(operators).most_common(), start=1):

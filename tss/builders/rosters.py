@@ -6,74 +6,78 @@ Rule R1 is not checked here, because the nodes enforce it.
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from tss.builders.draft import HeldSet, Seat
-from tss.builders.params import Wish
-from tss.builders.source_holders import members
-from tss.documents import manifest_of
+from tss.builders.draft import ActiveShareSet, HolderInfo
+from tss.builders.params import RequestParams
+from tss.builders.source_holders import load_holders
+from tss.documents import parse_manifest
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
 from vaults.services import HolderChoice
-from vaults.services.groups import usable
-from vaults.services.holder_names import holder_names
-from vaults.services.vaults import check_scheme
+from vaults.services.groups import is_usable
+from vaults.services.holder_names import unique_holder_names
+from vaults.services.vaults import check_threshold
 from wire.holder_card import HolderCard
-from wire.intent import Replacement
+from wire.intent import NodeReplacement
 from wire.manifest import MAX_PARTICIPANTS, Manifest
 
 
-def seats_of(group: Group) -> dict[str, Seat]:
+def get_holder_info(group: Group) -> dict[str, HolderInfo]:
     """Return the name and signer flag of each current holder of the group, by node id."""
-    return {holder.node_id: Seat(holder.name, holder.signer) for holder in members(group)}
+    return {holder.node_id: HolderInfo(holder.name, holder.signer) for holder in load_holders(group)}
 
 
-def first_roster(group: Group) -> Manifest:
+def build_first_roster(group: Group) -> Manifest:
     """Return the roster of a New group, with the holders' latest cards."""
-    return _with_newest_cards(manifest_of(group.manifest))
+    return _with_newest_cards(parse_manifest(group.manifest))
 
 
-def next_epoch(held: HeldSet) -> Manifest:
+def build_next_roster(held: ActiveShareSet) -> Manifest:
     """Return the group's roster for the next epoch, with the latest cards and its current role (R16)."""
     role = GroupType(held.group.type).removesuffix("Group").lower()
     return replace(_with_newest_cards(held.manifest), role=role, epoch=held.manifest.epoch + 1)
 
 
-def with_replacements(held: HeldSet) -> tuple[Manifest, dict[str, Seat], tuple[Replacement, ...]]:
+def build_roster_with_replacements(
+    held: ActiveShareSet,
+) -> tuple[Manifest, dict[str, HolderInfo], tuple[NodeReplacement, ...]]:
     """Return the next epoch's roster in which every Changed holder is swapped for its replacement.
 
     The result also has the holder information by node id, and the list of replacements.
     """
-    cards, seats, replaces, roster = [], {}, [], next_epoch(held)
-    for holder in members(held.group):
+    cards, seats, replaces, roster = [], {}, [], build_next_roster(held)
+    for holder in load_holders(held.group):
         node_id = holder.node_id
         card = roster.card_of(node_id)
         if holder.replacement is not None:
-            replaces.append(Replacement(old=node_id, new=holder.replacement.pk))
+            replaces.append(NodeReplacement(old=node_id, new=holder.replacement.pk))
             card, node_id = HolderCard.from_json(holder.replacement.holder_card), holder.replacement.pk
         cards.append(card)
-        seats[node_id] = Seat(holder.name, holder.signer)
+        seats[node_id] = HolderInfo(holder.name, holder.signer)
     return replace(roster, holders=tuple(cards)), seats, tuple(replaces)
 
 
-def as_named(held: HeldSet, wish: Wish) -> tuple[Manifest, dict[str, Seat], tuple[Replacement, ...]]:
+def build_reshare_roster(
+    held: ActiveShareSet, params: RequestParams
+) -> tuple[Manifest, dict[str, HolderInfo], tuple[NodeReplacement, ...]]:
     """Return the next epoch's roster with the holders and threshold that a Reshare names, in the given order.
 
     The result also has the holder information by node id, and the list of replacements. Raises ServiceError
     2003 or 2006.
     """
-    if not wish.holders:
+    if not params.holders:
         raise missing("holders")
-    if wish.threshold is None:
+    if params.threshold is None:
         raise missing("threshold")
-    if not 2 <= len(wish.holders) <= MAX_PARTICIPANTS:
+    if not 2 <= len(params.holders) <= MAX_PARTICIPANTS:
         raise invalid("holders", f"must have between 2 and {MAX_PARTICIPANTS} entries")
-    check_scheme(len(wish.holders), wish.threshold)
-    current_holders = {holder.node_id: holder for holder in members(held.group)}
+    check_threshold(len(params.holders), params.threshold)
+    current_holders = {holder.node_id: holder for holder in load_holders(held.group)}
     replaced = {holder.replacement_id: holder for holder in current_holders.values() if holder.replacement_id}
-    nodes = Node.objects.in_bulk([choice.tss_node_id for choice in wish.holders])
+    nodes = Node.objects.in_bulk([choice.tss_node_id for choice in params.holders])
     cards, name_choices = [], dict[str, tuple[str, str]]()
-    for position, choice in enumerate(wish.holders):
+    for position, choice in enumerate(params.holders):
         field = f"holders[{position}]"
-        node = _node(choice, nodes, wish, field)
+        node = _require_node(choice, nodes, params, field)
         if node.pk in name_choices:
             raise invalid(f"{field}.tss_node_id", "is named twice")
         old = current_holders.get(node.pk)
@@ -83,37 +87,37 @@ def as_named(held: HeldSet, wish: Wish) -> tuple[Manifest, dict[str, Seat], tupl
         # A holder keeps its name, and a replacement takes over the name of the holder that it replaces.
         predecessor = old or replaced.get(node.pk)
         name_choices[node.pk] = choice.name, predecessor.name if predecessor else node.name
-    names = holder_names([*name_choices.values()], "holders")
+    names = unique_holder_names([*name_choices.values()], "holders")
     seats = {
-        node_id: Seat(name, choice.signer)
-        for node_id, name, choice in zip(name_choices, names, wish.holders, strict=True)
+        node_id: HolderInfo(name, choice.signer)
+        for node_id, name, choice in zip(name_choices, names, params.holders, strict=True)
     }
-    if set(seats) == set(current_holders) and wish.threshold == held.manifest.threshold:
+    if set(seats) == set(current_holders) and params.threshold == held.manifest.threshold:
         raise invalid("holders", "neither members nor threshold would change: ask for a Refresh")
-    manifest = replace(next_epoch(held), threshold=wish.threshold, holders=tuple(cards))
-    replaces = tuple(Replacement(holder.node_id, new) for new, holder in replaced.items() if new in seats)
+    manifest = replace(build_next_roster(held), threshold=params.threshold, holders=tuple(cards))
+    replaces = tuple(NodeReplacement(holder.node_id, new) for new, holder in replaced.items() if new in seats)
     return manifest, seats, replaces
 
 
-def check_service(manifest: Manifest, wish: Wish) -> None:
+def check_service_signer(manifest: Manifest, params: RequestParams) -> None:
     """Raise ServiceError 2025 if the roster has a service signer and the organisation has not enabled it."""
-    if wish.vault.organisation.service_signer_enabled:
+    if params.vault.organisation.service_signer_enabled:
         return
     if Node.objects.filter(pk__in=manifest.node_ids, kind=NodeKind.SERVICE).exists():
         raise ServiceError(
-            ErrorCode.FORBIDDEN, "the organisation does not use the service holder", wish.names.target
+            ErrorCode.FORBIDDEN, "the organisation does not use the service holder", params.names.target
         )
 
 
-def check_shared(manifest: Manifest, leaving: Sequence[Group], wish: Wish) -> None:
+def check_shared_nodes(manifest: Manifest, leaving: Sequence[Group], params: RequestParams) -> None:
     """Raise ServiceError 2006 if a node would hold shares in two groups and the policy forbids that (R29).
 
     Groups in `leaving` are ignored, because the request retires their shares.
     """
-    if wish.vault_policy.shared_nodes:
+    if params.vault_policy.shared_nodes:
         return
     elsewhere = Holder.objects.filter(
-        group__vault=wish.vault,
+        group__vault=params.vault,
         group__status=GroupStatus.VALID,
         group__retired_at__isnull=True,
         node__in=manifest.node_ids,
@@ -121,7 +125,8 @@ def check_shared(manifest: Manifest, leaving: Sequence[Group], wish: Wish) -> No
     shared = elsewhere.values_list("node", flat=True).first()
     if shared is not None:
         raise invalid(
-            wish.names.target, f"{shared} holds shares in another group, and the vault's policy forbids that"
+            params.names.target,
+            f"{shared} holds shares in another group, and the vault's policy forbids that",
         )
 
 
@@ -139,10 +144,10 @@ def _with_newest_cards(manifest: Manifest) -> Manifest:
     )
 
 
-def _node(choice: HolderChoice, nodes: Mapping[str, Node], params: Wish, field: str) -> Node:
+def _require_node(choice: HolderChoice, nodes: Mapping[str, Node], params: RequestParams, field: str) -> Node:
     if not choice.tss_node_id:
         raise missing(f"{field}.tss_node_id")
     node = nodes.get(choice.tss_node_id)
-    if node is None or not usable(node, params.vault):
+    if node is None or not is_usable(node, params.vault):
         raise invalid(f"{field}.tss_node_id", "no such node")
     return node

@@ -5,19 +5,24 @@ import uuid
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
 from quorate.db import BoundQuery, CompiledQuery, preload
-from tss.builders.draft import Draft, HeldSet
-from tss.builders.params import Wish
-from tss.builders.rosters import seats_of
-from tss.builders.source_holders import chosen, expected_keys, held_by, queries
-from tss.documents import certificate_in
+from tss.builders.draft import ActiveShareSet, Draft
+from tss.builders.params import RequestParams
+from tss.builders.rosters import get_holder_info
+from tss.builders.source_holders import (
+    choose_source_holders,
+    get_expected_keys,
+    group_queries,
+    require_active_set,
+)
+from tss.documents import parse_certificate
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType
-from wire.batch_input import resolved, root_of
-from wire.ceremony_context import items_of
-from wire.payloads import read
-from wire.sign_batch import Batch
+from wire.batch_input import find_root_key, resolve_batch
+from wire.ceremony_context import hash_batch_items
+from wire.payloads import decode_batch
+from wire.sign_batch import SignBatch
 
-_SIGNING = CompiledQuery(
+_SIGNING_GROUPS = CompiledQuery(
     lambda vault: Group.objects.filter(
         vault=vault,
         status=GroupStatus.VALID,
@@ -26,60 +31,60 @@ _SIGNING = CompiledQuery(
     )
 )
 # This cache maps a vault to the group of its last Sign request. It is only a guess, which saves a round trip.
-_likely: dict[uuid.UUID, uuid.UUID] = {}
-_MAX_LIKELY = 4096
+_last_signing_group: dict[uuid.UUID, uuid.UUID] = {}
+_MAX_CACHED_VAULTS = 4096
 
 
-def first_queries(vault_id: uuid.UUID) -> tuple[BoundQuery, ...]:
-    """Return the queries that `sign` will probably run, for `preload`."""
-    likely = _likely.get(vault_id)
-    return _SIGNING.bind(vault=vault_id), *(queries(likely) if likely else ())
+def expected_sign_queries(vault_id: uuid.UUID) -> tuple[BoundQuery, ...]:
+    """Return the queries that `build_sign` will probably run, for `preload`."""
+    likely = _last_signing_group.get(vault_id)
+    return _SIGNING_GROUPS.bind(vault=vault_id), *(group_queries(likely) if likely else ())
 
 
-def sign(wish: Wish) -> Draft:
+def build_sign(params: RequestParams) -> Draft:
     """Draft a Sign request for a Signing group, or for the Main group if the vault has no Signing group."""
-    if wish.batch is None:
+    if params.batch is None:
         raise missing("sign")
-    if wish.source_group_id:
-        raise invalid(wish.names.source, f"the group that signs is named as {wish.names.target}")
-    group = _group(wish)
-    if len(_likely) >= _MAX_LIKELY:
-        _likely.clear()
-    _likely[wish.vault.pk] = group.pk
-    with preload(*queries(group.pk)):
-        return _draft(wish, wish.batch, group)
+    if params.source_group_id:
+        raise invalid(params.names.source, f"the group that signs is named as {params.names.target}")
+    group = _choose_signing_group(params)
+    if len(_last_signing_group) >= _MAX_CACHED_VAULTS:
+        _last_signing_group.clear()
+    _last_signing_group[params.vault.pk] = group.pk
+    with preload(*group_queries(group.pk)):
+        return _build_draft(params, params.batch, group)
 
 
-def _draft(params: Wish, requested_batch: Batch, group: Group) -> Draft:
-    held = held_by(group, params.names.target)
-    expected = expected_keys(held)
+def _build_draft(params: RequestParams, requested_batch: SignBatch, group: Group) -> Draft:
+    held = require_active_set(group, params.names.target)
+    expected = get_expected_keys(held)
     with as_api_errors():
-        batch = resolved(requested_batch, expected)
+        batch = resolve_batch(requested_batch, expected)
     _check_items(held, batch)
     return Draft(
         target=group,
         manifest=held.manifest,
-        seats=seats_of(group),
+        seats=get_holder_info(group),
         held=held,
-        source=chosen(held, params, read(batch, root_of(expected, batch))),
+        source=choose_source_holders(held, params, decode_batch(batch, find_root_key(expected, batch))),
         expected=expected,
         batch=batch,
     )
 
 
-def _check_items(held: HeldSet, batch: Batch) -> None:
+def _check_items(held: ActiveShareSet, batch: SignBatch) -> None:
     """Raise ServiceError 2006 for an item that no holder could sign, before holders are asked to approve."""
-    statement = certificate_in(bytes(held.share_set.certificate)).statement
-    for position, item in enumerate(items_of(batch)):
+    statement = parse_certificate(bytes(held.share_set.certificate)).statement
+    for position, item in enumerate(hash_batch_items(batch)):
         try:
             check_item(batch.protocol, statement, item)
         except InvalidParameters as error:
             raise invalid(f"sign.items[{position}].{error.field}", error.detail) from None
 
 
-def _group(params: Wish) -> Group:
+def _choose_signing_group(params: RequestParams) -> Group:
     """Return the group that the caller named, or else the only group that can sign."""
-    groups: list[Group] = _SIGNING(vault=params.vault.pk)
+    groups: list[Group] = _SIGNING_GROUPS(vault=params.vault.pk)
     candidates = [group for group in groups if group.type == GroupType.SIGNING] or groups
     if params.target_group_id:
         group = params.target()

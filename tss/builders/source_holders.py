@@ -4,114 +4,122 @@ import uuid
 from collections.abc import Sequence
 
 from quorate.db import BoundQuery, CompiledQuery
-from tss.builders.draft import HeldSet, Source
-from tss.builders.node_versions import SINCE, decoding_for
-from tss.builders.params import Wish
-from tss.documents import certificate_in, manifest_of
+from tss.builders.draft import ActiveShareSet, SourceHolders
+from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
+from tss.builders.params import RequestParams
+from tss.documents import parse_certificate, parse_manifest
 from tss.models import ShareSet
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
-from vaults.representation import online
+from vaults.representation import is_online
 from wire.intent import ExpectedKey
-from wire.payloads import Reading
-from wire.required_approvals import of_source
+from wire.payloads import DecodedPayload
+from wire.required_approvals import source_approvals_needed
 
-_ACTIVE = CompiledQuery(lambda group: ShareSet.objects.filter(group=group, active=True))
-_MEMBERS = CompiledQuery(
+_ACTIVE_SET = CompiledQuery(lambda group: ShareSet.objects.filter(group=group, active=True))
+_HOLDERS = CompiledQuery(
     lambda group: Holder.objects.filter(group=group).select_related("node", "replacement").order_by("index")
 )
 
 
-def queries(group_id: uuid.UUID) -> tuple[BoundQuery, BoundQuery]:
-    """Return the queries that `held_by` and `members` run, for `preload`."""
-    return _ACTIVE.bind(group=group_id), _MEMBERS.bind(group=group_id)
+def group_queries(group_id: uuid.UUID) -> tuple[BoundQuery, BoundQuery]:
+    """Return the queries that `require_active_set` and `load_holders` run, for `preload`."""
+    return _ACTIVE_SET.bind(group=group_id), _HOLDERS.bind(group=group_id)
 
 
-def held_by(group: Group, field: str) -> HeldSet:
+def require_active_set(group: Group, field: str) -> ActiveShareSet:
     """Return the active share set of a Valid group. Raises ServiceError 2029 for `field` if there is none."""
-    share_set = next(iter(_ACTIVE(group=group.pk)), None)
+    share_set = next(iter(_ACTIVE_SET(group=group.pk)), None)
     if group.status != GroupStatus.VALID or share_set is None:
         raise wrong_state(f"the group is {group.status} and has no shares to go by", field)
-    return HeldSet(group, share_set, manifest_of(group.manifest))
+    return ActiveShareSet(group, share_set, parse_manifest(group.manifest))
 
 
-def expected_keys(held: HeldSet) -> tuple[ExpectedKey, ...]:
+def get_expected_keys(held: ActiveShareSet) -> tuple[ExpectedKey, ...]:
     """Return the root keys and chain codes in the set's certificate, which a request must preserve."""
-    statement = certificate_in(bytes(held.share_set.certificate)).statement
+    statement = parse_certificate(bytes(held.share_set.certificate)).statement
     return tuple(ExpectedKey(key.curve, key.root_key, key.chain_code) for key in statement.curves)
 
 
-def members(group: Group) -> list[Holder]:
+def load_holders(group: Group) -> list[Holder]:
     """Return the group's holders in index order, with their nodes loaded."""
-    return _MEMBERS(group=group.pk)
+    return _HOLDERS(group=group.pk)
 
 
-def everyone(held: HeldSet) -> Source:
+def rank_all_holders(held: ActiveShareSet) -> SourceHolders:
     """Return all holders in order of preference: the service signer, then routine signers, then by index."""
-    order = members(held.group)
+    order = load_holders(held.group)
     order.sort(key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
-    return Source(held, order)
+    return SourceHolders(held, order)
 
 
-def electors(held: HeldSet, wish: Wish) -> Source:
+def select_all_voters(held: ActiveShareSet, params: RequestParams) -> SourceHolders:
     """Return all holders of the set as the source, for a request on which every holder may vote.
 
     Raises ServiceError 2006 if the caller named source holders, and 2025 or 2029 if the vote could never be
     won.
     """
-    if wish.source_node_ids is not None:
-        raise invalid(wish.names.source_nodes, f"every holder may vote on a {wish.type}")
-    source = everyone(held)
-    _check_enough(_able(source), wish)
+    if params.source_node_ids is not None:
+        raise invalid(params.names.source_nodes, f"every holder may vote on a {params.type}")
+    source = rank_all_holders(held)
+    _check_enough_holders(_exclude_replaced(source), params)
     return source
 
 
-def chosen(held: HeldSet, wish: Wish, signed: Sequence[Reading] = ()) -> Source:
+def choose_source_holders(
+    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload] = ()
+) -> SourceHolders:
     """Return the source holders: those that the caller named, else those online, or all if too few are
     online.
 
     Holders that are being replaced are never chosen. `signed` has the decoded payloads of a Sign request.
     Raises ServiceError 2006 for an invalid entry, and 2025 or 2029 if the vote could never be won.
     """
-    if wish.source_node_ids is not None:
-        named = Source(held, _named(held, wish, wish.source_node_ids))
-        _check_enough(named, wish, signed)
+    if params.source_node_ids is not None:
+        named = SourceHolders(held, _validate_named_holders(held, params, params.source_node_ids))
+        _check_enough_holders(named, params, signed)
         return named
-    source = _able(everyone(held))
-    _check_enough(source, wish, signed)
-    online_holders = [holder for holder in source.eligible if online(holder.node)]
+    source = _exclude_replaced(rank_all_holders(held))
+    _check_enough_holders(source, params, signed)
+    online_holders = [holder for holder in source.eligible if is_online(holder.node)]
     return (
-        Source(held, online_holders)
-        if len(_counting(online_holders, wish)) >= _needed(held, wish, signed)
+        SourceHolders(held, online_holders)
+        if len(_exclude_own_nodes(online_holders, params)) >= _count_required_approvals(held, params, signed)
         else source
     )
 
 
-def needed_decoding(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> str:
-    """Return the feature in `SINCE` that decoding a Sign request requires of this group's nodes, or ""."""
-    if not signed or not wish.vault_policy.spending:
+def find_required_decoding(
+    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload]
+) -> str:
+    """Return the feature in `FEATURE_VERSIONS` that decoding a Sign request requires of this group's nodes,
+    or "".
+    """
+    if not signed or not params.vault_policy.spending:
         return ""
-    nodes = (holder.node for holder in members(held.group))
-    return decoding_for(wish.vault_policy, signed, held.manifest.threshold, nodes)
+    nodes = (holder.node for holder in load_holders(held.group))
+    return find_decoding_feature(params.vault_policy, signed, held.manifest.threshold, nodes)
 
 
-def own(node: Node, actor: Actor) -> bool:
+def is_own_node(node: Node, actor: Actor) -> bool:
     """Return whether the node belongs to the member who makes the request (R14)."""
     return actor.member is not None and node.owner_id == actor.member.pk
 
 
-def _able(source: Source) -> Source:
+def _exclude_replaced(source: SourceHolders) -> SourceHolders:
     valid = [holder for holder in source.eligible if holder.status == HolderStatus.VALID]
-    return Source(source.held, valid)
+    return SourceHolders(source.held, valid)
 
 
-def _named(held: HeldSet, params: Wish, node_ids: Sequence[str]) -> list[Holder]:
+def _validate_named_holders(
+    held: ActiveShareSet, params: RequestParams, node_ids: Sequence[str]
+) -> list[Holder]:
     """Return the holders with these node ids. Raises ServiceError 2006 unless they are exactly t valid
     holders.
     """
     field, threshold = params.names.source_nodes, held.manifest.threshold
-    by_id = {holder.node_id: holder for holder in members(held.group)}
+    by_id = {holder.node_id: holder for holder in load_holders(held.group)}
     for position, node_id in enumerate(node_ids):
         holder = by_id.get(node_id)
         if holder is None:
@@ -125,21 +133,25 @@ def _named(held: HeldSet, params: Wish, node_ids: Sequence[str]) -> list[Holder]
     return [by_id[node_id] for node_id in node_ids]
 
 
-def _needed(held: HeldSet, params: Wish, signed: Sequence[Reading]) -> int:
+def _count_required_approvals(
+    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload]
+) -> int:
     roster = held.manifest
-    software = SINCE[needed_decoding(held, params, signed)]
-    return of_source(
+    software = FEATURE_VERSIONS[find_required_decoding(held, params, signed)]
+    return source_approvals_needed(
         params.type, roster.threshold, roster.participants, params.vault_policy, signed, software
     )
 
 
-def _counting(holders: Sequence[Holder], params: Wish) -> list[Holder]:
-    return [holder for holder in holders if not own(holder.node, params.actor)]
+def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list[Holder]:
+    return [holder for holder in holders if not is_own_node(holder.node, params.actor)]
 
 
-def _check_enough(source: Source, params: Wish, signed: Sequence[Reading] = ()) -> None:
+def _check_enough_holders(
+    source: SourceHolders, params: RequestParams, signed: Sequence[DecodedPayload] = ()
+) -> None:
     """Raise ServiceError if too few holders could approve, not counting the requester's own nodes."""
-    needed, available = _needed(source.held, params, signed), len(source.eligible)
+    needed, available = _count_required_approvals(source.held, params, signed), len(source.eligible)
     message = f"{needed} source holders must approve"
     if available < needed and params.source_node_ids is not None:
         raise invalid(
@@ -147,7 +159,7 @@ def _check_enough(source: Source, params: Wish, signed: Sequence[Reading] = ()) 
         )
     if available < needed:
         raise wrong_state(f"{message}, and the group has only {available} that could", params.names.source)
-    others = len(_counting(source.eligible, params))
+    others = len(_exclude_own_nodes(source.eligible, params))
     if others < needed:
         raise ServiceError(
             ErrorCode.FORBIDDEN,

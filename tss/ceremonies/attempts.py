@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 
 from django.utils import timezone
 
-from tss.documents import intent_of, manifest_of
+from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, Decision, TssRequest
-from tss.requests.preconditions import obstacle
-from tss.vote_tally import decisions_of
+from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.vote_tally import get_holder_decisions
 from wire.ceremony_context import MAX_ATTEMPTS, choose_dealers
 
 # Further attempts need a manual retry, because an operator may know what is wrong with the nodes.
@@ -20,7 +20,7 @@ MAX_AUTOMATIC_ATTEMPTS = 3
 
 
 @dataclass(frozen=True)
-class Failure:
+class AttemptFailure:
     """The nodes that one failed attempt blamed.
 
     `proven` is true if their own signed messages prove the fault. Otherwise `accuser` is the node that
@@ -33,22 +33,23 @@ class Failure:
 
 
 @dataclass(frozen=True)
-class Blamed:
+class BlameHistory:
     """The node ids that all attempts of a request have blamed so far.
 
     `guilty` nodes were convicted by their own signed messages. `unreliable` nodes were silent or accused
-    without proof. `apart` has sets of signers that failed together, where the faulty signer is unknown.
+    without proof. `failed_together` has sets of signers that failed together, where the faulty signer is
+    unknown.
     """
 
     guilty: frozenset[str] = frozenset()
     unreliable: frozenset[str] = frozenset()
-    apart: frozenset[frozenset[str]] = frozenset()
+    failed_together: frozenset[frozenset[str]] = frozenset()
 
     @property
-    def anybody(self) -> frozenset[str]:
-        return self.guilty.union(self.unreliable, *self.apart)
+    def all_blamed(self) -> frozenset[str]:
+        return self.guilty.union(self.unreliable, *self.failed_together)
 
-    def after(self, ceremony: Ceremony, failure: Failure) -> "Blamed":
+    def with_failure(self, ceremony: Ceremony, failure: AttemptFailure) -> "BlameHistory":
         """Return a copy that includes the blame of one more failed attempt."""
         accused = frozenset(failure.node_ids)
         if failure.proven:
@@ -57,9 +58,9 @@ class Blamed:
         # Either the accuser or the accused is at fault, so the two do not sign together again. This does not
         # help in a ceremony that creates shares, where the accuser takes part again whoever deals.
         if is_signing and failure.accuser:
-            return replace(self, apart=self.apart | {accused | {failure.accuser}})
+            return replace(self, failed_together=self.failed_together | {accused | {failure.accuser}})
         if is_signing and not accused:
-            return replace(self, apart=self.apart | {frozenset(ceremony.dealers)})
+            return replace(self, failed_together=self.failed_together | {frozenset(ceremony.dealers)})
         return replace(self, unreliable=(self.unreliable | accused) - self.guilty)
 
 
@@ -76,27 +77,27 @@ class NextAttempt:
     leaves_out: frozenset[str] = frozenset()
 
 
-def blamed_in(ceremonies: Collection[Ceremony]) -> Blamed:
+def collect_blame(ceremonies: Collection[Ceremony]) -> BlameHistory:
     """Return the combined blame of the failed and stalled ceremonies among `ceremonies`."""
-    blamed = Blamed()
+    blamed = BlameHistory()
     for ceremony in ceremonies:
         if ceremony.state in (CeremonyState.FAILED, CeremonyState.STALLED):
-            failure = Failure(
+            failure = AttemptFailure(
                 tuple(ceremony.blamed_node_ids), proven=ceremony.proven, accuser=ceremony.accuser_node_id
             )
-            blamed = blamed.after(ceremony, failure)
+            blamed = blamed.with_failure(ceremony, failure)
     return blamed
 
 
-def dealers_for(request: TssRequest, blamed: Blamed) -> tuple[str, ...] | None:
+def choose_next_dealers(request: TssRequest, blamed: BlameHistory) -> tuple[str, ...] | None:
     """Return the node ids of the next attempt's dealers or signers, or () for a KeyGen.
 
     Returns None if fewer than t holders have approved and are not proved guilty.
     """
-    intent = intent_of(request.intent)
+    intent = parse_intent(request.intent)
     if intent.source is None:
         return ()
-    decisions = decisions_of(request)
+    decisions = get_holder_decisions(request)
     willing = {
         voter_id for voter_id, decision in decisions.items() if decision == Decision.APPROVE
     } - blamed.guilty
@@ -105,10 +106,10 @@ def dealers_for(request: TssRequest, blamed: Blamed) -> tuple[str, ...] | None:
     needed = intent.source.threshold
     if len(ranked) < needed:
         return None
-    return choose_dealers(intent, _apart(ranked, needed, blamed.apart) or ranked[:needed])
+    return choose_dealers(intent, _choose_avoiding(ranked, needed, blamed.failed_together) or ranked[:needed])
 
 
-def _apart(ranked: list[str], needed: int, apart: frozenset[frozenset[str]]) -> list[str] | None:
+def _choose_avoiding(ranked: list[str], needed: int, apart: frozenset[frozenset[str]]) -> list[str] | None:
     """Return the `needed` best-ranked nodes that contain no whole set of `apart`, or None if that is
     impossible.
 
@@ -121,17 +122,17 @@ def _apart(ranked: list[str], needed: int, apart: frozenset[frozenset[str]]) -> 
     if clash is None:
         return best
     for left_out in reversed([node_id for node_id in best if node_id in clash]):
-        others = _apart([node_id for node_id in ranked if node_id != left_out], needed, apart)
+        others = _choose_avoiding([node_id for node_id in ranked if node_id != left_out], needed, apart)
         if others is not None:
             return others
     return None
 
 
-def outlook(
+def plan_next_attempt(
     request: TssRequest,
     ceremony: Ceremony,
-    blamed: Blamed,
-    failure: Failure,
+    blamed: BlameHistory,
+    failure: AttemptFailure,
     *,
     stalled: bool,
     only_dealing: bool,
@@ -142,15 +143,15 @@ def outlook(
     same ceremony. `only_dealing` means that the failed node reported that it cannot deal but can receive a
     share. Raises CanonicalError or WireError if the stored documents are corrupt.
     """
-    if obstacle(request):
+    if find_unsatisfiable_reason(request):
         return NextAttempt(retryable=False)
     if stalled:
         # A retry cannot help if a mailbox slot holds a provably invalid message. Expiry no longer matters,
         # because the ceremony has started.
         return NextAttempt(retryable=not failure.proven)
-    makes_shares = intent_of(request.intent).makes_shares
-    targets = set(manifest_of(request.manifest).node_ids) if makes_shares else set()
-    dealers = dealers_for(request, blamed)
+    makes_shares = parse_intent(request.intent).makes_shares
+    targets = set(parse_manifest(request.manifest).node_ids) if makes_shares else set()
+    dealers = choose_next_dealers(request, blamed)
     exhausted = request.attempt >= MAX_ATTEMPTS or timezone.now() >= request.expires_at
     if exhausted or blamed.guilty & targets or dealers is None:
         return NextAttempt(retryable=False)

@@ -12,7 +12,12 @@ from mpc.ecdsa_messages import proves_two_announcements
 from mpc.errors import ECHO_MISMATCH, ProtocolAbort
 from mpc.session import SessionContext
 from tss.ceremonies import rounds
-from tss.documents import context_of, names_of, signing_context_of, start_of
+from tss.documents import (
+    get_dealing_context,
+    get_signing_context,
+    load_dealing_source,
+    load_participant_names,
+)
 from tss.models import Ceremony, Message
 from wire.abort import Abort
 from wire.canonical_json import CanonicalError
@@ -21,7 +26,7 @@ from wire.fields import WireError
 
 
 @dataclass(frozen=True)
-class Verdict:
+class BlameVerdict:
     """The reason why a ceremony failed, and the participants at fault.
 
     `reason` is shown to users, and `blamed` has 1-based participant indices. `proven` is true if signed
@@ -35,26 +40,31 @@ class Verdict:
     accuser: int = 0
 
 
-def proven(ceremony: Ceremony) -> Verdict | None:
+def find_proven_fault(ceremony: Ceremony) -> BlameVerdict | None:
     """Return the fault that the public transcript of a dealing proves so far, or None.
 
-    Signing ceremonies return None; their transcript is checked once it is complete (see `broken`).
+    Signing ceremonies return None; their transcript is checked once it is complete (see
+    `explain_protocol_abort`).
     """
     if not ceremony.changes_shares:
         return None
-    proof = find_culprit(context_of(ceremony), rounds.transcript(ceremony), start_of(ceremony))
-    return None if proof is None else broken(ceremony, proof)
+    proof = find_culprit(
+        get_dealing_context(ceremony), rounds.load_transcript(ceremony), load_dealing_source(ceremony)
+    )
+    return None if proof is None else explain_protocol_abort(ceremony, proof)
 
 
-def broken(ceremony: Ceremony, proof: ProtocolAbort) -> Verdict:
+def explain_protocol_abort(ceremony: Ceremony, proof: ProtocolAbort) -> BlameVerdict:
     """Turn an error found in the public transcript into a verdict with a readable reason."""
     if not proof.index:
-        return Verdict(f"the messages have no result: {proof.detail} ({proof.code})", [])
-    name = names_of(ceremony)[proof.index]
-    return Verdict(f"{name} broke the protocol: {proof.detail} ({proof.code})", [proof.index], proven=True)
+        return BlameVerdict(f"the messages have no result: {proof.detail} ({proof.code})", [])
+    name = load_participant_names(ceremony)[proof.index]
+    return BlameVerdict(
+        f"{name} broke the protocol: {proof.detail} ({proof.code})", [proof.index], proven=True
+    )
 
 
-def all_prepared(ceremony: Ceremony) -> bool:
+def have_all_prepared(ceremony: Ceremony) -> bool:
     """Return whether the ceremony has passed its point of no return (R26).
 
     At that point every participant has signed `prepared` and can fetch the others' messages. Any participant
@@ -62,12 +72,12 @@ def all_prepared(ceremony: Ceremony) -> bool:
     """
     if ceremony.round <= ROUND_PREPARED or not ceremony.changes_shares:
         return False
-    bodies = rounds.transcript(ceremony)
+    bodies = rounds.load_transcript(ceremony)
     prepared = {number: bodies[number] for number in range(ROUND_PREPARED + 1)}
-    return find_culprit(context_of(ceremony), prepared, start_of(ceremony)) is None
+    return find_culprit(get_dealing_context(ceremony), prepared, load_dealing_source(ceremony)) is None
 
 
-def complained(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
+def check_complaint(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
     """Return the verdict on a complaint in the `prepared` round, or None if there is no complaint (R22).
 
     A complaint is checked when it arrives and when its round is complete. Either the accused or the accuser
@@ -77,49 +87,51 @@ def complained(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
         return None
     bodies = {envelope.sender: envelope.body}
     if ceremony.round > ROUND_PREPARED:
-        bodies = rounds.transcript(ceremony)[ROUND_PREPARED]
-    context = context_of(ceremony)
+        bodies = rounds.load_transcript(ceremony)[ROUND_PREPARED]
+    context = get_dealing_context(ceremony)
     if all(_is_prepared(context, sender, body) for sender, body in bodies.items()):
         return None
-    return proven(ceremony)
+    return find_proven_fault(ceremony)
 
 
-def left(ceremony: Ceremony) -> Verdict | None:
+def check_first_abort(ceremony: Ceremony) -> BlameVerdict | None:
     """Return the verdict on the first ABORT message in the mailbox, or None if there is none."""
     row = Message.objects.filter(ceremony=ceremony, type=ABORT).order_by("id").first()
-    return judge(ceremony, Envelope.parse(bytes(row.envelope))) if row else None
+    return check_abort(ceremony, Envelope.parse(bytes(row.envelope))) if row else None
 
 
-def judge(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
+def check_abort(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
     """Return the verdict on an ABORT envelope whose signature has been verified.
 
     Returns None if all messages have arrived and are valid. The participants then have their certificate
     (R25), and the abort comes too late.
     """
-    proof = proven(ceremony)
+    proof = find_proven_fault(ceremony)
     if proof is not None or ceremony.round >= ceremony.rounds:
         return proof
-    names = names_of(ceremony)
+    names = load_participant_names(ceremony)
     sender = names[envelope.sender]
     try:
         abort = Abort.parse(envelope.body)
     except (CanonicalError, WireError):
-        return Verdict(f"{sender} left the ceremony with a malformed message", [envelope.sender])
+        return BlameVerdict(f"{sender} left the ceremony with a malformed message", [envelope.sender])
     reason = (
         f"{sender} left in round {envelope.round + 1} of {ceremony.rounds}: {abort.message} ({abort.code})"
     )
     if abort.blamed not in names:
-        return Verdict(reason, [])
+        return BlameVerdict(reason, [])
     if abort.proof and not ceremony.changes_shares:
-        context = signing_context_of(ceremony)
+        context = get_signing_context(ceremony)
         if proves_two_announcements(context, abort.blamed, abort.proof):
             liar = names[abort.blamed]
-            return Verdict(f"{liar} told two signers different things ({abort.code})", [abort.blamed], True)
+            return BlameVerdict(
+                f"{liar} told two signers different things ({abort.code})", [abort.blamed], True
+            )
     if abort.code == ECHO_MISMATCH and not ceremony.changes_shares:
         # With three or more signers, the equivocating signer may be neither of the two that disagree.
-        return Verdict(f"{reason}: one of the signers did not show all others the same", [])
+        return BlameVerdict(f"{reason}: one of the signers did not show all others the same", [])
     accused = names[abort.blamed]
-    return Verdict(f"{reason}, which blames {accused}", [abort.blamed], accuser=envelope.sender)
+    return BlameVerdict(f"{reason}, which blames {accused}", [abort.blamed], accuser=envelope.sender)
 
 
 def _is_prepared(context: SessionContext, sender: int, body: bytes) -> bool:

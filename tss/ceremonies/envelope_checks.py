@@ -1,32 +1,34 @@
 """Validation of an envelope before it is stored in a ceremony's mailbox (R22)."""
 
 from mpc.session import SessionContext
-from mpc.signing import Delivery, SigningContext
+from mpc.signing import RoundDelivery, SigningContext
 from tss.ceremonies.rounds import DELIVERIES
 from tss.errors import ItemRefused
 from wire.envelope import ROUND_MESSAGE, Envelope
 
 
-class NotItsOwn(ItemRefused):
-    """The submitting node is not the envelope's sender, or did not sign it. `what` is for the audit log."""
+class ForeignEnvelopeError(ItemRefused):
+    """The submitting node is not the envelope's sender, or did not sign it. `description` is for the audit
+    log.
+    """
 
     def __init__(self, code: str, message: str, description: str) -> None:
         super().__init__(code, message)
-        self.what = description
+        self.description = description
 
 
-def check(context: SessionContext | SigningContext, index: int, envelope: Envelope) -> None:
+def check_envelope(context: SessionContext | SigningContext, index: int, envelope: Envelope) -> None:
     """Raise ItemRefused unless the session accepts this envelope from participant `index`."""
     # N04: a node may submit only its own messages.
     if envelope.sender != index:
-        raise NotItsOwn(
+        raise ForeignEnvelopeError(
             "foreign_sender",
             f"this node is not participant {envelope.sender}",
             f"a message of participant {envelope.sender}",
         )
     # R22: only messages that verify against the manifest are stored, which makes blame provable.
     if not envelope.verify(context.verify_key(index)):
-        raise NotItsOwn(
+        raise ForeignEnvelopeError(
             "bad_signature",
             "the signature is not the sender's over this envelope",
             "a message that it did not sign",
@@ -36,7 +38,7 @@ def check(context: SessionContext | SigningContext, index: int, envelope: Envelo
     deliveries = DELIVERIES[context.protocol]
     if envelope.round >= len(deliveries):
         raise ItemRefused("wrong_round", f"the protocol has rounds 0 to {len(deliveries) - 1}")
-    pairwise = envelope.type == ROUND_MESSAGE and deliveries[envelope.round] is Delivery.PAIRWISE
+    pairwise = envelope.type == ROUND_MESSAGE and deliveries[envelope.round] is RoundDelivery.PAIRWISE
     if envelope.recipient not in (set(context.indices) - {index} if pairwise else {0}):
         whom = "one other participant" if pairwise else "all participants"
         raise ItemRefused("wrong_recipient", f"this message of the protocol is for {whom}")

@@ -8,16 +8,16 @@ from mpc.encoding import HASH_SIZE
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
 from quorate.audit import throttle
-from tss.documents import any_context_of, names_of
+from tss.documents import get_ceremony_context, load_participant_names
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, EvidenceKind, Message, Participant
 from tss.proofs import from_base64
-from tss.requests.lifecycle import note, with_fresh
+from tss.requests.lifecycle import record_event, retry_on_conflict
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.canonical_json import Json
 from wire.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope
-from wire.fields import Fields
+from wire.fields import FieldReader
 
 # With this kind, a participant reports one message as it received it. The message is evidence if the mailbox
 # holds a different message in the same slot.
@@ -25,12 +25,12 @@ _SEEN = "seen"
 _MAX_BASE64 = 4 * MAX_ENVELOPE // 3 + 4
 
 
-def accept(*, node: Node, value: Json) -> None:
+def accept_evidence(*, node: Node, value: Json) -> None:
     """Verify and store the evidence that a participant submits. Submitting it again changes nothing.
 
     Raises ItemRefused, WireError, or EnvelopeError for bytes that are not envelopes.
     """
-    fields = Fields(value, "evidence")
+    fields = FieldReader(value, "evidence")
     session_id = fields.hex("session_id", 32).hex()
     kind = fields.text("kind", choices=(*EvidenceKind.values, _SEEN))
     first = Envelope.parse(from_base64(fields.text("first", max_length=_MAX_BASE64)))
@@ -42,7 +42,7 @@ def accept(*, node: Node, value: Json) -> None:
     if participant is None:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     if kind == _SEEN:
-        pair = _other_half(participant.ceremony, first)
+        pair = _find_conflicting_message(participant.ceremony, first)
         if pair is None:
             return  # The message does not conflict with the mailbox.
         kind, second = EvidenceKind.EQUIVOCATION, first
@@ -50,15 +50,17 @@ def accept(*, node: Node, value: Json) -> None:
     else:
         kind, second = EvidenceKind(kind), Envelope.parse(from_base64(other))
     try:
-        _check(participant.ceremony, kind, first, second)
+        _check_evidence(participant.ceremony, kind, first, second)
     except ItemRefused as refused:
-        if throttle.due((node.pk, "evidence")):
-            _record(participant.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
+        if throttle.should_record((node.pk, "evidence")):
+            _record_audit_event(
+                participant.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"}
+            )
         raise
-    _keep(participant.ceremony, kind, first, second, reporter=node)
+    _store_evidence(participant.ceremony, kind, first, second, reporter=node)
 
 
-def keep_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> None:
+def store_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> None:
     """Store as evidence two verified, different messages that one sender submitted for the same slot."""
     Evidence.objects.get_or_create(
         ceremony=ceremony,
@@ -69,7 +71,7 @@ def keep_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> 
     )
 
 
-def _other_half(ceremony: Ceremony, seen: Envelope) -> Envelope | None:
+def _find_conflicting_message(ceremony: Ceremony, seen: Envelope) -> Envelope | None:
     """Return the mailbox's message in the slot of `seen` if the two differ, else None."""
     type, round, sender, recipient = seen.slot
     slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
@@ -77,14 +79,14 @@ def _other_half(ceremony: Ceremony, seen: Envelope) -> Envelope | None:
     if stored is None:
         return None
     envelope = Envelope.parse(bytes(stored.envelope))
-    return envelope if _equivocate(envelope, seen) else None
+    return envelope if _is_equivocation(envelope, seen) else None
 
 
-def _check(ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Envelope) -> None:
+def _check_evidence(ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Envelope) -> None:
     """Raise ItemRefused unless the two envelopes prove misbehaviour of the given kind in this ceremony."""
-    context = any_context_of(ceremony)
+    context = get_ceremony_context(ceremony)
     session_id = bytes.fromhex(ceremony.session_id)
-    if first.session_id != session_id or not _signed_by_its_sender(context, first):
+    if first.session_id != session_id or not _is_signed_by_sender(context, first):
         raise ItemRefused("no_evidence", "the first message is not a participant's of this ceremony")
     if kind == EvidenceKind.SPLIT_VIEW and not ceremony.changes_shares:
         raise ItemRefused("no_evidence", "a signing session that was seen in two ways makes no signature")
@@ -92,9 +94,9 @@ def _check(ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Enve
     if first.round >= ceremony.rounds:
         raise ItemRefused("no_evidence", f"the protocol has rounds 0 to {ceremony.rounds - 1}")
     if second.session_id == session_id and second.protocol == first.protocol:
-        if not _signed_by_its_sender(context, second):
+        if not _is_signed_by_sender(context, second):
             raise ItemRefused("no_evidence", "the second message is not signed by its sender")
-        conflict = _equivocate if kind == EvidenceKind.EQUIVOCATION else _heard_different_rounds
+        conflict = _is_equivocation if kind == EvidenceKind.EQUIVOCATION else _is_split_view
         if not conflict(first, second):
             raise ItemRefused("no_evidence", "an honest sender can have signed both messages")
         return
@@ -107,24 +109,24 @@ def _check(ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Enve
         raise ItemRefused("no_evidence", "the second message is of another ceremony, or not a participant's")
 
 
-def _signed_by_its_sender(context: SessionContext | SigningContext, envelope: Envelope) -> bool:
+def _is_signed_by_sender(context: SessionContext | SigningContext, envelope: Envelope) -> bool:
     if envelope.sender not in context.indices:
         return False
     return envelope.verify(context.verify_key(envelope.sender))
 
 
-def _equivocate(first: Envelope, second: Envelope) -> bool:
+def _is_equivocation(first: Envelope, second: Envelope) -> bool:
     return first.slot == second.slot and first.signed_bytes() != second.signed_bytes()
 
 
-def _heard_different_rounds(first: Envelope, second: Envelope) -> bool:
+def _is_split_view(first: Envelope, second: Envelope) -> bool:
     """Return whether two participants echo different transcripts of the previous rounds."""
     if not first.type == second.type == ROUND_MESSAGE or first.round != second.round:
         return False
     return first.sender != second.sender and first.body[:HASH_SIZE] != second.body[:HASH_SIZE]
 
 
-def _keep(
+def _store_evidence(
     ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Envelope, *, reporter: Node
 ) -> None:
     # Only one row is stored for each sender and round, so that nobody can fill the table.
@@ -137,13 +139,17 @@ def _keep(
     )
     if not created:
         return
-    names = names_of(ceremony)
+    names = load_participant_names(ceremony)
     detail = {"kind": kind.value, "round": first.round, "sender": names[first.sender], "node": reporter.pk}
-    with_fresh(
+    retry_on_conflict(
         ceremony.request_id,
-        lambda fresh: note(request=fresh, kind="evidence", actor=Actor.of_node(reporter), detail=detail),
+        lambda fresh: record_event(
+            request=fresh, kind="evidence", actor=Actor.of_node(reporter), detail=detail
+        ),
     )
 
 
-def _record(ceremony: Ceremony, node: Node, act: str, detail: dict[str, str]) -> None:
-    Actor.of_node(node).did(act, f"ceremony:{ceremony.session_id}", detail, ceremony.request.organisation_id)
+def _record_audit_event(ceremony: Ceremony, node: Node, act: str, detail: dict[str, str]) -> None:
+    Actor.of_node(node).record_audit_event(
+        act, f"ceremony:{ceremony.session_id}", detail, ceremony.request.organisation_id
+    )

@@ -7,15 +7,15 @@ from quorate.audit import throttle
 from tss import jobs
 from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
-from tss.documents import any_context_of, names_of
-from tss.errors import REFUSALS, ItemRefused
+from tss.documents import get_ceremony_context, load_participant_names
+from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Ceremony, CeremonyState, Message
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.envelope import ABORT, Envelope, EnvelopeError
 
 
-def take(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
+def accept_messages(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
     """Validate and store the envelopes that nodes submit, and return the errors by position in `submitted`.
 
     Submitting the same message again changes nothing. A different message for a filled slot is evidence
@@ -34,31 +34,31 @@ def take(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
     for position, envelope in envelopes.items():
         node = submitted[position][0]
         try:
-            mailbox = _checked(mailboxes.get(envelope.session_id.hex()), node, envelope)
-        except REFUSALS as error:
+            mailbox = _validate_envelope(mailboxes.get(envelope.session_id.hex()), node, envelope)
+        except ITEM_ERRORS as error:
             refused[position] = error
         else:
             accepted[position] = mailbox, envelope
-    complete, new = _put(list(accepted.values()))
+    complete, new = _store_and_advance(list(accepted.values()))
     for (position, (mailbox, envelope)), is_new in zip(list(accepted.items()), new, strict=True):
         try:
             if not is_new:
-                _compare(mailbox.ceremony, submitted[position][0], envelope)
-        except REFUSALS as error:
+                _check_duplicate(mailbox.ceremony, submitted[position][0], envelope)
+        except ITEM_ERRORS as error:
             refused[position] = error
             del accepted[position]
-    faults = _conclude(complete)
+    faults = _conclude_complete(complete)
     stored = {
         position: (submitted[position][0], each.ceremony, envelope)
         for position, (each, envelope) in accepted.items()
     }
-    faults |= _look_for_blame([each for each in stored.values() if each[1].pk not in faults])
+    faults |= _fail_blamed_ceremonies([each for each in stored.values() if each[1].pk not in faults])
     return refused | {
         position: faults[each.pk] for position, (_, each, _) in stored.items() if each.pk in faults
     }
 
 
-def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[str, Exception]:
+def _fail_blamed_ceremonies(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[str, Exception]:
     """Fail the ceremonies that received an abort or a complaint. Return errors by session id."""
     faults: dict[str, Exception] = {}
     for node, ceremony, envelope in stored:
@@ -67,16 +67,16 @@ def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[s
             ceremony.refresh_from_db(fields=["state", "round"])
         if ceremony.state != CeremonyState.OPEN or ceremony.pk in faults:
             continue
-        check = blame.judge if envelope.type == ABORT else blame.complained
+        check = blame.check_abort if envelope.type == ABORT else blame.check_complaint
         try:
             if (verdict := check(ceremony, envelope)) is not None:
-                supervisor.judged(ceremony, verdict, actor=Actor.of_node(node))
-        except REFUSALS as error:
+                supervisor.fail_with_verdict(ceremony, verdict, actor=Actor.of_node(node))
+        except ITEM_ERRORS as error:
             faults[ceremony.pk] = error
     return faults
 
 
-def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
+def _conclude_complete(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     """Finish the ceremonies that have all their messages, and return errors by session id.
 
     Signatures are combined in this process. A worker builds certificates, and also completes an Erase,
@@ -85,35 +85,35 @@ def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     signing = []
     for mailbox in complete:
         if mailbox.ceremony.changes_shares or mailbox.ceremony.protocol == KEY_PROOF:
-            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
+            jobs.enqueue_on_commit(jobs.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
         else:
             signing.append(mailbox.ceremony)
-    return supervisor.conclude_all(signing)
+    return supervisor.conclude_signings(signing)
 
 
-def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox:
+def _validate_envelope(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox:
     """Return the mailbox if it accepts the envelope from this node. Raises ItemRefused otherwise."""
     if mailbox is None or node.pk not in mailbox.members:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     ceremony = mailbox.ceremony
-    context = any_context_of(ceremony)
+    context = get_ceremony_context(ceremony)
     # The roster is used because the session id is derived from it. An added database row does not make a node
     # a participant.
     index = next((each.index for each in context.participants if each.node_id == node.tss_node_id), 0)
     if not index:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     try:
-        envelope_checks.check(context, index, envelope)
-    except envelope_checks.NotItsOwn as error:
-        _denied(ceremony, node, error.what)
+        envelope_checks.check_envelope(context, index, envelope)
+    except envelope_checks.ForeignEnvelopeError as error:
+        _record_denial(ceremony, node, error.description)
         raise
     return mailbox
 
 
-def _denied(ceremony: Ceremony, node: Node, description: str) -> None:
+def _record_denial(ceremony: Ceremony, node: Node, description: str) -> None:
     """Write a throttled audit event for a message that the node submitted but did not sign."""
-    if throttle.due((node.pk, "message")):
-        Actor.of_node(node).did(
+    if throttle.should_record((node.pk, "message")):
+        Actor.of_node(node).record_audit_event(
             "denied",
             f"ceremony:{ceremony.session_id}",
             {"reason": f"handed in {description}"},
@@ -121,7 +121,7 @@ def _denied(ceremony: Ceremony, node: Node, description: str) -> None:
         )
 
 
-def _put(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
+def _store_and_advance(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
     """Store the messages in their free slots. Return the complete mailboxes, and whether each message was
     new.
     """
@@ -133,10 +133,10 @@ def _put(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], l
         if mailbox.ceremony.state == CeremonyState.STALLED
         or (mailbox.ceremony.state == CeremonyState.OPEN and envelope.type != ABORT)
     }
-    return rounds.advanced(list(advancing.values()), messages)
+    return rounds.store_and_advance(list(advancing.values()), messages)
 
 
-def _compare(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
+def _check_duplicate(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
     """Check a message that was not stored. Raises ItemRefused unless its slot holds the same message.
 
     A different message in the slot is stored as evidence and fails the ceremony.
@@ -150,11 +150,11 @@ def _compare(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
     if first is not None and first.signed_bytes() == envelope.signed_bytes():
         return
     ceremony.refresh_from_db(fields=["state"])
-    if first is None or ceremony.state not in rounds.LISTENING:
+    if first is None or ceremony.state not in rounds.ACCEPTING_STATES:
         raise ItemRefused("closed", f"the ceremony has {ceremony.state}")
-    evidence.keep_equivocation(ceremony, first, envelope)
-    name = names_of(ceremony)[envelope.sender]
-    supervisor.fail(
+    evidence.store_equivocation(ceremony, first, envelope)
+    name = load_participant_names(ceremony)[envelope.sender]
+    supervisor.fail_ceremony(
         ceremony,
         actor=Actor.of_node(node),
         reason=f"{name} signed two different messages for round {envelope.round + 1}",

@@ -13,11 +13,11 @@ from django.utils import timezone
 
 from mpc.certificate import Certificate
 from tss import webhook_events
-from tss.documents import intent_of, manifest_of
-from tss.errors import Stale
+from tss.documents import parse_intent, parse_manifest
+from tss.errors import StaleRowError
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
 from tss.requests import preconditions
-from tss.requests.expiry import recheck
+from tss.requests.expiry import recheck_requests
 from tss.sync import policy_updates
 from vaults import row_counts, selectors
 from vaults import services as vaults
@@ -27,22 +27,22 @@ _BASE62 = string.digits + string.ascii_uppercase + string.ascii_lowercase
 _SHARE_GROUP_ID_LENGTH = 20
 
 
-def conflict(request: TssRequest, certificate: Certificate) -> str:
+def find_conflict(request: TssRequest, certificate: Certificate) -> str:
     """Return why the certified share set conflicts with the database, or "" if it can be published.
 
     Only data that would be overwritten is checked. The request's other preconditions no longer matter,
     because its holders already have the shares. Root keys never change.
     """
-    intent = intent_of(request.intent)
-    retired = _retired_group(request)
+    intent = parse_intent(request.intent)
+    retired = _find_retired_group(request)
     group = Group.objects.get(pk=request.target_group_id)
-    stored = preconditions.root_keys(request.vault_id)
+    stored = preconditions.load_root_keys(request.vault_id)
     sets = ShareSet.objects.filter(group__in=[group.pk, retired or group.pk], active=True)
     active = dict(sets.values_list("group", "certificate_hash"))
-    mains = preconditions.main_groups(request.vault_id)
+    mains = preconditions.load_main_group_ids(request.vault_id)
     if intent.source is None and stored:
         return "the vault has root keys meanwhile"
-    if intent.source is not None and stored != _root_keys(certificate):
+    if intent.source is not None and stored != _get_root_keys(certificate):
         return "the certificate is not of the vault's root keys"
     if group.retired_at is not None:
         return "the target group was deleted or replaced meanwhile"
@@ -55,19 +55,19 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
     return ""
 
 
-def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -> None:
+def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -> None:
     """Store the certified share set as active, and supersede the sets that it replaces.
 
-    Raises `Stale` if the group changed concurrently.
+    Raises `StaleRowError` if the group changed concurrently.
     """
-    retired = _retired_group(request)
+    retired = _find_retired_group(request)
     if retired is not None:
         main = Group.objects.get(pk=retired)
         vaults.supersede_main(main)
-        _supersede(main, by=ceremony)
-        webhook_events.group_updated(main)
+        _supersede_active_set(main, by=ceremony)
+        webhook_events.emit_group_updated(main)
     group = Group.objects.select_related("vault").get(pk=request.target_group_id)
-    _supersede(group, by=ceremony)
+    _supersede_active_set(group, by=ceremony)
     vault = group.vault
     share_set = ShareSet(
         group=group,
@@ -79,22 +79,22 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
         previous_hash=certificate.statement.context.previous_certificate_hash.hex(),
         active=True,
     )
-    webhook_events.set_activated(share_set)
+    webhook_events.emit_set_activated(share_set)
     if group.status != GroupStatus.NEW:
         _replace_holders(group, request)
     _update_group(group, request)
     share_set.save(force_insert=True)
-    _store_keys(group, request, _root_keys(certificate))
-    webhook_events.group_updated(group)
-    if intent_of(request.intent).source is None:
+    _store_keys(group, request, _get_root_keys(certificate))
+    webhook_events.emit_group_updated(group)
+    if parse_intent(request.intent).source is None:
         vaults.announce_vault(vault, "mpc_vaults.updated")
-    policy_updates.mark(vault.pk)
-    recheck(vault)
+    policy_updates.mark_policy_update(vault.pk)
+    recheck_requests(vault)
 
 
 def _update_group(group: Group, request: TssRequest) -> None:
     """Give the group the request's manifest. Raise Stale if the group changed since it was read."""
-    manifest = manifest_of(request.manifest)
+    manifest = parse_manifest(request.manifest)
     as_read = {"manifest_hash": group.manifest_hash, "status": group.status}
     changes = {
         "status": GroupStatus.VALID,
@@ -103,13 +103,13 @@ def _update_group(group: Group, request: TssRequest) -> None:
         "participants": manifest.participants,
         "manifest": request.manifest,
         "manifest_hash": manifest.hash().hex(),
-        "next_refresh_at": _next_refresh(group, request),
+        "next_refresh_at": _compute_next_refresh(group, request),
     }
     if not Group.objects.filter(pk=group.pk, retired_at=None, **as_read).update(**changes):
-        raise Stale
+        raise StaleRowError
 
 
-def _next_refresh(group: Group, request: TssRequest) -> datetime | None:
+def _compute_next_refresh(group: Group, request: TssRequest) -> datetime | None:
     if request.type == RequestType.IMPORT:
         # The importer dealt the shares and knows them, so they are refreshed immediately.
         return timezone.now()
@@ -121,7 +121,7 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
     target_voters = {voter.node_id: voter for voter in request.voters.filter(target=True)}
     old_holders = {holder.node_id: holder for holder in group.holders.all()}
     group.holders.all().delete()
-    node_ids = manifest_of(request.manifest).node_ids
+    node_ids = parse_manifest(request.manifest).node_ids
     holders = []
     for index, node_id in enumerate(node_ids, start=1):
         target_voter, previous = target_voters[node_id], old_holders.get(node_id)
@@ -134,7 +134,7 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
         holders.append(holder)
     Holder.objects.bulk_create(holders)
     if len(holders) != len(old_holders):
-        row_counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
+        row_counts.increment(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
 
 
 def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
@@ -143,7 +143,7 @@ def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None
     roots = [
         RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
         for curve, xpub in keys.items()
-        if intent_of(request.intent).source is None
+        if parse_intent(request.intent).source is None
     ]
     shares = [
         KeyShareGroup(
@@ -159,23 +159,23 @@ def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None
     KeyShareGroup.objects.bulk_create(shares)
 
 
-def _supersede(group: Group, *, by: Ceremony) -> None:
+def _supersede_active_set(group: Group, *, by: Ceremony) -> None:
     """Deactivate the group's active share set, and fail the group's stalled ceremonies other than `by`."""
     now = timezone.now()
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
-        webhook_events.set_superseded(share_set)
+        webhook_events.emit_set_superseded(share_set)
     # Only one of two sets dealt from the same base can become final (R26), so these ceremonies never will.
     stalled = Ceremony.objects.filter(request__in=group.tss_requests.all(), state=CeremonyState.STALLED)
     stalled.exclude(pk=by.pk).update(state=CeremonyState.FAILED)
 
 
-def _retired_group(request: TssRequest) -> uuid.UUID | None:
+def _find_retired_group(request: TssRequest) -> uuid.UUID | None:
     """Return the id of the Main group that the target group replaces, or None (R26)."""
-    retired = [uuid.UUID(each.group_id) for each in intent_of(request.intent).retires]
+    retired = [uuid.UUID(each.group_id) for each in parse_intent(request.intent).retires]
     return next((group_id for group_id in retired if group_id != request.target_group_id), None)
 
 
-def _root_keys(certificate: Certificate) -> dict[str, str]:
+def _get_root_keys(certificate: Certificate) -> dict[str, str]:
     keys = certificate.statement.root_extended_public_keys()
     return {Curve(name.upper()): xpub for name, xpub in keys.items()}

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from django.db import connection
 
 from mpc.dealing_messages import ROUND_ACTIVATED
-from mpc.signing import SCHEMES, Delivery
+from mpc.signing import SCHEMES, RoundDelivery
 from quorate.db import CompiledQuery, RawSql, execute_batch, insert_if_sql
 from quorate.runtime import db_clock
 from tss.models import Ceremony, CeremonyState, Message, Participant
@@ -18,11 +18,11 @@ from wire.envelope import ROUND_MESSAGE, Envelope
 # For each protocol, this lists whether each round is broadcast or pairwise. Secret parts of a broadcast are
 # encrypted for their recipient.
 DELIVERIES = {
-    **dict.fromkeys(DEALING_PROTOCOLS, (Delivery.BROADCAST,) * (ROUND_ACTIVATED + 1)),
+    **dict.fromkeys(DEALING_PROTOCOLS, (RoundDelivery.BROADCAST,) * (ROUND_ACTIVATED + 1)),
     **{protocol: scheme.rounds for protocol, scheme in SCHEMES.items()},
 }
 # A ceremony accepts messages while it runs, and while it is stalled and can still be completed (R26).
-LISTENING = (CeremonyState.OPEN, CeremonyState.STALLED)
+ACCEPTING_STATES = (CeremonyState.OPEN, CeremonyState.STALLED)
 # The last round also makes the ceremony due for a worker, in case the process that stores the message dies.
 _ADVANCE = """
 UPDATE tss_ceremony
@@ -32,25 +32,27 @@ WHERE session_id = %s AND round = %s AND state IN (%s, %s) AND %s <= (
 )
 RETURNING session_id
 """
-_QUEUE = "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
-_LISTENS = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
+_LOCK_CEREMONIES = (
+    "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
+)
+_IS_ACCEPTING = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
 # A round with a larger message does not fit into a pushed event; the nodes fetch it with `sync`.
 _MAX_PUSHED_BODY = 3 << 16
 _CEREMONY = CompiledQuery(lambda session: Ceremony.objects.select_related("request").filter(pk=session))
 _MEMBERS = CompiledQuery(
     lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index")
 )
-_STANDS = CompiledQuery(
+_PROGRESS = CompiledQuery(
     lambda ceremony: Ceremony.objects.filter(pk=ceremony).values_list("state", "round", "progress_at")
 )
-_ROUND = CompiledQuery(
+_ROUND_ENVELOPES = CompiledQuery(
     lambda ceremony, round: (
         Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
         .order_by("sender")
         .values_list("envelope", flat=True)
     )
 )
-_PUBLIC = CompiledQuery(
+_BROADCAST_ENVELOPES = CompiledQuery(
     lambda ceremony: (
         Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, recipient=0)
         .order_by("round", "sender")
@@ -78,7 +80,7 @@ def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
     }
 
 
-def advance(ceremony: Ceremony) -> bool:
+def advance_round(ceremony: Ceremony) -> bool:
     """Advance past the current round if it is complete, notify the nodes, and return whether all rounds are
     done.
 
@@ -90,13 +92,13 @@ def advance(ceremony: Ceremony) -> bool:
     does. No node can therefore hold all `prepared` signatures of a ceremony that is recorded as failed and
     not as stalled.
     """
-    return bool(advanced([Mailbox(ceremony, dict(_MEMBERS(session=ceremony.pk)))])[0])
+    return bool(store_and_advance([Mailbox(ceremony, dict(_MEMBERS(session=ceremony.pk)))])[0])
 
 
-def advanced(
+def store_and_advance(
     mailboxes: Sequence[Mailbox], new_messages: Sequence[tuple[Mailbox, Envelope]] = ()
 ) -> tuple[list[Mailbox], list[bool]]:
-    """Store messages, and advance several ceremonies as `advance` does, in one batch.
+    """Store messages, and advance several ceremonies as `advance_round` does, in one batch.
 
     Each message in `new_messages` is stored if its slot is free and its ceremony accepts messages; the
     database decides between concurrent writers. Returns the mailboxes whose rounds are all complete, and
@@ -107,14 +109,16 @@ def advanced(
     # The messages are stored in the same transaction, so without a lock two concurrent transactions would not
     # see each other's last message.
     needs_lock = new_messages and unfinished and connection.vendor == "postgresql"
-    locks = [RawSql(_QUEUE, [sorted(each.ceremony.pk for each in unfinished)])] if needs_lock else []
+    locks = (
+        [RawSql(_LOCK_CEREMONIES, [sorted(each.ceremony.pk for each in unfinished)])] if needs_lock else []
+    )
     advances = (
         statement
         for each in unfinished
-        for statement in (_moving(each.ceremony), _STANDS.bind(ceremony=each.ceremony.pk))
+        for statement in (_build_advance_sql(each.ceremony), _PROGRESS.bind(ceremony=each.ceremony.pk))
     )
     results = iter(
-        execute_batch(*locks, *(_storing(*each) for each in new_messages), *advances)[len(locks) :]
+        execute_batch(*locks, *(_build_insert_sql(*each) for each in new_messages), *advances)[len(locks) :]
     )
     stored = [bool(next(results)) for _ in new_messages]
     oversized = {
@@ -131,71 +135,75 @@ def advanced(
             complete += [mailbox] if ended else []
             # Signers do not need the last round, because they have nothing more to send.
             if ceremony.changes_shares or not ended:
-                _pass_on(mailbox, number, oversized=(ceremony.pk, number) in oversized)
+                _push_round(mailbox, number, oversized=(ceremony.pk, number) in oversized)
         elif new_messages and ceremony.round > number and not ended:
             # The new messages may belong to the later round that the ceremony has reached in the meantime.
             outdated.append(mailbox)
-    return complete + (advanced(outdated)[0] if outdated else []), stored
+    return complete + (store_and_advance(outdated)[0] if outdated else []), stored
 
 
-def row(ceremony: Ceremony, envelope: Envelope) -> Message:
+def build_message_row(ceremony: Ceremony, envelope: Envelope) -> Message:
     """Return an unsaved `Message` that holds the envelope in its mailbox slot."""
     type, round, sender, recipient = envelope.slot
     slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
     return Message(ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
 
 
-def _storing(mailbox: Mailbox, envelope: Envelope) -> RawSql:
+def _build_insert_sql(mailbox: Mailbox, envelope: Envelope) -> RawSql:
     """Return an INSERT that stores the envelope if its slot is free and the ceremony accepts messages."""
-    is_accepting = RawSql(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
-    return insert_if_sql(row(mailbox.ceremony, envelope), is_accepting, "ON CONFLICT DO NOTHING RETURNING id")
+    is_accepting = RawSql(_IS_ACCEPTING, [mailbox.ceremony.pk, *ACCEPTING_STATES])
+    return insert_if_sql(
+        build_message_row(mailbox.ceremony, envelope), is_accepting, "ON CONFLICT DO NOTHING RETURNING id"
+    )
 
 
-def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
+def _push_round(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
     """Push a complete round to the participants, or only wake them if the round is too large."""
     ceremony, members = mailbox
     if oversized:
-        notify_nodes.wake(members)
+        notify_nodes.wake_nodes(members)
         return
-    envelopes = [Envelope.parse(bytes(each)) for each in _ROUND(ceremony=ceremony.pk, round=round)]
-    notify_nodes.wake(members, push_events.messages(ceremony.session_id, round, envelopes, members))
+    envelopes = [Envelope.parse(bytes(each)) for each in _ROUND_ENVELOPES(ceremony=ceremony.pk, round=round)]
+    notify_nodes.wake_nodes(
+        members, push_events.build_round_events(ceremony.session_id, round, envelopes, members)
+    )
 
 
-def _moving(ceremony: Ceremony) -> RawSql:
+def _build_advance_sql(ceremony: Ceremony) -> RawSql:
     """Return an UPDATE that advances the ceremony only if its current round is complete."""
-    now, moment = db_clock.in_sql()
+    now, moment = db_clock.now_sql()
     session_id, round = ceremony.pk, ceremony.round
-    slots = [expected(ceremony, round), session_id, ROUND_MESSAGE, round]
-    return RawSql(_ADVANCE.format(now=now), [*moment, *moment, session_id, round, *LISTENING, *slots])
+    slots = [count_expected_messages(ceremony, round), session_id, ROUND_MESSAGE, round]
+    return RawSql(_ADVANCE.format(now=now), [*moment, *moment, session_id, round, *ACCEPTING_STATES, *slots])
 
 
-def expected(ceremony: Ceremony, round: int) -> int:
+def count_expected_messages(ceremony: Ceremony, round: int) -> int:
     """Return the number of messages that complete the round."""
-    return ceremony.participants * _of_each(ceremony, round)
+    return ceremony.participants * _count_messages_per_sender(ceremony, round)
 
 
-def _of_each(ceremony: Ceremony, round: int) -> int:
-    is_broadcast = DELIVERIES[ceremony.protocol][round] is Delivery.BROADCAST
+def _count_messages_per_sender(ceremony: Ceremony, round: int) -> int:
+    is_broadcast = DELIVERIES[ceremony.protocol][round] is RoundDelivery.BROADCAST
     return 1 if is_broadcast else ceremony.participants - 1
 
 
-def silent(ceremony: Ceremony) -> list[int]:
+def find_silent_participants(ceremony: Ceremony) -> list[int]:
     """Return the indices of the participants that have not sent all their messages of the current round."""
     if ceremony.round >= ceremony.rounds:
         return []
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=ceremony.round)
     received, per_sender = (
         Counter(messages.values_list("sender", flat=True)),
-        _of_each(ceremony, ceremony.round),
+        _count_messages_per_sender(ceremony, ceremony.round),
     )
     indices = ceremony.members.order_by("index").values_list("index", flat=True)
     return [index for index in indices if received[index] < per_sender]
 
 
-def transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:
+def load_transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:
     """Return the bodies of the broadcast messages so far: round -> sender -> body."""
     bodies: dict[int, dict[int, bytes]] = {number: {} for number in range(ceremony.rounds)}
-    for data in _PUBLIC(ceremony=ceremony.pk):
+    for data in _BROADCAST_ENVELOPES(ceremony=ceremony.pk):
         message = Envelope.parse(bytes(data))
         bodies[message.round][message.sender] = message.body
     return bodies

@@ -5,7 +5,7 @@ from django.db import IntegrityError, transaction
 from mpc.dealing_messages import ROUND_ACTIVATED
 from tss import webhook_events
 from tss.ceremonies import supervisor
-from tss.documents import context_of, names_of
+from tss.documents import get_dealing_context, load_participant_names
 from tss.errors import ItemRefused
 from tss.models import Ceremony, CeremonyState, Message, Participant, SetStatement, ShareSet
 from vaults.actors import Actor
@@ -15,13 +15,13 @@ from wire.canonical_json import Json
 from wire.envelope import ROUND_MESSAGE
 
 
-def accept(*, node: Node, value: Json) -> None:
+def accept_share_statement(*, node: Node, value: Json) -> None:
     """Verify and store a node's statement about its share of a set. Only the first of each kind is stored.
 
     An `abandoned` statement ends a ceremony that waits for the node. The set can then never become final, so
     another attempt is safe. Raises ItemRefused or WireError.
     """
-    statement = share_set_statement.SetStatement.from_json(value)
+    statement = share_set_statement.SignedSetStatement.from_json(value)
     if statement.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the statement is another node's")
     participant = (
@@ -32,7 +32,7 @@ def accept(*, node: Node, value: Json) -> None:
     if participant is None:
         raise ItemRefused("unknown_session", "no ceremony with this session id gives this node a share")
     ceremony = participant.ceremony
-    context = context_of(ceremony)
+    context = get_dealing_context(ceremony)
     if not statement.verify(context.verify_key(participant.index)):
         raise ItemRefused("bad_signature", "the signature is not the holder's over this statement")
     request = ceremony.request
@@ -45,10 +45,12 @@ def accept(*, node: Node, value: Json) -> None:
         _check_erased(ceremony, context.epoch, participant.index in context.receiver_indices)
     else:
         _check_abandoned(ceremony, participant.index)
-    _keep(ceremony, node, statement)
+    _store_statement(ceremony, node, statement)
     if statement.state == share_set_statement.ABANDONED:
-        reason = f"{names_of(ceremony)[participant.index]} abandoned its new share"
-        supervisor.give_up(ceremony, actor=Actor.of_node(node), reason=reason, blamed=[participant.index])
+        reason = f"{load_participant_names(ceremony)[participant.index]} abandoned its new share"
+        supervisor.abandon_ceremony(
+            ceremony, actor=Actor.of_node(node), reason=reason, blamed=[participant.index]
+        )
 
 
 def _check_erased(ceremony: Ceremony, epoch: int, received: bool) -> None:
@@ -63,12 +65,12 @@ def _check_erased(ceremony: Ceremony, epoch: int, received: bool) -> None:
     else:
         # The share is left over from a failed attempt. Any certified set of the same or a later epoch
         # supersedes it.
-        superseded = sets.filter(epoch__gte=epoch).exists() or _retired(ceremony)
+        superseded = sets.filter(epoch__gte=epoch).exists() or _is_group_retired(ceremony)
     if not superseded:
         raise ItemRefused("not_superseded", "no later share set has taken the place of this one")
 
 
-def _retired(ceremony: Ceremony) -> bool:
+def _is_group_retired(ceremony: Ceremony) -> bool:
     return ceremony.request.target_group.retired_at is not None
 
 
@@ -81,14 +83,16 @@ def _check_abandoned(ceremony: Ceremony, index: int) -> None:
         raise ItemRefused("activated", "this node has signed that it activated the set")
 
 
-def _keep(ceremony: Ceremony, node: Node, statement: share_set_statement.SetStatement) -> None:
+def _store_statement(
+    ceremony: Ceremony, node: Node, statement: share_set_statement.SignedSetStatement
+) -> None:
     try:
         with transaction.atomic():
             row = SetStatement.objects.create(
                 ceremony=ceremony, node=node, state=statement.state, signed=statement.to_json()
             )
-            webhook_events.set_stated(row)
-            Actor.of_node(node).did(
+            webhook_events.emit_share_statement(row)
+            Actor.of_node(node).record_audit_event(
                 f"share_set.{statement.state}",
                 f"ceremony:{ceremony.session_id}",
                 {"group": statement.group_id, "epoch": statement.epoch},

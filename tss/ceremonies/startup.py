@@ -19,11 +19,11 @@ from mpc.signing import EARLY
 from quorate.db import BoundQuery, CompiledQuery, preload
 from quorate.runtime import db_clock
 from tss import jobs, proofs
-from tss.approval_cache import approvals_of, voters_of, voters_queries
+from tss.approval_cache import get_approvals, get_voters, voters_queries
 from tss.ceremonies import attempts, rounds
-from tss.ceremonies.early_round import FirstRound, first_round
-from tss.documents import intent_of, session_context, signing_context
-from tss.errors import Stale
+from tss.ceremonies.early_round import FirstRound, find_early_round
+from tss.documents import build_dealing_context, build_signing_context, parse_intent
+from tss.errors import StaleRowError
 from tss.models import (
     Ceremony,
     CeremonyState,
@@ -34,8 +34,8 @@ from tss.models import (
     Voter,
 )
 from tss.requests import expiry, governance_changes, preconditions
-from tss.requests.lifecycle import add, transition, with_fresh
-from tss.requests.preconditions import obstacle
+from tss.requests.lifecycle import defer_insert, retry_on_conflict, transition
+from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.sync import notify_nodes, push_events, reported_epochs
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -49,60 +49,60 @@ _DRIVER = Actor.system("driver")
 # database lacks a share set. The end of that ceremony triggers an earlier check.
 _WAIT_S = 5
 # This selects the request's own ceremonies, and any open ceremony that changes the vault's shares.
-_BESIDE = CompiledQuery(
+_RELATED_CEREMONIES = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
     )
 )
-_NOW = CompiledQuery(
+_DATABASE_TIME = CompiledQuery(
     lambda vault: (
-        Vault.objects.filter(pk=vault).annotate(now=db_clock.in_query()).values_list("now", flat=True)
+        Vault.objects.filter(pk=vault).annotate(now=db_clock.now_column()).values_list("now", flat=True)
     )
 )
 
 
-def start(request_id: str) -> datetime | None:
+def start_request(request_id: str) -> datetime | None:
     """Start an approved request and notify its nodes. Return the time of the next try if it must wait, else
     None.
     """
     [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
     # The lock orders a governance change either before these reads or after the start, never between them
     # (P12).
-    lock = vaults.sharing_vault if type == RequestType.SIGN else vaults.holding_vault
-    return with_fresh(request_id, _start, locks=lock(vault_id))
+    lock = vaults.lock_vault_shared_sql if type == RequestType.SIGN else vaults.lock_vault_sql
+    return retry_on_conflict(request_id, _start_if_approved, locks=lock(vault_id))
 
 
-def begin(requests: Sequence[TssRequest]) -> None:
+def start_sign_requests(requests: Sequence[TssRequest]) -> None:
     """Start Sign requests in the transaction that stores their last approvals.
 
     The caller must hold shared locks on their vaults, and must have locked the request rows.
     """
-    for request, conditions in zip(requests, _facts(requests), strict=True):
-        _go_on(request, conditions)
+    for request, conditions in zip(requests, _load_all_conditions(requests), strict=True):
+        _proceed(request, conditions)
 
 
-def next_check(ceremony: Ceremony) -> datetime:
+def get_next_check_time(ceremony: Ceremony) -> datetime:
     """Return when an open ceremony times out: at its round timeout or its deadline, whichever is earlier."""
     timeout = timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"])
     return min(ceremony.deadline, ceremony.progress_at + timeout)
 
 
-def wait_again(ceremony: Ceremony, now: datetime) -> datetime:
+def restart_timeouts(ceremony: Ceremony, now: datetime) -> datetime:
     """Restart an open ceremony's round timeout and deadline from `now`, and return the time of its next
     check.
     """
-    ceremony.progress_at, ceremony.deadline = now, _deadline(now)
+    ceremony.progress_at, ceremony.deadline = now, _compute_deadline(now)
     still_open = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.OPEN)
     still_open.update(progress_at=now, deadline=ceremony.deadline)
-    return next_check(ceremony)
+    return get_next_check_time(ceremony)
 
 
-def _start(request: TssRequest) -> datetime | None:
-    return _go_on(request, _facts([request])[0]) if request.state == State.APPROVED else None
+def _start_if_approved(request: TssRequest) -> datetime | None:
+    return _proceed(request, _load_all_conditions([request])[0]) if request.state == State.APPROVED else None
 
 
 @dataclass(frozen=True)
-class _Facts:
+class _StartConditions:
     """The state that decides how an approved request starts.
 
     `now` is the database's time, and `earlier` has the request's previous ceremonies. `busy` is true if the
@@ -122,104 +122,108 @@ class _Facts:
         return next((each for each in self.earlier if each.state == CeremonyState.STALLED), None)
 
 
-def _facts(requests: Sequence[TssRequest]) -> list[_Facts]:
+def _load_all_conditions(requests: Sequence[TssRequest]) -> list[_StartConditions]:
     """Load the start conditions of all requests in one batch of queries, before anything is changed."""
-    with preload(*queries(requests)):
-        return [_facts_of(request) for request in requests]
+    with preload(*start_queries(requests)):
+        return [_load_conditions(request) for request in requests]
 
 
-def queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
+def start_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
     """Return the queries that starting these requests will run, or none if an intent is damaged."""
     try:
-        return list(chain.from_iterable(map(_queries, requests)))
+        return list(chain.from_iterable(map(_request_queries, requests)))
     except (CanonicalError, WireError):
         return []
 
 
-def _queries(request: TssRequest) -> list[BoundQuery]:
-    intent = intent_of(request.intent)
+def _request_queries(request: TssRequest) -> list[BoundQuery]:
+    intent = parse_intent(request.intent)
     return [
-        _BESIDE.bind(request=request.pk, vault=request.vault_id),
-        _NOW.bind(vault=request.vault_id),
+        _RELATED_CEREMONIES.bind(request=request.pk, vault=request.vault_id),
+        _DATABASE_TIME.bind(vault=request.vault_id),
         *voters_queries(request),
-        reported_epochs.query(request.vault_id),
-        proofs.query(request, proofs.proved_with(request)),
-        *preconditions.queries(request, intent),
+        reported_epochs.missing_sets_query(request.vault_id),
+        proofs.governance_changes_query(request, proofs.history_verified_with(request)),
+        *preconditions.precondition_queries(request, intent),
     ]
 
 
-def _facts_of(request: TssRequest) -> _Facts:
-    intent = intent_of(request.intent)
-    ceremonies = _BESIDE(request=request.pk, vault=request.vault_id)
-    [now] = _NOW(vault=request.vault_id)
+def _load_conditions(request: TssRequest) -> _StartConditions:
+    intent = parse_intent(request.intent)
+    ceremonies = _RELATED_CEREMONIES(request=request.pk, vault=request.vault_id)
+    [now] = _DATABASE_TIME(vault=request.vault_id)
     earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
     stalled = any(other.state == CeremonyState.STALLED for other in earlier)
     # R24: signing continues with the active set. A governance change or an Erase waits, like a change of
     # shares.
     waits = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
     busy = waits and any(other.state == CeremonyState.OPEN for other in ceremonies)
-    problem = "" if stalled else obstacle(request)
+    problem = "" if stalled else find_unsatisfiable_reason(request)
     documents = (
-        {} if problem or not intent.runs_ceremony else proofs.documents(request, proofs.proved_with(request))
+        {}
+        if problem or not intent.runs_ceremony
+        else proofs.build_documents(request, proofs.history_verified_with(request))
     )
-    return _Facts(
+    return _StartConditions(
         now,
-        voters_of(request),
+        get_voters(request),
         earlier,
-        busy=busy or bool(reported_epochs.problem(request.vault_id)),
+        busy=busy or bool(reported_epochs.explain_database_behind(request.vault_id)),
         problem=problem,
         documents=documents,
     )
 
 
-def _go_on(request: TssRequest, conditions: _Facts) -> datetime | None:
+def _proceed(request: TssRequest, conditions: _StartConditions) -> datetime | None:
     """Start, expire or end the request as its conditions require. Return a retry time if it must wait."""
     stalled = conditions.stalled
     if stalled is None:
-        if expiry.expired(request):
+        if expiry.expire_if_overdue(request):
             return None
         if conditions.problem:
-            _unsatisfiable(request, conditions.problem)
+            _mark_unsatisfiable(request, conditions.problem)
             return None
     if conditions.busy:
         return conditions.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
-        _reopen(request, stalled, conditions.now)
-    elif intent_of(request.intent).runs_ceremony:
-        _attempt(request, conditions)
+        _reopen_ceremony(request, stalled, conditions.now)
+    elif parse_intent(request.intent).runs_ceremony:
+        _start_attempt(request, conditions)
     else:
-        _decree(request)
+        _apply_governance_change(request)
     return None
 
 
-def _attempt(request: TssRequest, conditions: _Facts) -> None:
+def _start_attempt(request: TssRequest, conditions: _StartConditions) -> None:
     """Choose the dealers and open the request's next ceremony, or mark the request Unsatisfiable."""
-    early = None if conditions.earlier else first_round(request)
+    early = None if conditions.earlier else find_early_round(request)
     dealers = (
-        early.signers if early else attempts.dealers_for(request, attempts.blamed_in(conditions.earlier))
+        early.signers
+        if early
+        else attempts.choose_next_dealers(request, attempts.collect_blame(conditions.earlier))
     )
     # R20: the attempt number only increases, even if the ceremony that was to be resumed has been abandoned.
     last = max((ceremony.attempt for ceremony in conditions.earlier), default=0)
     if dealers is None:
-        _unsatisfiable(request, "too few source holders that approved are left to deal")
+        _mark_unsatisfiable(request, "too few source holders that approved are left to deal")
     elif last >= MAX_ATTEMPTS:
-        _unsatisfiable(request, f"it has had its {MAX_ATTEMPTS} attempts")
+        _mark_unsatisfiable(request, f"it has had its {MAX_ATTEMPTS} attempts")
     else:
         if last >= request.attempt:
             request.attempt = last + 1
             TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
-        _open(request, dealers, conditions, early)
+        _open_ceremony(request, dealers, conditions, early)
 
 
-def _open(
+def _open_ceremony(
     request: TssRequest,
     dealers: tuple[str, ...],
-    conditions: _Facts,
+    conditions: _StartConditions,
     early: FirstRound | None,
 ) -> None:
     """Create the ceremony and its participants, move the request to Running, and notify the nodes."""
-    makes_shares = intent_of(request.intent).makes_shares
-    context_for = session_context if makes_shares else signing_context
+    makes_shares = parse_intent(request.intent).makes_shares
+    context_for = build_dealing_context if makes_shares else build_signing_context
     context = context_for(request, EARLY if early else request.attempt, dealers)
     now = conditions.now
     ceremony = Ceremony(
@@ -236,7 +240,7 @@ def _open(
         round=1 if early else 0,
         started_at=now,
         progress_at=now,
-        deadline=_deadline(now),
+        deadline=_compute_deadline(now),
     )
     members = {each.node_id: each.index for each in context.participants}
     participants = [
@@ -256,22 +260,30 @@ def _open(
                 ceremony.save(force_insert=True)
                 Participant.objects.bulk_create(participants)
             except IntegrityError:  # R24: another ceremony of this key opened first.
-                raise Stale from None
+                raise StaleRowError from None
         else:
-            for each in (ceremony, *participants, *(rounds.row(ceremony, each) for each in first_envelopes)):
-                add(each)
-        if intent_of(request.intent).export is not None:
+            for each in (
+                ceremony,
+                *participants,
+                *(rounds.build_message_row(ceremony, each) for each in first_envelopes),
+            ):
+                defer_insert(each)
+        if parse_intent(request.intent).export is not None:
             vaults.mark_exported(request.vault)
-        notify_nodes.wake(members, push_events.begun(ceremony, conditions.documents, members))
-        for approval in approvals_of(request):
+        notify_nodes.wake_nodes(
+            members, push_events.build_start_events(ceremony, conditions.documents, members)
+        )
+        for approval in get_approvals(request):
             approval.early = ""  # This clears the approvals that this transaction has not written yet.
         if first_envelopes:
-            notify_nodes.wake(members, push_events.messages(ceremony.session_id, 0, first_envelopes, members))
+            notify_nodes.wake_nodes(
+                members, push_events.build_round_events(ceremony.session_id, 0, first_envelopes, members)
+            )
 
     transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=write_rows)
 
 
-def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
+def _reopen_ceremony(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
     """Resume a stalled ceremony. Shares that all have prepared are completed and never replaced (R26)."""
 
     def rows() -> None:
@@ -284,36 +296,36 @@ def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
                     blamed_node_ids=[],
                     proven=False,
                     progress_at=now,
-                    deadline=_deadline(now),
+                    deadline=_compute_deadline(now),
                     finished_at=None,
                     look_at=now,
                     looks=0,
                 )
         except IntegrityError:  # R24: another ceremony of this key is open.
-            raise Stale from None
+            raise StaleRowError from None
         if reopened != 1:
-            raise Stale
-        jobs.ring(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
+            raise StaleRowError
+        jobs.enqueue_on_commit(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
 
     notify_nodes.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER, reason="goes on where it stopped", rows=rows)
 
 
-def _decree(request: TssRequest) -> None:
+def _apply_governance_change(request: TssRequest) -> None:
     def rows() -> None:
-        governance_changes.apply(request)
-        expiry.recheck(request.vault)
+        governance_changes.apply_governance_change(request)
+        expiry.recheck_requests(request.vault)
 
     notify_nodes.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER)
     transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
 
 
-def _unsatisfiable(request: TssRequest, problem: str) -> None:
+def _mark_unsatisfiable(request: TssRequest, problem: str) -> None:
     notify_nodes.wake_holders(request)
     transition(request=request, to=State.UNSATISFIABLE, actor=_DRIVER, reason=problem)
 
 
-def _deadline(now: datetime) -> datetime:
+def _compute_deadline(now: datetime) -> datetime:
     # R15: the deadline is fixed, however much progress the ceremony makes.
     return now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"])

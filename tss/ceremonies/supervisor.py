@@ -14,19 +14,26 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
-from mpc.signing import KEY_PROOF, Delivery, Signature
+from mpc.signing import KEY_PROOF, RoundDelivery, Signature
 from quorate.db import RawSql
 from quorate.runtime import db_clock
 from tss import jobs
-from tss.approval_cache import voters_of, voters_queries
+from tss.approval_cache import get_voters, voters_queries
 from tss.ceremonies import attempts, blame, certificates, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
-from tss.ceremonies.startup import next_check, wait_again
-from tss.documents import names_of, node_ids
-from tss.errors import REFUSALS, Stale
+from tss.ceremonies.startup import get_next_check_time, restart_timeouts
+from tss.documents import load_participant_ids, load_participant_names
+from tss.errors import ITEM_ERRORS, StaleRowError
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.requests import erase_result
-from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
+from tss.requests.lifecycle import (
+    defer_sql,
+    defer_update,
+    lock_and_retry,
+    record_event,
+    retry_on_conflict,
+    transition,
+)
 from tss.sync import notify_nodes, push_events
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -48,83 +55,83 @@ _SUCCEEDED: dict[str, object] = {
     "blamed_node_ids": [],
     "proven": False,
 }
-_PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
+_DELETE_PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
 
 
-def drive(session_id: str) -> datetime | None:
+def supervise_ceremony(session_id: str) -> datetime | None:
     """Complete the ceremony if it has all messages, or fail it if it was aborted or is overdue.
 
     Returns the time of the next check if the ceremony is still waiting, else None.
     """
     [ceremony] = Ceremony.objects.select_related("request__target_group").filter(pk=session_id)
-    if ceremony.state not in rounds.LISTENING:
+    if ceremony.state not in rounds.ACCEPTING_STATES:
         return None
     try:
-        return _drive(ceremony)
+        return _supervise(ceremony)
     except Exception:
         # The cause is corrupt rows or a bug. The step is retried, but no request may hang forever.
         if db_clock.now() < ceremony.deadline or ceremony.looks < _MAX_TRIES:
             raise
         logger.exception("ceremony %s cannot be driven", session_id)
         reason = "internal error of the coordinator; its log has it"
-        fail(ceremony, actor=_DRIVER, reason=reason, blamed=[], final=True)
+        fail_ceremony(ceremony, actor=_DRIVER, reason=reason, blamed=[], final=True)
         return None
 
 
-def _drive(ceremony: Ceremony) -> datetime | None:
+def _supervise(ceremony: Ceremony) -> datetime | None:
     # A web process may have died after storing a message and before advancing the round.
-    if rounds.advance(ceremony) and not ceremony.changes_shares:
+    if rounds.advance_round(ceremony) and not ceremony.changes_shares:
         (_conclude_erase if ceremony.protocol == KEY_PROOF else conclude_signing)(ceremony)
         return None
-    certificate = certificates.of_messages(ceremony)
+    certificate = certificates.build_certificate(ceremony)
     if certificate is not None:
-        _finish(ceremony, certificate)
+        _finish_dealing(ceremony, certificate)
         return None
     if ceremony.state == CeremonyState.STALLED:
         return None
     # After the point of no return, an abort counts only as silence, and the deadline ends the wait.
-    verdict = blame.left(ceremony) if ceremony.round <= ROUND_PREPARED else None
+    verdict = blame.check_first_abort(ceremony) if ceremony.round <= ROUND_PREPARED else None
     now = db_clock.now()
-    due = next_check(ceremony)
+    due = get_next_check_time(ceremony)
     if verdict is None and now < due:
         return due
-    verdict = verdict or blame.proven(ceremony)
-    if verdict is None and db_clock.jumped(since=ceremony.progress_at):
+    verdict = verdict or blame.find_proven_fault(ceremony)
+    if verdict is None and db_clock.has_jumped_since(since=ceremony.progress_at):
         # The clock has jumped, so the participants were not silent for as long as it seems.
-        return wait_again(ceremony, now)
-    if verdict is None and now < ceremony.deadline and blame.all_prepared(ceremony):
+        return restart_timeouts(ceremony, now)
+    if verdict is None and now < ceremony.deadline and blame.have_all_prepared(ceremony):
         return ceremony.deadline
-    verdict = verdict or _overdue(ceremony, now)
-    judged(ceremony, verdict, actor=_DRIVER)
+    verdict = verdict or _explain_timeout(ceremony, now)
+    fail_with_verdict(ceremony, verdict, actor=_DRIVER)
     return None
 
 
 def _conclude_erase(ceremony: Ceremony) -> None:
     """Combine the Main group's proof and complete the Erase, or fail it and name the cause."""
     try:
-        proof = b"".join(each.signature for each in signatures.combined(ceremony))
+        proof = b"".join(each.signature for each in signatures.combine_signatures(ceremony))
     except ProtocolAbort as error:
-        judged(ceremony, blame.broken(ceremony, error), actor=_DRIVER)
+        fail_with_verdict(ceremony, blame.explain_protocol_abort(ceremony, error), actor=_DRIVER)
         return
 
     def step(fresh: TssRequest) -> None:
         def rows() -> None:
-            _end(ceremony, **_SUCCEEDED)
-            erase_result.apply(fresh, proof, _DRIVER)
+            _end_ceremony(ceremony, **_SUCCEEDED)
+            erase_result.apply_erase(fresh, proof, _DRIVER)
 
         if fresh.state == State.RUNNING and fresh.attempt == ceremony.attempt:
             transition(request=fresh, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
 
-    with_fresh(ceremony.request_id, step, locks=vaults.holding_vault(ceremony.vault_id))
+    retry_on_conflict(ceremony.request_id, step, locks=vaults.lock_vault_sql(ceremony.vault_id))
 
 
 def conclude_signing(ceremony: Ceremony) -> None:
-    """Conclude one signing ceremony as `conclude_all` does, and raise its error if there is one."""
-    for fault in conclude_all([ceremony]).values():
+    """Conclude one signing ceremony as `conclude_signings` does, and raise its error if there is one."""
+    for fault in conclude_signings([ceremony]).values():
         raise fault
 
 
-def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
+def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     """Conclude signing ceremonies that have all their messages: store the signatures, or fail with a reason.
 
     Returns the errors by session id.
@@ -135,10 +142,10 @@ def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     # All processes lock ceremony rows in this order, which prevents deadlocks.
     for each in sorted(ceremonies, key=lambda each: each.pk):
         try:
-            results[each] = signatures.combined(each)
+            results[each] = signatures.combine_signatures(each)
         except ProtocolAbort as error:
             aborts[each.pk] = error
-        except REFUSALS as error:
+        except ITEM_ERRORS as error:
             faults[each.pk] = error
 
     def step() -> None:
@@ -147,36 +154,41 @@ def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
             # Checking the request is enough, because anything that ends the ceremony also ends the request.
             if request.state == State.RUNNING and request.attempt == ceremony.attempt:
                 transition(
-                    request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=partial(_keep, ceremony, signed)
+                    request=request,
+                    to=State.SUCCEEDED,
+                    actor=_DRIVER,
+                    rows=partial(_store_signing_result, ceremony, signed),
                 )
-                voters = voters_of(request)
-                notify_nodes.wake(voters, push_events.succeeded(ceremony.session_id, request, voters))
+                voters = get_voters(request)
+                notify_nodes.wake_nodes(
+                    voters, push_events.build_success_events(ceremony.session_id, request, voters)
+                )
 
     if requests := [each.request for each in results]:
-        with_all(requests, step, asking=list(chain.from_iterable(map(voters_queries, requests))))
+        lock_and_retry(requests, step, queries=list(chain.from_iterable(map(voters_queries, requests))))
     for ceremony in ceremonies:
         if ceremony.pk in aborts:
             try:
-                verdict = blame.broken(ceremony, aborts[ceremony.pk])
-                judged(ceremony, verdict, actor=_DRIVER)
-            except REFUSALS as error:
+                verdict = blame.explain_protocol_abort(ceremony, aborts[ceremony.pk])
+                fail_with_verdict(ceremony, verdict, actor=_DRIVER)
+            except ITEM_ERRORS as error:
                 faults[ceremony.pk] = error
     return faults
 
 
-def _keep(ceremony: Ceremony, combined: tuple[Signature, ...]) -> None:
+def _store_signing_result(ceremony: Ceremony, combined: tuple[Signature, ...]) -> None:
     """Queue the writes that mark the ceremony as succeeded and store its signatures."""
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
-    alter(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
+    defer_update(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
     # Pairwise messages are no longer needed, and those of ECDSA take 50 kB for each signature and signer.
-    if Delivery.PAIRWISE in rounds.DELIVERIES[ceremony.protocol]:
-        also(RawSql(_PAIRWISE, [ceremony.session_id]))
-    signatures.keep(ceremony.request, combined)
+    if RoundDelivery.PAIRWISE in rounds.DELIVERIES[ceremony.protocol]:
+        defer_sql(RawSql(_DELETE_PAIRWISE, [ceremony.session_id]))
+    signatures.store_signatures(ceremony.request, combined)
 
 
-def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor) -> None:
-    """Fail a ceremony with the reason and the blame of a verdict. See `fail`."""
-    fail(
+def fail_with_verdict(ceremony: Ceremony, verdict: blame.BlameVerdict, *, actor: Actor) -> None:
+    """Fail a ceremony with the reason and the blame of a verdict. See `fail_ceremony`."""
+    fail_ceremony(
         ceremony,
         actor=actor,
         reason=verdict.reason,
@@ -186,7 +198,7 @@ def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor) -> None:
     )
 
 
-def fail(
+def fail_ceremony(
     ceremony: Ceremony,
     *,
     actor: Actor,
@@ -209,9 +221,9 @@ def fail(
         possible. R26: once all shares are prepared, the ceremony stalls instead, and the missing messages can
         still complete it.
     """
-    blamed_ids = node_ids(ceremony, blamed)
-    accused_by = "".join(node_ids(ceremony, [accuser])) if accuser else ""
-    failure = attempts.Failure(tuple(blamed_ids), proven=proven, accuser=accused_by)
+    blamed_ids = load_participant_ids(ceremony, blamed)
+    accused_by = "".join(load_participant_ids(ceremony, [accuser])) if accuser else ""
+    failure = attempts.AttemptFailure(tuple(blamed_ids), proven=proven, accuser=accused_by)
 
     def step(fresh: TssRequest) -> bool:
         ceremony.refresh_from_db(fields=["state", "round"])
@@ -223,10 +235,10 @@ def fail(
         full_reason = f"all shares are prepared; {reason}" if stalled else reason
         retry = NextAttempt(False)
         if not final:
-            retry = _next_attempt(fresh, ceremony, failure, stalled=stalled, only_dealing=only_dealing)
+            retry = _plan_retry(fresh, ceremony, failure, stalled=stalled, only_dealing=only_dealing)
 
         def rows() -> None:
-            _end(
+            _end_ceremony(
                 ceremony,
                 state=CeremonyState.STALLED if stalled else CeremonyState.FAILED,
                 reason=full_reason[:500],
@@ -252,16 +264,16 @@ def fail(
             transition(request=fresh, to=State.APPROVED, actor=Actor.system("retry"), reason=retry_reason)
         return True
 
-    return with_fresh(ceremony.request_id, step)
+    return retry_on_conflict(ceremony.request_id, step)
 
 
-def give_up(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[int]) -> None:
+def abandon_ceremony(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[int]) -> None:
     """Fail a ceremony for good, even if it is stalled, because a participant will never activate its share.
 
     Another attempt may then follow (R26).
     """
-    fail(ceremony, actor=actor, reason=reason, blamed=blamed)
-    blamed_ids = node_ids(ceremony, blamed)
+    fail_ceremony(ceremony, actor=actor, reason=reason, blamed=blamed)
+    blamed_ids = load_participant_ids(ceremony, blamed)
 
     def step(fresh: TssRequest) -> None:
         # This does not apply once all messages are present, including that of the abandoning node, because
@@ -272,43 +284,45 @@ def give_up(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[i
         if not stalled.exists():
             return
         detail = {"session_id": ceremony.session_id, "reason": reason}
-        note(request=fresh, kind="abandoned", actor=actor, detail=detail)
+        record_event(request=fresh, kind="abandoned", actor=actor, detail=detail)
         if stalled.update(state=CeremonyState.FAILED, reason=reason[:500], blamed_node_ids=blamed_ids) != 1:
-            raise Stale
-        retry = _next_attempt(
-            fresh, ceremony, attempts.Failure(tuple(blamed_ids)), stalled=False, only_dealing=False
+            raise StaleRowError
+        retry = _plan_retry(
+            fresh, ceremony, attempts.AttemptFailure(tuple(blamed_ids)), stalled=False, only_dealing=False
         )
         TssRequest.objects.filter(pk=fresh.pk).update(retryable=retry.retryable)
 
-    with_fresh(ceremony.request_id, step)
+    retry_on_conflict(ceremony.request_id, step)
 
 
-def _finish(ceremony: Ceremony, certificate: Certificate) -> None:
+def _finish_dealing(ceremony: Ceremony, certificate: Certificate) -> None:
     """Publish the certificate under the vault's lock, or fail the ceremony if there is a conflict."""
-    step = partial(_succeed, ceremony, certificate)
-    problem = with_fresh(ceremony.request_id, step, locks=vaults.holding_vault(ceremony.vault_id))
-    if problem and not fail(ceremony, actor=_DRIVER, reason=problem, blamed=[], final=True):
+    step = partial(_publish_and_succeed, ceremony, certificate)
+    problem = retry_on_conflict(ceremony.request_id, step, locks=vaults.lock_vault_sql(ceremony.vault_id))
+    if problem and not fail_ceremony(ceremony, actor=_DRIVER, reason=problem, blamed=[], final=True):
         stalled = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.STALLED)
         stalled.update(state=CeremonyState.FAILED, reason=problem[:500])
 
 
-def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) -> str:
+def _publish_and_succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) -> str:
     """Publish the certificate and move the request to Succeeded. Return a conflict if any, else ""."""
     ceremony.refresh_from_db(fields=["state", "round"])
-    if ceremony.state not in rounds.LISTENING:
+    if ceremony.state not in rounds.ACCEPTING_STATES:
         return ""
-    problem = publish.conflict(fresh, certificate)
+    problem = publish.find_conflict(fresh, certificate)
     if problem:
         return problem
 
     def rows() -> None:
-        _end(ceremony, **_SUCCEEDED)
-        publish.publish(ceremony, fresh, certificate)
+        _end_ceremony(ceremony, **_SUCCEEDED)
+        publish.publish_share_set(ceremony, fresh, certificate)
 
     notify_nodes.wake_holders(fresh)
     if fresh.state not in _COMPLETED_FROM:
         # The request ended while it waited for a retry, but its holders completed the ceremony anyway.
-        note(request=fresh, kind="completed_late", actor=_DRIVER, detail={"session_id": ceremony.session_id})
+        record_event(
+            request=fresh, kind="completed_late", actor=_DRIVER, detail={"session_id": ceremony.session_id}
+        )
         rows()
         return ""
     late = "" if fresh.state == State.RUNNING else "what was missing has come"
@@ -318,24 +332,26 @@ def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) ->
     return ""
 
 
-def _end(ceremony: Ceremony, **changes: object) -> None:
-    """End the ceremony by compare-and-swap. Raises `Stale` if its state or round has changed."""
+def _end_ceremony(ceremony: Ceremony, **changes: object) -> None:
+    """End the ceremony by compare-and-swap. Raises `StaleRowError` if its state or round has changed."""
     # The round is compared too: a concurrent message may complete it, and that decides whether the ceremony
     # stalls.
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     changes |= {"finished_at": timezone.now(), "look_at": None}
     if not Ceremony.objects.filter(**as_read).update(**changes):
-        raise Stale
+        raise StaleRowError
     if ceremony.changes_shares:  # R24: other requests of the vault may be waiting for this ceremony.
-        jobs.ring_waiting(ceremony.vault_id)
+        jobs.enqueue_waiting_on_commit(ceremony.vault_id)
 
 
-def _next_attempt(
-    request: TssRequest, ceremony: Ceremony, failure: attempts.Failure, **options: bool
+def _plan_retry(
+    request: TssRequest, ceremony: Ceremony, failure: attempts.AttemptFailure, **options: bool
 ) -> NextAttempt:
-    earlier = attempts.blamed_in(request.ceremonies.exclude(pk=ceremony.pk))
+    earlier = attempts.collect_blame(request.ceremonies.exclude(pk=ceremony.pk))
     try:
-        return attempts.outlook(request, ceremony, earlier.after(ceremony, failure), failure, **options)
+        return attempts.plan_next_attempt(
+            request, ceremony, earlier.with_failure(ceremony, failure), failure, **options
+        )
     except (CanonicalError, WireError):
         return NextAttempt(False)
 
@@ -343,7 +359,7 @@ def _next_attempt(
 def _may_be_activated(ceremony: Ceremony) -> bool:
     """Return whether any participant may already have activated its new share (R26)."""
     try:
-        return blame.all_prepared(ceremony)
+        return blame.have_all_prepared(ceremony)
     except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):
         # Corrupt rows prove nothing, so no other attempt may replace this one.
         return ceremony.round > ROUND_PREPARED
@@ -351,20 +367,20 @@ def _may_be_activated(ceremony: Ceremony) -> bool:
 
 def _is_certified(ceremony: Ceremony) -> bool:
     try:
-        return certificates.of_messages(ceremony) is not None
+        return certificates.build_certificate(ceremony) is not None
     except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):  # The rows are corrupt.
         return False
 
 
-def _overdue(ceremony: Ceremony, now: datetime) -> blame.Verdict:
+def _explain_timeout(ceremony: Ceremony, now: datetime) -> blame.BlameVerdict:
     """Return the verdict for a ceremony that timed out, which blames its silent participants."""
     cause = "reached its deadline" if now >= ceremony.deadline else "timed out"
-    silent = rounds.silent(ceremony)
+    silent = rounds.find_silent_participants(ceremony)
     if not silent:
-        return blame.Verdict(f"{cause}: the messages make no certificate", [])
-    names = names_of(ceremony)
+        return blame.BlameVerdict(f"{cause}: the messages make no certificate", [])
+    names = load_participant_names(ceremony)
     waiting_for = ", ".join(names[index] for index in silent)
     if ceremony.round > ROUND_PREPARED:
-        return blame.Verdict(f"waiting for {waiting_for} to activate", silent)
+        return blame.BlameVerdict(f"waiting for {waiting_for} to activate", silent)
     reason = f"{cause} in round {ceremony.round + 1} of {ceremony.rounds} waiting for {waiting_for}"
-    return blame.Verdict(reason, silent)
+    return blame.BlameVerdict(reason, silent)

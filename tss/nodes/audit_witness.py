@@ -9,34 +9,34 @@ from quorate.audit import selectors, throttle
 from quorate.audit import services as audit
 from tss.errors import ItemRefused
 from vaults.models import Node
-from wire.audit_checkpoint import Witness
+from wire.audit_checkpoint import WitnessStatement
 from wire.canonical_json import Json
-from wire.fields import Fields
-from wire.node_api_limits import MAX_WORDS
+from wire.fields import FieldReader
+from wire.node_api_limits import MAX_WITNESS_STATEMENTS
 
 
 @dataclass(frozen=True)
-class Watch:
+class AuditCursor:
     """A node's position in the audit log, and the statements that it has signed since its last sync.
 
     `seen` is the audit row whose checkpoint the node countersigned last, or 0 if there is none.
     """
 
     seen: int
-    words: tuple[Json, ...]
+    statements: tuple[Json, ...]
 
     @classmethod
-    def take(cls, fields: Fields) -> "Watch":
+    def parse(cls, fields: FieldReader) -> "AuditCursor":
         """Parse the `audit` field of a sync request. Raises WireError."""
-        inner = Fields(fields.take("audit"), fields.path("audit"))
-        cursor = cls(inner.integer("seen"), tuple(inner.list("words", max_length=MAX_WORDS)))
+        inner = FieldReader(fields.take("audit"), fields.path("audit"))
+        cursor = cls(inner.integer("seen"), tuple(inner.list("words", max_length=MAX_WITNESS_STATEMENTS)))
         inner.end()
         return cursor
 
 
-def accept(*, node: Node, value: Json) -> None:
+def accept_witness_statement(*, node: Node, value: Json) -> None:
     """Verify and store a node's statement about a checkpoint. Raises ItemRefused or WireError."""
-    witness = Witness.from_json(value)
+    witness = WitnessStatement.from_json(value)
     if witness.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the word is another node's")
     if not witness.verify(bytes.fromhex(node.signing_key)):
@@ -45,14 +45,14 @@ def accept(*, node: Node, value: Json) -> None:
     if coordinator_key not in {each.key for each in (witness.checkpoint, witness.earlier) if each}:
         # Anybody can generate a key, so only statements about this coordinator's checkpoints are stored.
         raise ItemRefused("foreign_key", "this site has signed no checkpoint in it")
-    audit.witnessed(witness)
+    audit.store_witness(witness)
 
 
-def next_for(node: Node, cursor: Watch) -> dict[str, Any] | None:
+def get_next_checkpoint(node: Node, cursor: AuditCursor) -> dict[str, Any] | None:
     """Return the next checkpoint for the node with the hex digests of the rows leading to it, or None."""
-    if not throttle.due((node.pk, "audit", cursor.seen)):
+    if not throttle.should_record((node.pk, "audit", cursor.seen)):
         return None
-    extension = selectors.extension(cursor.seen)
+    extension = selectors.next_checkpoint_with_proof(cursor.seen)
     if extension is None:
         return None
     checkpoint, digests = extension

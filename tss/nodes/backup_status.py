@@ -25,14 +25,14 @@ from tss.responses import GroupBackups, HolderBackup, VaultBackups
 from vaults.actors import Actor
 from vaults.models import Group, Holder, Node, Vault
 from vaults.selectors import groups_in_use
-from wire.fields import Fields
+from wire.fields import FieldReader
 from wire.manifest import MAX_PARTICIPANTS, Manifest
 from wire.node_api_limits import MAX_BACKED_UP
 from wire.node_request_signature import MAX_SKEW_MS
 
 
 @dataclass(frozen=True)
-class Act:
+class BackupEvent:
     """A backup or a restore test. `sets` has the hex certificate hashes of the share sets that it covered."""
 
     time: datetime
@@ -40,35 +40,35 @@ class Act:
 
 
 @dataclass(frozen=True)
-class Report:
+class BackupReport:
     """A node's report of its latest `backup` and its latest restore test (`drill`)."""
 
-    backup: Act | None
-    drill: Act | None
+    backup: BackupEvent | None
+    drill: BackupEvent | None
 
     @classmethod
-    def take(cls, fields: Fields) -> "Report":
+    def parse(cls, fields: FieldReader) -> "BackupReport":
         """Parse the `backups` field of a sync request. Raises WireError."""
-        inner = Fields(fields.take("backups"), fields.path("backups"))
-        report = cls(_act(inner, "backup"), _act(inner, "drill"))
+        inner = FieldReader(fields.take("backups"), fields.path("backups"))
+        report = cls(_parse_backup_event(inner, "backup"), _parse_backup_event(inner, "drill"))
         inner.end()
         return report
 
 
-def keep(*, node: Node, report: Report) -> None:
+def record_backup_report(*, node: Node, report: BackupReport) -> None:
     """Store the backups and restore tests in the report that are new, and write audit events for them."""
-    if not (report.backup or report.drill) or not throttle.due((node.pk, "backups", report)):
+    if not (report.backup or report.drill) or not throttle.should_record((node.pk, "backups", report)):
         return
     with transaction.atomic():
         for event, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
-            if event is not None and (sets := _news(node, event, column)):
+            if event is not None and (sets := _find_updated_sets(node, event, column)):
                 for share_set in sets:
                     # A successful restore test implies that a backup exists.
                     first = {"made_at": event.time, column: event.time}
                     ShareBackup.objects.update_or_create(
                         share_set=share_set, node=node, defaults={column: event.time}, create_defaults=first
                     )
-                Actor.of_node(node).did(
+                Actor.of_node(node).record_audit_event(
                     "node.backed_up" if event is report.backup else "node.drilled",
                     f"node:{node.pk}",
                     {"sets": [each.certificate_hash for each in sets]},
@@ -76,7 +76,7 @@ def keep(*, node: Node, report: Report) -> None:
                 )
 
 
-def _news(node: Node, event: Act, column: str) -> list[ShareSet]:
+def _find_updated_sets(node: Node, event: BackupEvent, column: str) -> list[ShareSet]:
     """Return the node's share sets for which the event is newer than the time stored in `column`."""
     if event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
         return []  # A fast clock must not make a backup look fresh for years.
@@ -85,24 +85,24 @@ def _news(node: Node, event: Act, column: str) -> list[ShareSet]:
     return list(held.exclude(pk__in=known).distinct().order_by("pk"))
 
 
-def _act(fields: Fields, name: str) -> Act | None:
+def _parse_backup_event(fields: FieldReader, name: str) -> BackupEvent | None:
     value = fields.take(name)
     if value is None:
         return None
-    inner = Fields(value, fields.path(name))
+    inner = FieldReader(value, fields.path(name))
     time = datetime.fromtimestamp(inner.integer("time", high=2**42) / 1000, UTC)
-    hashes = tuple(each.hex() for each in inner.hexes("sets", 32, max_length=MAX_BACKED_UP))
+    hashes = tuple(each.hex() for each in inner.hex_list("sets", 32, max_length=MAX_BACKED_UP))
     inner.end()
-    return Act(time, hashes)
+    return BackupEvent(time, hashes)
 
 
-def recoverable() -> QuerySet[Group]:
+def select_recoverable_groups() -> QuerySet[Group]:
     """Select the groups in use that have at least a threshold of their active shares in backups."""
     saved = Count("share_sets__backups", filter=Q(share_sets__active=True))
     return groups_in_use().annotate(saved=saved).filter(saved__gte=F("threshold"))
 
 
-def holders() -> QuerySet[Any]:
+def select_holders_with_backups() -> QuerySet[Any]:
     """Select the holders of groups in use, annotated with `backed_up_at` and `drilled_at`.
 
     These are the times of the active share's backup and of the node's last restore test, or None if there was
@@ -118,13 +118,13 @@ def holders() -> QuerySet[Any]:
     )
 
 
-def newest(node_ids: Collection[str]) -> dict[str, datetime]:
+def load_latest_backup_times(node_ids: Collection[str]) -> dict[str, datetime]:
     """Return the time of each node's latest reported backup, by node id, omitting nodes without one."""
     rows = ShareBackup.objects.filter(node__in=node_ids).order_by("node")
     return dict(rows.values_list("node").annotate(Max("made_at")))
 
 
-def proved_at(vault: Vault) -> datetime | None:
+def find_recovery_tested_at(vault: Vault) -> datetime | None:
     """Return the latest time since which a threshold of one share set's holders have passed a restore test.
 
     Returns None if no set qualifies. A set of any epoch counts, because a Refresh does not change the key.
@@ -138,42 +138,42 @@ def proved_at(vault: Vault) -> datetime | None:
     ):
         tested[certificate_hash] += 1
         # The threshold is at least two, so it need not be loaded for a single holder.
-        if tested[certificate_hash] > 1 and tested[certificate_hash] == _threshold(certificate_hash):
+        if tested[certificate_hash] > 1 and tested[certificate_hash] == _load_threshold(certificate_hash):
             return time
     return None
 
 
 @lru_cache(maxsize=4096)
-def _threshold(certificate_hash: str) -> int:
+def _load_threshold(certificate_hash: str) -> int:
     """Return the threshold of a share set. It never changes, so the result is cached."""
     manifest = ShareSet.objects.values_list("manifest", flat=True).get(certificate_hash=certificate_hash)
     return Manifest.parse(manifest.encode()).threshold
 
 
-def overdue(drilled_at: datetime | None) -> bool:
+def is_restore_test_overdue(drilled_at: datetime | None) -> bool:
     """Return whether a node's last restore test is missing or too old to trust its backup (D06)."""
-    return drilled_at is None or drilled_at < drill_limit()
+    return drilled_at is None or drilled_at < get_restore_test_cutoff()
 
 
-def drill_limit() -> datetime:
+def get_restore_test_cutoff() -> datetime:
     """Return the time before which a restore test counts as overdue."""
     return timezone.now() - timedelta(seconds=settings.QUORATE["DRILL_OVERDUE_S"])
 
 
-def overview(vault: Vault) -> VaultBackups:
+def serialize_backup_status(vault: Vault) -> VaultBackups:
     """Return the API response that shows which shares of each group of the vault are in a backup."""
     members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
-    for holder in holders().filter(group__vault=vault).order_by("index"):
+    for holder in select_holders_with_backups().filter(group__vault=vault).order_by("index"):
         members[holder.group_id].append(
             {
                 "tss_node_id": holder.node_id,
                 "name": holder.name,
                 "backup_timestamp": milliseconds(holder.backed_up_at) if holder.backed_up_at else None,
                 "drill_timestamp": milliseconds(holder.drilled_at) if holder.drilled_at else None,
-                "drill_overdue": overdue(holder.drilled_at),
+                "drill_overdue": is_restore_test_overdue(holder.drilled_at),
             }
         )
-    recoverable_ids = set(recoverable().filter(vault=vault).values_list("pk", flat=True))
+    recoverable_ids = set(select_recoverable_groups().filter(vault=vault).values_list("pk", flat=True))
     groups: list[GroupBackups] = [
         {
             "key_share_holder_group_id": str(group.pk),

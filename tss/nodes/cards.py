@@ -4,14 +4,14 @@ from django.db import transaction
 
 from tss import services
 from tss.models import TssRequest
-from tss.requests.lifecycle import STOPPABLE
+from tss.requests.lifecycle import CANCELLABLE_STATES
 from vaults import services as vaults
 from vaults.models import Node, Vault
 from wire.canonical_json import Json
 from wire.holder_card import HolderCard
 
 
-def publish(*, node: Node, value: Json) -> None:
+def accept_new_card(*, node: Node, value: Json) -> None:
     """Store the node's new card, and end the waiting requests that would give it a share under the old card.
 
     Raises WireError, or ServiceError like `vaults.publish_card`.
@@ -19,6 +19,6 @@ def publish(*, node: Node, value: Json) -> None:
     card = HolderCard.from_json(value, "card")
     with transaction.atomic():
         vaults.publish_card(node=node, card=card)
-        vault_ids = TssRequest.objects.filter(voters__node=node, state__in=STOPPABLE).values("vault")
+        vault_ids = TssRequest.objects.filter(voters__node=node, state__in=CANCELLABLE_STATES).values("vault")
         for vault in Vault.objects.filter(pk__in=vault_ids).order_by("pk"):
-            services.recheck(vault)
+            services.recheck_requests(vault)

@@ -18,16 +18,16 @@ from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Node
 from wire.passkey_approval import PasskeyApproval
 
-_KEEP_S = 60
+_TTL_S = 60
 _PREFIX = "quorate:code:"
 _SOCKET_TIMEOUT_S = 1.0
 _lock = threading.Lock()
 # This replaces Redis when the coordinator is a single process. It maps node ids to an expiry time and a JSON
 # text.
-_here: dict[str, tuple[float, str]] = {}
+_local_codes: dict[str, tuple[float, str]] = {}
 
 
-def hand_over(node: Node, digest: str, code: str, vote: PasskeyApproval | None = None) -> None:
+def relay_code(node: Node, digest: str, code: str, vote: PasskeyApproval | None = None) -> None:
     """Store a code for the node's next sync request, replacing any earlier code, and wake the node.
 
     `vote` is a passkey vote that only the node can verify. Raises ServiceError 500 if Redis is unavailable.
@@ -35,32 +35,32 @@ def hand_over(node: Node, digest: str, code: str, vote: PasskeyApproval | None =
     payload = json.dumps({"digest": digest, "code": code, "vote": vote.to_json() if vote else None})
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            _redis(settings.QUORATE["REDIS_URL"]).set(f"{_PREFIX}{node.pk}", payload, ex=_KEEP_S)
+            _get_redis(settings.QUORATE["REDIS_URL"]).set(f"{_PREFIX}{node.pk}", payload, ex=_TTL_S)
         except RedisError:
             # The original exception is dropped, because its traceback would contain the code.
             raise ServiceError(ErrorCode.INTERNAL, "the code could not be passed on: try again") from None
     else:
         with _lock:
-            _here[node.pk] = time.monotonic() + _KEEP_S, payload
+            _local_codes[node.pk] = time.monotonic() + _TTL_S, payload
     pubsub.notify([node.pk])
 
 
-def take(node: Node) -> dict[str, Any] | None:
+def pop_code(node: Node) -> dict[str, Any] | None:
     """Remove and return the digest, code and vote that wait for the node, or None if there are none."""
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            payload = _redis(settings.QUORATE["REDIS_URL"]).getdel(f"{_PREFIX}{node.pk}")
+            payload = _get_redis(settings.QUORATE["REDIS_URL"]).getdel(f"{_PREFIX}{node.pk}")
         except RedisError:
             return None
     else:
         with _lock:
-            until, payload = _here.pop(node.pk, (0.0, ""))
+            until, payload = _local_codes.pop(node.pk, (0.0, ""))
         payload = payload if time.monotonic() < until else ""
     return json.loads(payload) if payload else None
 
 
 @lru_cache(maxsize=1)
-def _redis(url: str) -> "redis.Redis":
+def _get_redis(url: str) -> "redis.Redis":
     return redis.Redis.from_url(
         url, socket_connect_timeout=_SOCKET_TIMEOUT_S, socket_timeout=_SOCKET_TIMEOUT_S
     )

@@ -13,7 +13,7 @@ from django.utils import timezone
 from quorate.audit import throttle
 from quorate.db import BoundQuery, CompiledQuery
 from tss import proofs
-from tss.builders.node_versions import can_erase
+from tss.builders.node_versions import supports_erase
 from tss.models import Erasure, SetStatement, ShareSet
 from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
@@ -33,42 +33,44 @@ _CURRENT = CompiledQuery(
 _MAX_PER_RESPONSE = 2
 
 
-def query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
+def current_erasures_query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
     """Return the query for the current Erase requests of the node's groups."""
     groups = sorted(str(key) for text in epochs if (key := parse_id(text)) is not None)
     return _CURRENT.bind(node=node.pk, groups=groups, now=timezone.now())
 
 
-def news(node: Node, epochs: Mapping[str, int], current: BoundQuery) -> list[dict[str, Any]]:
+def list_erasures_for_node(
+    node: Node, epochs: Mapping[str, int], current: BoundQuery
+) -> list[dict[str, Any]]:
     """Return the newest Erase of each group whose shares the node still uses; repeat it once a minute."""
     erasures: list[dict[str, Any]] = []
     for group_id, pk in dict(current()).items():
         # A node that reports as many groups as it may could hold shares of more.
         may_hold = str(group_id) in epochs or len(epochs) >= MAX_EPOCHS
-        if not (may_hold and can_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
+        if not (may_hold and supports_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
             continue
-        if not throttle.due((node.pk, "erasure", pk)):
+        if not throttle.should_record((node.pk, "erasure", pk)):
             continue
         # A node may name any group, but it learns only about groups in which it took part.
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            erasures.append(_shown(Erasure.objects.select_related("request").get(pk=pk)))
+            erasures.append(_serialize_erasure(Erasure.objects.select_related("request").get(pk=pk)))
     return erasures
 
 
-def of_holder(node: Node, vault: Vault) -> list[dict[str, Any]]:
+def list_vault_erasures(node: Node, vault: Vault) -> list[dict[str, Any]]:
     """Return the vault's current Erase requests of groups in which the node took part.
 
     A node that learned of a later policy first would refuse them, so they accompany every policy change.
     """
     groups = ShareSet.objects.filter(group__vault=vault, ceremony__members__node=node).values("group")
     current = Erasure.objects.filter(group__in=groups, valid_until__gt=timezone.now())
-    return [_shown(erasure) for erasure in current.select_related("request").order_by("pk")]
+    return [_serialize_erasure(erasure) for erasure in current.select_related("request").order_by("pk")]
 
 
-def _shown(erasure: Erasure) -> dict[str, Any]:
+def _serialize_erasure(erasure: Erasure) -> dict[str, Any]:
     return {
-        "documents": proofs.documents_as_of(erasure.request),
+        "documents": proofs.build_historic_documents(erasure.request),
         "proof": proofs.to_base64(bytes(erasure.proof)),
     }

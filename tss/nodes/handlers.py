@@ -17,14 +17,14 @@ from quorate.audit import services as audit
 from quorate.db import CompiledQuery
 from quorate.runtime import db_clock
 from tss import services
-from tss.builders.node_versions import can_read
+from tss.builders.node_versions import can_parse_card
 from tss.ceremonies import evidence, mailbox, share_statements
-from tss.ceremonies.early_round import MAX_EARLY
-from tss.errors import REFUSALS, ItemRefused
+from tss.ceremonies.early_round import MAX_EARLY_LENGTH
+from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.nodes import audit_witness, backup_status, cards, sync_response
 from tss.proofs import from_base64, to_base64
 from tss.representation import milliseconds
-from tss.selectors import first_set
+from tss.selectors import find_first_share_set
 from tss.sync import reported_epochs
 from tss.voting import node_decisions
 from vaults import selectors
@@ -34,27 +34,27 @@ from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node
 from wire.canonical_json import CanonicalError, Json, parse_json
 from wire.envelope import MAX_ENVELOPE, EnvelopeError
-from wire.fields import Fields, WireError
-from wire.freeze import Freeze
+from wire.fields import FieldReader, WireError
+from wire.freeze import SignedFreeze
 from wire.holder_card import HolderCard
-from wire.node_api_limits import MAX_ITEMS, MAX_WAIT_MS
+from wire.node_api_limits import MAX_SYNC_ITEMS, MAX_WAIT_MS
 from wire.node_request_signature import MAX_PEERS, verify_request
 
 # Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
-_OTHER_ITEMS = ("statements", "audit.words")
+_AUDITED_ITEMS = ("statements", "audit.words")
 _DENIALS = ("bad_signature", "foreign_node", "foreign_key")
-_PRESENCE = timedelta(seconds=5)
+_LAST_SEEN_INTERVAL = timedelta(seconds=5)
 _Errors = list[dict[str, str]]
-# `_Items` has the items of a node's request by kind, and `_Said` pairs them with the submitting node.
+# `_Items` has the items of a node's request by kind, and `_Submission` pairs them with the submitting node.
 _Items = Mapping[str, Sequence[Json]]
-_Said = tuple[Node, _Items]
+_Submission = tuple[Node, _Items]
 _ENROLLED = CompiledQuery(lambda node: Node.objects.select_related("organisation").filter(pk=node))
 # This caches authenticated nodes by id. A node id is bound to its keys (R4), so the cached key stays valid.
-_CALLERS: dict[str, Node] = {}
+_NODE_CACHE: dict[str, Node] = {}
 
 
 @dataclass(frozen=True)
-class Call:
+class NodeRequest:
     """A node's HTTP request before authentication. `time` is in Unix milliseconds; `signature` covers the
     body.
     """
@@ -67,23 +67,23 @@ class Call:
 
 
 @dataclass
-class SyncCall:
+class SyncResult:
     """The result of a sync request after its items are stored, with the updates found for the node so far."""
 
     node: Node
-    ask: sync_response.Ask
+    cursor: sync_response.SyncCursor
     wait_ms: int
     errors: list[dict[str, str]]
     audit: dict[str, Json] | None
-    news: sync_response.News
+    response: sync_response.SyncResponse
 
 
-def enrol(request: Call) -> dict[str, Json]:
+def handle_enrol(request: NodeRequest) -> dict[str, Json]:
     """Enrol a node. Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad
     code.
     """
     try:
-        fields = Fields(parse_body(request), "body")
+        fields = FieldReader(parse_body(request), "body")
         code = fields.text("code", max_length=128)
         holder_card = fields.take("holder_card")
         card = HolderCard.from_json(holder_card, "body.holder_card")
@@ -99,7 +99,7 @@ def enrol(request: Call) -> dict[str, Json]:
         node = vaults.enrol_node(code=code, holder_card=holder_card, software=software)
     except ServiceError as error:
         # Anybody can generate a key and try codes, so all these audit events share one throttle.
-        if error.code is ErrorCode.FORBIDDEN and throttle.due("enrolment"):
+        if error.code is ErrorCode.FORBIDDEN and throttle.should_record("enrolment"):
             audit.record(
                 actor=f"node:{card.node_id}",
                 act="node.enrolment_denied",
@@ -113,19 +113,19 @@ def enrol(request: Call) -> dict[str, Json]:
     }
 
 
-def authenticate(request: Call) -> Node:
+def authenticate(request: NodeRequest) -> Node:
     """Verify the request's signature and return the enrolled node. Raises ServiceError 2023 or 2024."""
-    node = _enrolled(request.node_id)
+    node = _load_enrolled_node(request.node_id)
     try:
         _check_signature(request, bytes.fromhex(node.signing_key))
     except ServiceError as error:
-        _denied(node, "call", error.message)
+        _record_denial(node, "call", error.message)
         raise
-    _CALLERS[request.node_id] = node
+    _NODE_CACHE[request.node_id] = node
     return node
 
 
-def _enrolled(node_id: str) -> Node:
+def _load_enrolled_node(node_id: str) -> Node:
     """Load the enrolled node with this id. Raises ServiceError 2024 if there is none."""
     node = next(iter(_ENROLLED(node=node_id)), None)
     if node is None:
@@ -133,32 +133,35 @@ def _enrolled(node_id: str) -> Node:
     return node
 
 
-def freeze(request: Call) -> dict[str, Json]:
-    """Freeze a vault for the node's holder. Raises ServiceError like `sync` and `tss.services.freeze`."""
-    node = authenticate(request)
-    try:
-        fields = Fields(parse_body(request), "body")
-        statement = Freeze.from_json(fields.take("freeze"), "body.freeze")
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
-    services.freeze(actor=Actor.of_node(node), node=node, word=statement)
-    return {}
-
-
-def anchor(request: Call) -> dict[str, Json]:
-    """Return the intent and certificate of a vault's first key, from which a node verifies all the rest (R6).
-
-    Raises ServiceError like `sync`, or 2028 if the vault has no key or belongs to another organisation.
+def handle_freeze(request: NodeRequest) -> dict[str, Json]:
+    """Freeze a vault for the node's holder. Raises ServiceError like `handle_sync` and
+    `tss.services.freeze_vault`.
     """
     node = authenticate(request)
     try:
-        fields = Fields(parse_body(request), "body")
+        fields = FieldReader(parse_body(request), "body")
+        statement = SignedFreeze.from_json(fields.take("freeze"), "body.freeze")
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    services.freeze_vault(actor=Actor.of_node(node), node=node, word=statement)
+    return {}
+
+
+def handle_anchor(request: NodeRequest) -> dict[str, Json]:
+    """Return the intent and certificate of a vault's first key, from which a node verifies all the rest (R6).
+
+    Raises ServiceError like `handle_sync`, or 2028 if the vault has no key or belongs to another
+    organisation.
+    """
+    node = authenticate(request)
+    try:
+        fields = FieldReader(parse_body(request), "body")
         vault_id = fields.identifier("vault_id")
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
-    share_set = first_set(node, vault_id)
+    share_set = find_first_share_set(node, vault_id)
     if share_set is None:
         raise ServiceError(ErrorCode.NOT_FOUND, "there is no such vault with a key")
     return {
@@ -167,67 +170,73 @@ def anchor(request: Call) -> dict[str, Json]:
     }
 
 
-def peers(request: Call) -> dict[str, Json]:
+def handle_peers(request: NodeRequest) -> dict[str, Json]:
     """Return the cards of the node's possible peers, so that its operator can compare fingerprints (R5).
 
-    Raises ServiceError like `sync`.
+    Raises ServiceError like `handle_sync`.
     """
     node = authenticate(request)
     try:
-        Fields(parse_body(request), "body").end()
+        FieldReader(parse_body(request), "body").end()
     except WireError as error:
         raise _malformed(error) from None
-    rows = [row for row in selectors.peers(node=node)[:MAX_PEERS] if can_read(node, row.holder_card)]
+    rows = [row for row in selectors.peers(node=node)[:MAX_PEERS] if can_parse_card(node, row.holder_card)]
     return {"peers": [{"name": row.name, "holder_card": row.holder_card} for row in rows]}
 
 
-def sync(request: Call) -> SyncCall:
+def handle_sync(request: NodeRequest) -> SyncResult:
     """Store the items that the node submits, each independently, and read the updates for the node.
 
     Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, or 2006 for a malformed request.
     """
     node = authenticate(request)
     try:
-        fields = Fields(parse_body(request), "body")
+        fields = FieldReader(parse_body(request), "body")
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
-        cursor = sync_response.Ask.take(fields)
-        audit_cursor = audit_witness.Watch.take(fields)
-        report = backup_status.Report.take(fields)
-        items = {name: fields.list(name, max_length=limit) for name, limit in MAX_ITEMS.items()}
+        cursor = sync_response.SyncCursor.parse(fields)
+        audit_cursor = audit_witness.AuditCursor.parse(fields)
+        report = backup_status.BackupReport.parse(fields)
+        items = {name: fields.list(name, max_length=limit) for name, limit in MAX_SYNC_ITEMS.items()}
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
-    with log_context.about(node_id=node.tss_node_id):
-        backup_status.keep(node=node, report=report)
-        return _exchange(node, cursor, audit_cursor, software, wait_ms, items)
+    with log_context.bind_ids(node_id=node.tss_node_id):
+        backup_status.record_backup_report(node=node, report=report)
+        return _store_and_read(node, cursor, audit_cursor, software, wait_ms, items)
 
 
-def listen(request: Call) -> None:
-    """Authenticate and validate a request to open the event stream. Raises ServiceError like `sync`."""
+def authenticate_stream(request: NodeRequest) -> None:
+    """Authenticate and validate a request to open the event stream.
+
+    Raises ServiceError like `handle_sync`.
+    """
     authenticate(request)
     try:
-        Fields(parse_body(request), "body").end()
+        FieldReader(parse_body(request), "body").end()
     except WireError as error:
         raise _malformed(error) from None
 
 
-def hand_in(requests: Sequence[Call]) -> list[dict[str, Json] | Exception]:
+def handle_submissions(requests: Sequence[NodeRequest]) -> list[dict[str, Json] | Exception]:
     """Store the decisions and messages of several concurrent node requests as one batch.
 
     No updates are read, because these nodes receive them through their event streams. Returns for each
-    request its response body, or a ServiceError like those of `sync`.
+    request its response body, or a ServiceError like those of `handle_sync`.
     """
     responses: dict[int, dict[str, Json] | Exception] = {}
-    submissions: dict[int, _Said] = {}
+    submissions: dict[int, _Submission] = {}
     for index, request in enumerate(requests):
         try:
-            submissions[index] = _known(request) or authenticate(request), _items_of(request)
+            submissions[index] = (
+                _authenticate_from_cache(request) or authenticate(request),
+                _parse_items(request),
+            )
         except ServiceError as error:
             responses[index] = error
     decision_errors, message_errors = (
-        _decisions(list(submissions.values())),
-        _messages(list(submissions.values())),
+        _process_decisions(list(submissions.values())),
+        _process_messages(list(submissions.values())),
     )
     for (index, (node, items)), first, second in zip(
         submissions.items(), decision_errors, message_errors, strict=True
@@ -237,35 +246,37 @@ def hand_in(requests: Sequence[Call]) -> list[dict[str, Json] | Exception]:
             # An accepted item proves that the node is still enrolled. Without one, the cached node may have
             # disappeared in a database restore.
             if len(errors) == len(items["decisions"]) + len(items["messages"]):
-                _enrolled(node.pk)
+                _load_enrolled_node(node.pk)
             responses[index] = {"errors": list[Json](errors)}
         except ServiceError as error:
             responses[index] = error
     return [responses[index] for index in range(len(requests))]
 
 
-def _known(request: Call) -> Node | None:
+def _authenticate_from_cache(request: NodeRequest) -> Node | None:
     """Return the node if it is cached and has signed the request, else None."""
     with suppress(ServiceError):  # `authenticate` reports the error after it has loaded the node.
-        if node := _CALLERS.get(request.node_id):
+        if node := _NODE_CACHE.get(request.node_id):
             _check_signature(request, bytes.fromhex(node.signing_key))
             return node
     return None
 
 
-def _items_of(request: Call) -> _Items:
+def _parse_items(request: NodeRequest) -> _Items:
     """Parse the decisions, messages and early messages of an `items` request. Raises ServiceError 2006."""
     try:
-        fields = Fields(parse_body(request), "body")
-        items = {name: fields.list(name, max_length=MAX_ITEMS[name]) for name in ("decisions", "messages")}
-        items["early"] = _early(fields, len(items["decisions"]))
+        fields = FieldReader(parse_body(request), "body")
+        items = {
+            name: fields.list(name, max_length=MAX_SYNC_ITEMS[name]) for name in ("decisions", "messages")
+        }
+        items["early"] = _parse_early_messages(fields, len(items["decisions"]))
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
     return items
 
 
-def _early(fields: Fields, decisions: int) -> list[str]:
+def _parse_early_messages(fields: FieldReader, decisions: int) -> list[str]:
     """Return each decision's early messages in the format of `Approval.early`, or "" if they cannot be
     stored.
 
@@ -281,103 +292,112 @@ def _early(fields: Fields, decisions: int) -> list[str]:
             raise WireError(f"{fields.path('early')}[{position}]", "must be a list of texts")
     texts = [" ".join(entry) for entry in lists]
     return [
-        text if len(text) <= MAX_EARLY and text.isascii() and text.isprintable() else "" for text in texts
+        text if len(text) <= MAX_EARLY_LENGTH and text.isascii() and text.isprintable() else ""
+        for text in texts
     ]
 
 
-def _exchange(
+def _store_and_read(
     node: Node,
-    cursor: sync_response.Ask,
-    audit_cursor: audit_witness.Watch,
+    cursor: sync_response.SyncCursor,
+    audit_cursor: audit_witness.AuditCursor,
     software: str,
     wait_ms: int,
     items: dict[str, Sequence[Json]],
-) -> SyncCall:
+) -> SyncResult:
     """Store the items of a sync request, check the node's reported epochs, and read its updates."""
-    seen(node, software)
-    errors = _stored(node, items)
-    errors += _each(
-        "audit.words", audit_cursor.words, lambda item: audit_witness.accept(node=node, value=item)
+    update_last_seen(node, software)
+    errors = _store_items(node, items)
+    errors += _process_items(
+        "audit.words",
+        audit_cursor.statements,
+        lambda item: audit_witness.accept_witness_statement(node=node, value=item),
     )
-    _note_denials(node, errors)
+    _record_item_denials(node, errors)
     # Unchanged epochs are still compared occasionally, because the database may have been restored from a
     # dump.
-    if throttle.due((node.pk, "epochs"), frozenset(cursor.epochs.items())):
-        reported_epochs.compare(node, cursor.epochs)
-    return SyncCall(
+    if throttle.should_record((node.pk, "epochs"), frozenset(cursor.epochs.items())):
+        reported_epochs.compare_epochs(node, cursor.epochs)
+    return SyncResult(
         node,
         cursor,
         wait_ms,
         errors,
-        audit_witness.next_for(node, audit_cursor),
-        sync_response.read(node, cursor),
+        audit_witness.get_next_checkpoint(node, audit_cursor),
+        sync_response.build_sync_response(node, cursor),
     )
 
 
-def _stored(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[str, str]]:
+def _store_items(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[str, str]]:
     """Process all items of a sync request, and return the errors of those that were refused."""
     first_handlers: dict[str, Callable[[Json], None]] = {
-        "refusals": lambda item: node_decisions.refuse(node=node, value=item),
+        "refusals": lambda item: node_decisions.accept_refusal(node=node, value=item),
         # Evidence is processed before the messages, which could end the ceremony that the evidence is about.
-        "evidence": lambda item: evidence.accept(node=node, value=item),
+        "evidence": lambda item: evidence.accept_evidence(node=node, value=item),
     }
-    [errors] = _decisions([(node, items)])
-    errors += [error for name, accept in first_handlers.items() for error in _each(name, items[name], accept)]
-    errors += _messages([(node, items)])[0]
+    [errors] = _process_decisions([(node, items)])
+    errors += [
+        error
+        for name, accept in first_handlers.items()
+        for error in _process_items(name, items[name], accept)
+    ]
+    errors += _process_messages([(node, items)])[0]
     last_handlers: dict[str, Callable[[Json], None]] = {
-        "statements": lambda item: share_statements.accept(node=node, value=item),
-        "cards": lambda item: cards.publish(node=node, value=item),
+        "statements": lambda item: share_statements.accept_share_statement(node=node, value=item),
+        "cards": lambda item: cards.accept_new_card(node=node, value=item),
     }
     return errors + [
-        error for name, accept in last_handlers.items() for error in _each(name, items[name], accept)
+        error for name, accept in last_handlers.items() for error in _process_items(name, items[name], accept)
     ]
 
 
-def _note_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
+def _record_item_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
     for error in errors:
-        if error["item"].startswith(_OTHER_ITEMS) and error["code"] in _DENIALS:
-            _denied(node, error["item"].partition("[")[0], error["message"])
+        if error["item"].startswith(_AUDITED_ITEMS) and error["code"] in _DENIALS:
+            _record_denial(node, error["item"].partition("[")[0], error["message"])
 
 
-def _each(name: str, items: Sequence[Json], accept: Callable[[Json], None]) -> list[dict[str, str]]:
+def _process_items(name: str, items: Sequence[Json], accept: Callable[[Json], None]) -> list[dict[str, str]]:
     """Call `accept` for each item, and return the errors. A refused item does not stop the others."""
     errors = []
     for position, item in enumerate(items):
         try:
             accept(item)
-        except REFUSALS as error:
-            errors.append(_wrong(name, position, error))
+        except ITEM_ERRORS as error:
+            errors.append(_serialize_item_error(name, position, error))
     return errors
 
 
-def _decisions(submissions: Sequence[_Said]) -> list[_Errors]:
+def _process_decisions(submissions: Sequence[_Submission]) -> list[_Errors]:
     """Process the decisions of several nodes as one batch, and return the errors of each node."""
     values = [(index, value) for index, (_, items) in enumerate(submissions) for value in items["decisions"]]
     early = [text for _, items in submissions for text in items.get("early", [""] * len(items["decisions"]))]
-    failures = node_decisions.take([(submissions[index][0], value) for index, value in values], early)
-    return _by_node("decisions", [index for index, _ in values], failures, len(submissions))
+    failures = node_decisions.accept_decisions(
+        [(submissions[index][0], value) for index, value in values], early
+    )
+    return _group_errors_by_node("decisions", [index for index, _ in values], failures, len(submissions))
 
 
-def _messages(submissions: Sequence[_Said]) -> list[_Errors]:
+def _process_messages(submissions: Sequence[_Submission]) -> list[_Errors]:
     """Process the ceremony messages of several nodes as one batch, and return the errors of each node."""
     node_indices, envelopes = list[int](), dict[int, bytes]()
     failures: dict[int, Exception] = {}
     for index, (_, items) in enumerate(submissions):
         for item in items["messages"]:
             try:
-                envelopes[len(node_indices)] = _envelope(item)
+                envelopes[len(node_indices)] = _decode_envelope(item)
             except ItemRefused as error:
                 failures[len(node_indices)] = error
             node_indices.append(index)
     numbers = list(envelopes)
-    refused = mailbox.take(
+    refused = mailbox.accept_messages(
         [(submissions[node_indices[number]][0], data) for number, data in envelopes.items()]
     )
     failures |= {numbers[position]: error for position, error in refused.items()}
-    return _by_node("messages", node_indices, failures, len(submissions))
+    return _group_errors_by_node("messages", node_indices, failures, len(submissions))
 
 
-def _by_node(
+def _group_errors_by_node(
     name: str, node_indices: Sequence[int], failures: Mapping[int, Exception], nodes: int
 ) -> list[_Errors]:
     """Split the errors of a batch into one list for each node.
@@ -389,12 +409,12 @@ def _by_node(
     positions = [0] * nodes
     for number, index in enumerate(node_indices):
         if number in failures:
-            errors[index].append(_wrong(name, positions[index], failures[number]))
+            errors[index].append(_serialize_item_error(name, positions[index], failures[number]))
         positions[index] += 1
     return errors
 
 
-def _wrong(name: str, position: int, error: Exception) -> dict[str, str]:
+def _serialize_item_error(name: str, position: int, error: Exception) -> dict[str, str]:
     match error:
         case ItemRefused() | EnvelopeError():
             code, message = error.code, str(error)
@@ -405,14 +425,14 @@ def _wrong(name: str, position: int, error: Exception) -> dict[str, str]:
     return {"item": f"{name}[{position}]", "code": code, "message": message}
 
 
-def _envelope(item: Json) -> bytes:
+def _decode_envelope(item: Json) -> bytes:
     # The size is checked before anything is decoded.
     if not isinstance(item, str) or len(item) > 4 * MAX_ENVELOPE // 3 + 4:
         raise ItemRefused("too_large", f"an envelope is base64 of at most {MAX_ENVELOPE} bytes")
     return from_base64(item)
 
 
-def parse_body(request: Call) -> Json:
+def parse_body(request: NodeRequest) -> Json:
     """Parse the request's JSON body. Raises ServiceError 2006."""
     try:
         return parse_json(request.body, max_bytes=settings.MAX_BODY_BYTES)
@@ -420,7 +440,7 @@ def parse_body(request: Call) -> Json:
         raise invalid(error.field or "body", error.message) from None
 
 
-def _check_signature(request: Call, verify_key: bytes) -> None:
+def _check_signature(request: NodeRequest, verify_key: bytes) -> None:
     valid = verify_request(
         verify_key,
         node_id=request.node_id,
@@ -435,9 +455,9 @@ def _check_signature(request: Call, verify_key: bytes) -> None:
         raise _bad_signature()
 
 
-def _denied(node: Node, item_kind: str, reason: str) -> None:
+def _record_denial(node: Node, item_kind: str, reason: str) -> None:
     """Write an audit event for a denial. It is throttled, because anybody can use a node's public id."""
-    if throttle.due((node.pk, "denied", item_kind)):
+    if throttle.should_record((node.pk, "denied", item_kind)):
         audit.record(
             actor=f"node:{node.tss_node_id}",
             act="node.denied",
@@ -457,16 +477,16 @@ def _bad_signature() -> ServiceError:
     )
 
 
-def seen(node: Node, software: str) -> None:
+def update_last_seen(node: Node, software: str) -> None:
     """Record the node's software version and the time of its request, at most once every few seconds."""
     now = timezone.now()
-    if node.software == software and node.last_seen_at and abs(now - node.last_seen_at) < _PRESENCE:
+    if node.software == software and node.last_seen_at and abs(now - node.last_seen_at) < _LAST_SEEN_INTERVAL:
         return
     stale = (
         Q(last_seen_at__isnull=True)
-        | Q(last_seen_at__lt=db_clock.stamp() - _PRESENCE)
+        | Q(last_seen_at__lt=db_clock.now_for_write() - _LAST_SEEN_INTERVAL)
         | ~Q(software=software)
     )
-    Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.stamp(), software=software)
+    Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.now_for_write(), software=software)
     # The first response after an upgrade must already have what the new version can read.
     node.software = software

@@ -3,43 +3,43 @@
 import logging
 
 from tss.errors import ItemRefused
-from tss.nodes.handlers import Call, authenticate, parse_body
+from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from tss.restore import rebuild, verification
 from vaults.errors import invalid
 from vaults.models import Node
 from wire.canonical_json import CanonicalError, Json
-from wire.fields import Fields, WireError
-from wire.node_api_limits import MAX_DIGESTS, MAX_PAST
+from wire.fields import FieldReader, WireError
+from wire.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
 
 logger = logging.getLogger(__name__)
 
 
-def compare(node_request: Call) -> dict[str, Json]:
+def handle_history(node_request: NodeRequest) -> dict[str, Json]:
     """Restore the uploaded `requests` that verify, and return which of the node's `digests` are still
     missing.
 
-    Raises ServiceError like `tss.nodes.handlers.sync`.
+    Raises ServiceError like `tss.nodes.handlers.handle_sync`.
     """
     node = authenticate(node_request)
     try:
-        fields = Fields(parse_body(node_request), "body")
-        digests = fields.hexes("digests", 32, max_length=MAX_DIGESTS)
-        requests = fields.list("requests", max_length=MAX_PAST)
+        fields = FieldReader(parse_body(node_request), "body")
+        digests = fields.hex_list("digests", 32, max_length=MAX_DIGESTS)
+        requests = fields.list("requests", max_length=MAX_HISTORIC_REQUESTS)
         fields.end()
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     errors: list[Json] = []
     for position, value in enumerate(requests):
-        if refused := _take(node, value):
+        if refused := _restore_one(node, value):
             errors.append({"item": f"requests[{position}]", "code": refused.code, "message": refused.message})
-    lacking: list[Json] = [digest.hex() for digest in digests if not rebuild.is_known(digest.hex())]
+    lacking: list[Json] = [digest.hex() for digest in digests if not rebuild.is_result_stored(digest.hex())]
     return {"lacking": lacking, "errors": errors}
 
 
-def _take(node: Node, value: Json) -> ItemRefused | None:
+def _restore_one(node: Node, value: Json) -> ItemRefused | None:
     """Verify and restore one uploaded request. Return the reason if it is refused, else None."""
     try:
-        rebuild.take_back(node=node, past=verification.read(value))
+        rebuild.restore_request(node=node, historic=verification.parse_historic_request(value))
     except ItemRefused as error:
         refused = error
     except (WireError, CanonicalError) as error:

@@ -16,10 +16,10 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from quorate.runtime import long_poll, pubsub
-from quorate.runtime.coalescer import Combined
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.coalescer import Coalescer
+from quorate.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers, sync_response
-from tss.nodes.handlers import Call
+from tss.nodes.handlers import NodeRequest
 from vaults.errors import ErrorCode, ServiceError
 from wire import node_request_signature
 
@@ -27,28 +27,28 @@ logger = logging.getLogger(__name__)
 View: TypeAlias = Callable[[HttpRequest], Coroutine[Any, Any, HttpResponse]]
 
 
-def answering(handler: Callable[[Call], dict[str, Any]]) -> View:
+def make_threaded_view(handler: Callable[[NodeRequest], dict[str, Any]]) -> View:
     """Return a view that runs `handler` in a thread and responds with its result as JSON."""
-    return _view(lambda node_request: in_thread(lambda: handler(node_request)))
+    return _make_view(lambda node_request: run_in_thread(lambda: handler(node_request)))
 
 
-def _view(handler: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
+def _make_view(handler: Callable[[NodeRequest], Awaitable[dict[str, Any] | None]]) -> View:
     @csrf_exempt
     async def view(request: HttpRequest) -> HttpResponse:
         try:
-            body = await handler(read_call(request))
+            body = await handler(parse_node_request(request))
         except ServiceError as error:
-            return refusal(error)
+            return build_error_response(error)
         return HttpResponse(status=HTTPStatus.NO_CONTENT) if body is None else JsonResponse(body)
 
     return view
 
 
 # Nodes are notified at the same time and so respond at the same time: their requests share a transaction.
-_submit = Combined(handlers.hand_in)
+_submit = Coalescer(handlers.handle_submissions)
 
 
-async def _items(request: Call) -> dict[str, Any] | None:
+async def _handle_items(request: NodeRequest) -> dict[str, Any] | None:
     response = await _submit(request)
     # The response has a body only for errors, because a body is sent separately and would wake the node
     # twice.
@@ -56,22 +56,22 @@ async def _items(request: Call) -> dict[str, Any] | None:
 
 
 # A node that listens to its event stream submits its decisions and messages here.
-items = _view(_items)
+items = _make_view(_handle_items)
 
 
-async def _sync(request: Call) -> dict[str, Any]:
+async def _handle_sync(request: NodeRequest) -> dict[str, Any]:
     # The subscription starts before the rows are read, so that no wake-up is missed.
     async with pubsub.subscribe(request.node_id) as subscription:
-        stored = await in_thread(lambda: handlers.sync(request))
-        response = await long_poll.wait(
-            stored.news,
-            lambda: sync_response.read(stored.node, stored.ask, again=True),
+        stored = await run_in_thread(lambda: handlers.handle_sync(request))
+        response = await long_poll.run_long_poll(
+            stored.response,
+            lambda: sync_response.build_sync_response(stored.node, stored.cursor, again=True),
             caller=request.node_id,
-            doorbell=subscription,
+            subscription=subscription,
             wait_ms=stored.wait_ms,
         )
     return {
-        **response.answer(),
+        **response.to_json(),
         "errors": stored.errors,
         "audit": stored.audit,
         "server_time": time.time_ns() // 1_000_000,
@@ -79,21 +79,21 @@ async def _sync(request: Call) -> dict[str, Any]:
 
 
 # A node submits its items and fetches its updates here, and long-polls for them if it sets `wait_ms`.
-sync = _view(_sync)
+sync = _make_view(_handle_sync)
 
 
-def read_call(request: HttpRequest) -> Call:
+def parse_node_request(request: HttpRequest) -> NodeRequest:
     """Parse a node's HTTP request and its authentication headers, without verifying the signature.
 
     Raises ServiceError 2002 for a wrong method, 2022 for a bad header, or 2006 for an oversized body.
     """
     if request.method != "POST":
         raise ServiceError(ErrorCode.METHOD_UNSUPPORTED, "only POST is supported here")
-    return posted(request.path, request.headers, request.body)
+    return build_node_request(request.path, request.headers, request.body)
 
 
-def posted(path: str, headers: Mapping[str, str], body: bytes) -> Call:
-    """Build a `Call` from the parts of a POST request. Raises ServiceError 2022 or 2006."""
+def build_node_request(path: str, headers: Mapping[str, str], body: bytes) -> NodeRequest:
+    """Build a `NodeRequest` from the parts of a POST request. Raises ServiceError 2022 or 2006."""
     node_id = headers.get(node_request_signature.NODE_HEADER, "")
     timestamp = headers.get(node_request_signature.TIME_HEADER, "")
     if not 0 < len(node_id) <= 64:
@@ -110,15 +110,15 @@ def posted(path: str, headers: Mapping[str, str], body: bytes) -> Call:
         raise ServiceError(
             ErrorCode.INVALID, f"the body is larger than {settings.MAX_BODY_BYTES} bytes", "body"
         )
-    return Call(node_id, path, int(timestamp), signature, body)
+    return NodeRequest(node_id, path, int(timestamp), signature, body)
 
 
-def refusal(error: ServiceError) -> HttpResponse:
+def build_error_response(error: ServiceError) -> HttpResponse:
     """Return the HTTP response for a node request that is refused as a whole."""
-    return JsonResponse(refused(error), status=error.status)
+    return JsonResponse(serialize_error(error), status=error.status)
 
 
-def refused(error: ServiceError) -> dict[str, Any]:
+def serialize_error(error: ServiceError) -> dict[str, Any]:
     """Log the error under a new error id, and return the JSON body that reports it."""
     error_id = uuid.uuid4().hex
     logger.info("node call refused: %s %s (%s)", int(error.code), error.message, error_id)

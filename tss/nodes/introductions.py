@@ -7,39 +7,39 @@ import logging
 
 from tss.errors import ItemRefused
 from tss.models import OPEN_STATES, Introduction, TssRequest, Voter
-from tss.nodes.handlers import Call, authenticate, parse_body
-from tss.requests.lifecycle import note, with_fresh
-from tss.voting.node_decisions import card_of, voter_of
+from tss.nodes.handlers import NodeRequest, authenticate, parse_body
+from tss.requests.lifecycle import record_event, retry_on_conflict
+from tss.voting.node_decisions import require_voter, require_voter_card
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node
 from wire import introduction
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
-from wire.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN
+from wire.fields import FieldReader, WireError
+from wire.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN_REQUESTS
 
 logger = logging.getLogger(__name__)
 
 
-def exchange(request: Call) -> dict[str, Json]:
+def handle_introductions(request: NodeRequest) -> dict[str, Json]:
     """Store the node's introductions, and return those of other nodes for the requests in `digests`.
 
-    Raises ServiceError like `tss.nodes.handlers.sync`.
+    Raises ServiceError like `tss.nodes.handlers.handle_sync`.
     """
     node = authenticate(request)
     try:
-        fields = Fields(parse_body(request), "body")
+        fields = FieldReader(parse_body(request), "body")
         statements = [
-            introduction.Introduction.from_fields(each)
+            introduction.SignedIntroduction.from_fields(each)
             for each in fields.objects("introductions", max_length=MAX_INTRODUCTIONS)
         ]
-        digests = fields.hexes("digests", 32, max_length=MAX_KNOWN)
+        digests = fields.hex_list("digests", 32, max_length=MAX_KNOWN_REQUESTS)
         fields.end()
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     for statement in statements:
         try:
-            _take(node, statement)
+            _accept_introduction(node, statement)
         except ItemRefused as error:
             logger.info("introduction by %s not taken: %s: %s", node.pk, error.code, error.message)
     hex_digests = {each.hex() for each in digests}
@@ -47,12 +47,12 @@ def exchange(request: Call) -> dict[str, Json]:
     return {"introductions": list(rows.exclude(node=node).order_by("pk").values_list("word", flat=True))}
 
 
-def _take(node: Node, statement: introduction.Introduction) -> None:
+def _accept_introduction(node: Node, statement: introduction.SignedIntroduction) -> None:
     """Verify and store an introduction by a holder that votes on the request. Raises ItemRefused."""
     if statement.introducer != node.pk:
         raise ItemRefused("foreign_node", "the word is another node's")
-    voter = voter_of(node, statement.digest)
-    if not statement.verify(card_of(voter).signing_key):
+    voter = require_voter(node, statement.digest)
+    if not statement.verify(require_voter_card(voter).signing_key):
         raise ItemRefused("bad_signature", "the signature is not the holder's over this word")
     if not Voter.objects.filter(request=voter.request_id, node=statement.node_id, target=True).exists():
         raise ItemRefused("foreign_node", "the request gives no share to the node that it introduces")
@@ -64,11 +64,11 @@ def _take(node: Node, statement: introduction.Introduction) -> None:
             request=fresh, node=node, introduced_id=statement.node_id, defaults={"word": statement.to_json()}
         )
         if created:
-            note(
+            record_event(
                 request=fresh,
                 kind="introduced",
                 actor=Actor.of_node(node),
                 detail={"node": statement.node_id},
             )
 
-    with_fresh(voter.request_id, step)
+    retry_on_conflict(voter.request_id, step)

@@ -9,10 +9,10 @@ from django.db import transaction
 from django.db.models import Exists, Max, OuterRef
 
 from tss import proofs
-from tss.documents import intent_of, manifest_of
+from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, PolicyStatement, RequestType, ShareSet, TssRequest
 from tss.nodes import erase_delivery
-from tss.nodes.handlers import Call, authenticate, parse_body
+from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError, invalid
@@ -20,52 +20,55 @@ from vaults.models import Node, Vault
 from vaults.selectors import parse_id
 from wire import policy_statement
 from wire.canonical_json import Json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.intent import POLICY_CHANGE
 
 # A node that is further behind sends a new statement, and gets the next page.
 _MAX_CHANGES = 256
 
 
-def exchange(request: Call) -> dict[str, Json]:
+def handle_policies(request: NodeRequest) -> dict[str, Json]:
     """Store the node's statement, and return what the node needs to catch up and to count the others.
 
-    Raises ServiceError as tss.nodes.handlers.sync; 2028 for a vault in which the node never held a share.
+    Raises ServiceError as tss.nodes.handlers.handle_sync; 2028 for a vault in which the node never held a
+    share.
     """
     node = authenticate(request)
     try:
-        fields = Fields(parse_body(request), "body")
-        statement = policy_statement.PolicyStatement.from_json(fields.take("statement"), "body.statement")
+        fields = FieldReader(parse_body(request), "body")
+        statement = policy_statement.SignedPolicyStatement.from_json(
+            fields.take("statement"), "body.statement"
+        )
         fields.end()
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
         raise invalid("statement.signature", "is not this node's signature")
-    vault = _vault(node, statement.vault_id)
-    _store(node, vault, statement)
+    vault = _require_held_vault(node, statement.vault_id)
+    _store_statement(node, vault, statement)
     # The sets are read before the changes. A node that learned of a newer set of the Main group would refuse
     # a change that an older set decided.
-    sets = _signing_sets(vault)
-    missed = _missed_changes(vault, statement)
+    sets = _list_signing_sets(vault)
+    missed = _find_missed_changes(vault, statement)
     page, sets = missed[:_MAX_CHANGES], sets if len(missed) <= _MAX_CHANGES else []
     known = {each.certificate_hash.hex() for each in statement.groups}
     tips = {
-        *proofs.named_sets(intent_of(each.intent) for each in page),
+        *proofs.collect_certificate_hashes(parse_intent(each.intent) for each in page),
         *(each.certificate_hash for each in sets),
     }
     others = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
     response: dict[str, Any] = {
-        "certificates": [proofs.to_base64(each) for each in proofs.path_of(tips, known)],
-        "decrees": [proofs.as_decree(each) for each in page],
+        "certificates": [proofs.to_base64(each) for each in proofs.load_certificate_chain(tips, known)],
+        "decrees": [proofs.serialize_governance_change(each) for each in page],
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(others.order_by("pk").values_list("statement", flat=True)),
     }
-    if page and (erased := erase_delivery.of_holder(node, vault)):
+    if page and (erased := erase_delivery.list_vault_erasures(node, vault)):
         response["erasures"] = erased
     return response
 
 
-def _vault(node: Node, vault_id: str) -> Vault:
+def _require_held_vault(node: Node, vault_id: str) -> Vault:
     """Return the vault if the node took part in creating its shares. Raises ServiceError 2028 otherwise."""
     key = parse_id(vault_id)
     # A node adopts its share a moment before the coordinator publishes the set, so the open ceremony is read
@@ -79,19 +82,19 @@ def _vault(node: Node, vault_id: str) -> Vault:
     return Vault.objects.get(pk=key)
 
 
-def _store(node: Node, vault: Vault, statement: policy_statement.PolicyStatement) -> None:
+def _store_statement(node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement) -> None:
     signed = statement.to_json()
     with transaction.atomic():
-        vaults.hold_vault(vault)
+        vaults.lock_vault(vault)
         row = PolicyStatement.objects.filter(vault=vault, node=node)
         if row.values_list("statement", flat=True).first() != signed:
-            policy_updates.mark(vault.pk)
+            policy_updates.mark_policy_update(vault.pk)
         PolicyStatement.objects.update_or_create(
             vault=vault, node=node, defaults={"statement": signed, "has_news": False}
         )
 
 
-def _signing_sets(vault: Vault) -> list[ShareSet]:
+def _list_signing_sets(vault: Vault) -> list[ShareSet]:
     """Return the latest set of each Main and Signing group, and its last set before each change of holders.
 
     Deleted and retired groups are included, because they still have shares.
@@ -102,14 +105,14 @@ def _signing_sets(vault: Vault) -> list[ShareSet]:
         ceremony__request__type=RequestType.REFRESH
     )
     candidates = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
-    return [each for each in candidates if manifest_of(each.manifest).role != "recovery"]
+    return [each for each in candidates if parse_manifest(each.manifest).role != "recovery"]
 
 
-def _missed_changes(vault: Vault, statement: policy_statement.PolicyStatement) -> list[TssRequest]:
+def _find_missed_changes(vault: Vault, statement: policy_statement.SignedPolicyStatement) -> list[TssRequest]:
     """Return the governance changes from the first one that the node has not applied."""
-    changes = proofs.decrees_of(vault.pk)
+    changes = proofs.load_governance_changes(vault.pk)
     for position, each in enumerate(changes):
-        intent = intent_of(each.intent)
+        intent = parse_intent(each.intent)
         if intent.type == POLICY_CHANGE:
             missed = intent.policy_hash == statement.policy_hash
         else:

@@ -16,33 +16,33 @@ from django.http.response import HttpResponseBase
 from django.views.decorators.csrf import csrf_exempt
 
 from quorate.runtime import pubsub, shutdown
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers
-from tss.nodes.http_views import read_call, refusal
+from tss.nodes.http_views import build_error_response, parse_node_request
 from tss.sync import push_events
 from vaults.errors import ServiceError
 
 # This event tells the node to send a sync request.
-_LOOK = '{"look":true}\n'
-_ALIVE = "{}\n"
+_SYNC_EVENT = '{"look":true}\n'
+_HEARTBEAT = "{}\n"
 # Nodes treat a longer silence as a broken connection (docs/protocol.md).
-_ALIVE_S = 15.0
+_HEARTBEAT_S = 15.0
 # An event that is not urgent is delayed this long, which is far less than a node waits before it syncs.
-_HELD_S = 0.2
+_MAX_DELAY_S = 0.2
 # A node needs one stream, but a few more may linger on broken connections. Beyond this the oldest is ended.
 _MAX_STREAMS = 4
-_streams: defaultdict[str, list["_Stream"]] = defaultdict(list)
+_streams: defaultdict[str, list["_NodeStream"]] = defaultdict(list)
 
 
 @csrf_exempt
-async def listen(request: HttpRequest) -> HttpResponseBase:
+async def stream_events(request: HttpRequest) -> HttpResponseBase:
     """Stream events to a node until it disconnects or `STREAM_S` seconds have passed."""
     try:
-        node_request = read_call(request)
-        await in_thread(lambda: handlers.listen(node_request))
+        node_request = parse_node_request(request)
+        await run_in_thread(lambda: handlers.authenticate_stream(node_request))
     except ServiceError as error:
-        return refusal(error)
-    stream = _Stream(node_request.node_id)
+        return build_error_response(error)
+    stream = _NodeStream(node_request.node_id)
     response = StreamingHttpResponse(stream.lines(), content_type="application/x-ndjson")
     # This also ends a stream that is never iterated because the node has already disconnected.
     weakref.finalize(response, stream.end)
@@ -52,7 +52,7 @@ async def listen(request: HttpRequest) -> HttpResponseBase:
     return response
 
 
-class _Stream:
+class _NodeStream:
     """One open event stream of a node."""
 
     def __init__(self, node_id: str) -> None:
@@ -77,26 +77,26 @@ class _Stream:
         clock = asyncio.get_running_loop().time
         end = clock() + settings.QUORATE["STREAM_S"]
         try:
-            async with pubsub.letters_to(self._node_id) as event_queue:
+            async with pubsub.subscribe_with_payloads(self._node_id) as event_queue:
                 # The node must first fetch what happened before the subscription.
-                yield _LOOK
-                while not (self._ended or shutdown.told()) and (left := end - clock()) > 0:
-                    events = await _next(event_queue, min(left, _ALIVE_S))
-                    yield "".join(f"{event}\n" if event else _LOOK for event in events) or _ALIVE
+                yield _SYNC_EVENT
+                while not (self._ended or shutdown.is_requested()) and (left := end - clock()) > 0:
+                    events = await _wait_for_events(event_queue, min(left, _HEARTBEAT_S))
+                    yield "".join(f"{event}\n" if event else _SYNC_EVENT for event in events) or _HEARTBEAT
         finally:
             self.end()
 
 
-async def _next(event_queue: pubsub.Letterbox, wait_s: float) -> list[str]:
+async def _wait_for_events(event_queue: pubsub.PayloadSubscription, wait_s: float) -> list[str]:
     """Wait up to `wait_s` seconds for events, and return them.
 
     Events that are not urgent are briefly held back to go with the next event, because a node writes to its
     disk each time it wakes.
     """
-    events = event_queue.take() if await event_queue.wait(wait_s) else []
+    events = event_queue.take_payloads() if await event_queue.wait(wait_s) else []
     with suppress(TimeoutError):
-        async with asyncio.timeout(_HELD_S):
-            while events and all(map(push_events.can_wait, events)):
-                await event_queue.wait(_HELD_S)
-                events += event_queue.take()
+        async with asyncio.timeout(_MAX_DELAY_S):
+            while events and all(map(push_events.can_be_delayed, events)):
+                await event_queue.wait(_MAX_DELAY_S)
+                events += event_queue.take_payloads()
     return events

@@ -17,7 +17,7 @@ from mpc.dealing_messages import ROUND_PREPARED
 from quorate.audit import throttle
 from quorate.db import BoundQuery, CompiledQuery, preload
 from tss import approval_cache, freezes, proofs
-from tss.approval_cache import read_approvals
+from tss.approval_cache import load_approvals
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -37,31 +37,31 @@ from tss.proofs import to_base64
 from tss.sync import policy_updates, proof_cache, push_events
 from vaults.models import Node
 from wire.envelope import ABORT, ROUND_MESSAGE
-from wire.fields import Fields, WireError
-from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN
-from wire.software_version import version_of
+from wire.fields import FieldReader, WireError
+from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN_REQUESTS
+from wire.software_version import parse_version
 
 _MAX_EPOCH = 2**32 - 1
 _MAX_REQUESTS = 20
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
-_MAX_ANSWER_BYTES = 8 << 20
+_MAX_RESPONSE_BYTES = 8 << 20
 
 
-def _of_others(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]":
+def _select_round_envelopes(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]":
     """Select the envelopes of a round that other participants sent to participant `index` or to all."""
     slots = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
     others = slots.filter(recipient__in=[0, index]).exclude(sender=index)
     return others.order_by("sender").values_list("envelope", flat=True)
 
 
-def _place(model: type[Voter | Participant], **where: Any) -> Subquery:
+def _membership_subquery(model: type[Voter | Participant], **where: Any) -> Subquery:
     return Subquery(model.objects.filter(**where).values("pk"))
 
 
 # These queries run in every sync request, and again whenever a waiting request is woken.
-_ROUND = CompiledQuery(_of_others)
+_ROUND = CompiledQuery(_select_round_envelopes)
 _AWAITING = CompiledQuery(
     lambda node, known, now: (
         TssRequest.objects.filter(voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=now)
@@ -70,28 +70,30 @@ _AWAITING = CompiledQuery(
         .values_list("pk", "vault")[:_MAX_REQUESTS]
     )
 )
-_WHOLE = CompiledQuery(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
+_FULL_REQUESTS = CompiledQuery(
+    lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at")
+)
 # These two queries start from a few rows and look up the node's membership in each. With a join, a new
 # database without statistics would start from every request or ceremony in which the node ever took part.
 _CLOSED = CompiledQuery(
     lambda node, known: (
-        TssRequest.objects.alias(place=_place(Voter, request=OuterRef("pk"), node=node))
+        TssRequest.objects.alias(place=_membership_subquery(Voter, request=OuterRef("pk"), node=node))
         .filter(digest__in=known, place__isnull=False)
         .exclude(state__in=OPEN_STATES)
         .values_list("digest", "state")
     )
 )
-_PLACES = CompiledQuery(
+_PARTICIPATIONS = CompiledQuery(
     lambda node, sessions: Participant.objects.select_related("ceremony").filter(
         pk__in=Ceremony.objects.filter(Q(state=CeremonyState.OPEN) | Q(pk__in=sessions)).values(
-            place=_place(Participant, ceremony=OuterRef("pk"), node=node)
+            place=_membership_subquery(Participant, ceremony=OuterRef("pk"), node=node)
         )
     )
 )
 
 
 @dataclass(frozen=True)
-class Ask:
+class SyncCursor:
     """The state that a node reports in a sync request, from which its updates are computed.
 
     `known` has the hex digests of the requests that it knows. `sessions` maps hex session ids to the round
@@ -105,24 +107,24 @@ class Ask:
     passkeys: dict[str, str] = field(default_factory=dict)
 
     @classmethod
-    def take(cls, fields: Fields) -> "Ask":
+    def parse(cls, fields: FieldReader) -> "SyncCursor":
         """Parse `known`, `sessions`, `epochs` and `passkeys` from a sync request. Raises WireError."""
-        known = fields.texts("known", max_length=MAX_KNOWN)
+        known = fields.texts("known", max_length=MAX_KNOWN_REQUESTS)
         for position, digest in enumerate(known):
             _check_hash(digest, f"{fields.path('known')}[{position}]")
-        sessions = _numbers(fields, "sessions", limit=MAX_CEREMONIES, high=255)
+        sessions = _parse_number_map(fields, "sessions", limit=MAX_CEREMONIES, high=255)
         for session_id in sessions:
             _check_hash(session_id, f"{fields.path('sessions')}.{session_id[:64]}")
         return cls(
             frozenset(known),
             sessions,
-            _numbers(fields, "epochs", limit=MAX_EPOCHS, high=_MAX_EPOCH),
-            _decisions(fields, "passkeys"),
+            _parse_number_map(fields, "epochs", limit=MAX_EPOCHS, high=_MAX_EPOCH),
+            _parse_decision_map(fields, "passkeys"),
         )
 
 
 @dataclass
-class News:
+class SyncResponse:
     """The updates for a node. The object is truthy if they should end a long poll before its timeout."""
 
     requests: list[dict[str, Any]] = field(default_factory=list)
@@ -144,7 +146,7 @@ class News:
             self.requests or self.closed or self.starts or self.messages or self.passkeys or self.codes
         )
 
-    def answer(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the JSON fields of the response."""
         fields = {name: value for name, value in vars(self).items() if name != "urgent"}
         # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
@@ -152,66 +154,76 @@ class News:
         return {name: value for name, value in fields.items() if value or name not in newer}
 
 
-def read(node: Node, cursor: Ask, *, again: bool = False) -> News:
+def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) -> SyncResponse:
     """Read the current updates for the node.
 
     `again` is true when a long poll reads a second time. A ceremony update is then returned without the other
     updates, which the node's next request finds.
     """
-    response, known = News(), sorted(cursor.known)
-    participations = _PLACES.bind(node=node.pk, sessions=sorted(cursor.sessions))
+    response, known = SyncResponse(), sorted(cursor.known)
+    participations = _PARTICIPATIONS.bind(node=node.pk, sessions=sorted(cursor.sessions))
     awaiting = _AWAITING.bind(node=node.pk, known=known, now=timezone.now())
     known_queries = (
-        (_CLOSED.bind(node=node.pk, known=known), proof_cache.taking(node, known)) if known else ()
+        (_CLOSED.bind(node=node.pk, known=known), proof_cache.sent_proofs_query(node, known)) if known else ()
     )
-    erased = erase_delivery.query(node, cursor.epochs)
+    erased = erase_delivery.current_erasures_query(node, cursor.epochs)
     with preload(
-        participations, awaiting, *known_queries, freezes.query(node), policy_updates.query(node), erased
+        participations,
+        awaiting,
+        *known_queries,
+        freezes.node_freezes_query(node),
+        policy_updates.policy_updates_query(node),
+        erased,
     ):
-        _ceremonies(node, cursor, response)
+        _add_ceremonies(node, cursor, response)
         if not (again and (response.starts or response.messages)):
-            _requests(node, awaiting(), response)
-            _known(node, cursor, response)
-            _certificates(node, cursor, response)
-            _freezes(node, response)
-            _policy_news(node, response)
-            response.erasures = erase_delivery.news(node, cursor.epochs, erased)
+            _add_new_requests(node, awaiting(), response)
+            _add_request_updates(node, cursor, response)
+            _add_certificates(node, cursor, response)
+            _add_freezes(node, response)
+            _add_policy_updates(node, response)
+            response.erasures = erase_delivery.list_erasures_for_node(node, cursor.epochs, erased)
             response.urgent |= bool(response.erasures)
     return response
 
 
-def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: News) -> None:
+def _add_new_requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: SyncResponse) -> None:
     # Most sync requests find no new request, and full request rows are expensive to load.
     if not awaiting:
         return
     ids = [request_id for request_id, _ in awaiting]
     with preload(
-        _WHOLE.bind(requests=ids),
-        approval_cache.query(ids),
-        *(proof_cache.query(node, *each) for each in awaiting),
+        _FULL_REQUESTS.bind(requests=ids),
+        approval_cache.approvals_query(ids),
+        *(proof_cache.verified_history_query(node, *each) for each in awaiting),
     ):
-        full_requests = _WHOLE(requests=ids)
-        read_approvals(*full_requests)
-        _show(node, full_requests, response)
+        full_requests = _FULL_REQUESTS(requests=ids)
+        load_approvals(*full_requests)
+        _add_request_documents(node, full_requests, response)
 
 
-def _show(node: Node, full_requests: Sequence[TssRequest], response: News) -> None:
+def _add_request_documents(node: Node, full_requests: Sequence[TssRequest], response: SyncResponse) -> None:
     """Add the documents of new requests until the response is full or has a page of certificates."""
-    bytes_left = _MAX_ANSWER_BYTES
-    with preload(*(proofs.query(request, proof_cache.by(node, request)) for request in full_requests)):
+    bytes_left = _MAX_RESPONSE_BYTES
+    with preload(
+        *(
+            proofs.governance_changes_query(request, proof_cache.load_verified_history(node, request))
+            for request in full_requests
+        )
+    ):
         for request in full_requests:
-            bundle = proof_cache.showing(node, request)
-            bytes_left -= _size(bundle.documents)
-            if response.requests and (bytes_left < 0 or bundle.beside):
+            bundle = proof_cache.build_proof_bundle(node, request)
+            bytes_left -= _estimate_size(bundle.documents)
+            if response.requests and (bytes_left < 0 or bundle.certificate_page):
                 break
-            proof_cache.note(node, request, bundle)
+            proof_cache.record_sent_proofs(node, request, bundle)
             response.requests.append({"documents": bundle.documents})
-            response.certificates = bundle.beside
-            if bundle.beside:
+            response.certificates = bundle.certificate_page
+            if bundle.certificate_page:
                 break
 
 
-def _known(node: Node, cursor: Ask, response: News) -> None:
+def _add_request_updates(node: Node, cursor: SyncCursor, response: SyncResponse) -> None:
     """Add updates on the requests that the node knows: closures, passkey votes and typed codes (R10, R13)."""
     if not cursor.known:
         return
@@ -221,7 +233,7 @@ def _known(node: Node, cursor: Ask, response: News) -> None:
     # proofs.
     response.closed += [
         {"digest": digest, "state": State.AWAITING_APPROVAL}
-        for digest in proof_cache.take(node, cursor.known)
+        for digest in proof_cache.confirm_sent_proofs(node, cursor.known)
     ]
     if node.card_version == 1 and not node.holder_card["card"]["credentials"]:
         return  # The holder has never had a passkey.
@@ -230,33 +242,40 @@ def _known(node: Node, cursor: Ask, response: News) -> None:
     response.passkeys = [
         signed for digest, decision, signed in votes if cursor.passkeys.get(digest) != decision
     ]
-    if relayed := confirmation_codes.take(node):
+    if relayed := confirmation_codes.pop_code(node):
         response.codes = [{"digest": relayed["digest"], "code": relayed["code"]}] if relayed["code"] else []
         response.passkeys += [relayed["vote"]] if relayed["vote"] else []
 
 
-def _ceremonies(node: Node, cursor: Ask, response: News) -> None:
+def _add_ceremonies(node: Node, cursor: SyncCursor, response: SyncResponse) -> None:
     """Load the node's ceremonies with their rounds and documents, and add their updates to the response."""
-    participations = _PLACES(node=node.pk, sessions=sorted(cursor.sessions))
-    participations.sort(key=_turn)
+    participations = _PARTICIPATIONS(node=node.pk, sessions=sorted(cursor.sessions))
+    participations.sort(key=_ceremony_sort_key)
     waits = [
         (each, cursor.sessions[each.ceremony_id])
         for each in participations
         if each.ceremony_id in cursor.sessions
     ]
-    rounds = [_round(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
+    rounds = [_round_query(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
     others = [each.ceremony.request_id for each in participations if each.ceremony_id not in cursor.sessions]
     # The remaining ceremonies start when these have ended.
     new = sorted(others[: max(0, MAX_CEREMONIES - len(cursor.sessions))])
-    requests = (_WHOLE.bind(requests=new), approval_cache.query(new)) if new else ()
+    requests = (_FULL_REQUESTS.bind(requests=new), approval_cache.approvals_query(new)) if new else ()
     with preload(*rounds, *requests):
-        full_requests = _WHOLE(requests=new) if new else []
-        read_approvals(*full_requests)
-        with preload(*(proofs.query(each, proofs.proved_with(each)) for each in full_requests)):
-            _serve(node, cursor, participations, {each.pk: each for each in full_requests}, response)
+        full_requests = _FULL_REQUESTS(requests=new) if new else []
+        load_approvals(*full_requests)
+        with preload(
+            *(
+                proofs.governance_changes_query(each, proofs.history_verified_with(each))
+                for each in full_requests
+            )
+        ):
+            _add_ceremony_updates(
+                node, cursor, participations, {each.pk: each for each in full_requests}, response
+            )
 
 
-def _turn(participant: Participant) -> tuple[bool, datetime, str]:
+def _ceremony_sort_key(participant: Participant) -> tuple[bool, datetime, str]:
     """Return the sort key that gives all nodes the same order of ceremonies.
 
     Otherwise each node could fill up with ceremonies that wait for another node. Changes of shares come
@@ -267,53 +286,53 @@ def _turn(participant: Participant) -> tuple[bool, datetime, str]:
     return not ceremony.changes_shares, ceremony.started_at, ceremony.request_id
 
 
-def _serve(
+def _add_ceremony_updates(
     node: Node,
-    cursor: Ask,
+    cursor: SyncCursor,
     participations: Sequence[Participant],
     new: Mapping[str, TssRequest],
-    response: News,
+    response: SyncResponse,
 ) -> None:
     """Add a start for each new ceremony, and the next round or the end of each ceremony that the node has
     joined.
     """
-    bytes_left = _MAX_ANSWER_BYTES
+    bytes_left = _MAX_RESPONSE_BYTES
     for participant in participations:
         ceremony = participant.ceremony
         if ceremony.session_id not in cursor.sessions:
             if ceremony.request_id not in new:
                 continue
             request = new[ceremony.request_id]
-            documents = proofs.documents(request, proofs.proved_with(request))
-            start = push_events.start(ceremony, documents)
-            bytes_left -= _size(start["documents"])
+            documents = proofs.build_documents(request, proofs.history_verified_with(request))
+            start = push_events.serialize_start(ceremony, documents)
+            bytes_left -= _estimate_size(start["documents"])
             if bytes_left >= 0 or not response.starts:
                 response.starts.append(start)
             continue
         next_round = cursor.sessions[ceremony.session_id]
-        served = _serve_round(participant, next_round, bytes_left, response)
+        served = _add_round(participant, next_round, bytes_left, response)
         bytes_left -= served
         # A node that is behind receives the messages of a successful ceremony before its end. A stalled
         # ceremony has not ended, so the node keeps waiting for the missing messages (R26).
         if ceremony.state in (CeremonyState.FAILED, CeremonyState.SUCCEEDED) and not served:
             if ceremony.state == CeremonyState.FAILED:
-                _serve_aborts(ceremony, participant.index, response)
-            response.ended.append(_end(ceremony))
+                _add_aborts(ceremony, participant.index, response)
+            response.ended.append(_serialize_ended_ceremony(ceremony))
             # A node that has prepared a share keeps the session until the outcome is certain, so the failure
             # need not end every long poll.
             waits = ceremony.state == CeremonyState.FAILED and next_round >= ROUND_PREPARED
-            response.urgent |= not waits or throttle.due((node.pk, ceremony.session_id))
+            response.urgent |= not waits or throttle.should_record((node.pk, ceremony.session_id))
 
 
 def _is_complete(ceremony: Ceremony, round: int) -> bool:
     return ceremony.state != CeremonyState.FAILED and round < ceremony.round
 
 
-def _round(participant: Participant, round: int) -> BoundQuery:
+def _round_query(participant: Participant, round: int) -> BoundQuery:
     return _ROUND.bind(ceremony=participant.ceremony_id, round=round, index=participant.index)
 
 
-def _serve_round(participant: Participant, next_round: int, bytes_left: int, response: News) -> int:
+def _add_round(participant: Participant, next_round: int, bytes_left: int, response: SyncResponse) -> int:
     """Add the round that the node waits for if it is complete, and return the number of bytes added.
 
     The round must include the node's own message, so the database knows before any node that all have
@@ -322,7 +341,7 @@ def _serve_round(participant: Participant, next_round: int, bytes_left: int, res
     ceremony = participant.ceremony
     if not _is_complete(ceremony, next_round):
         return 0
-    envelopes = list(map(bytes, _round(participant, next_round)()))
+    envelopes = list(map(bytes, _round_query(participant, next_round)()))
     size = sum(map(len, envelopes))
     # A round whose messages have been deleted is not served.
     if len(envelopes) < ceremony.participants - 1 or (size > bytes_left and response.messages):
@@ -337,7 +356,7 @@ def _serve_round(participant: Participant, next_round: int, bytes_left: int, res
     return size
 
 
-def _serve_aborts(ceremony: Ceremony, index: int, response: News) -> None:
+def _add_aborts(ceremony: Ceremony, index: int, response: SyncResponse) -> None:
     aborts = Message.objects.filter(ceremony=ceremony, type=ABORT).exclude(sender=index).order_by("sender")
     response.aborts += [
         {"session_id": ceremony.session_id, "envelope": to_base64(bytes(envelope))}
@@ -345,7 +364,7 @@ def _serve_aborts(ceremony: Ceremony, index: int, response: News) -> None:
     ]
 
 
-def _end(ceremony: Ceremony) -> dict[str, Any]:
+def _serialize_ended_ceremony(ceremony: Ceremony) -> dict[str, Any]:
     certificate = None
     if ceremony.changes_shares and ceremony.state == CeremonyState.SUCCEEDED:
         share_sets = ShareSet.objects.filter(ceremony=ceremony)
@@ -358,34 +377,38 @@ def _end(ceremony: Ceremony) -> dict[str, Any]:
     }
 
 
-def _certificates(node: Node, cursor: Ask, response: News) -> None:
+def _add_certificates(node: Node, cursor: SyncCursor, response: SyncResponse) -> None:
     # The certificates are looked up when the node's epochs change, and occasionally otherwise. A node that
     # cannot use them must not get an immediate response to every poll.
-    if response.certificates or not throttle.due((node.pk, "certificates"), frozenset(cursor.epochs.items())):
+    if response.certificates or not throttle.should_record(
+        (node.pk, "certificates"), frozenset(cursor.epochs.items())
+    ):
         return
-    response.certificates = [to_base64(each) for each in catch_up.certificates_for(node, cursor.epochs)]
+    response.certificates = [
+        to_base64(each) for each in catch_up.find_missing_certificates(node, cursor.epochs)
+    ]
     response.urgent |= bool(response.certificates)
 
 
-def _freezes(node: Node, response: News) -> None:
+def _add_freezes(node: Node, response: SyncResponse) -> None:
     """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
-    active = freezes.news(node)
+    active = freezes.list_freezes_for_node(node)
     times = frozenset(each["freeze"]["time"] for each in active)
-    if active and throttle.due((node.pk, "freezes"), times):
+    if active and throttle.should_record((node.pk, "freezes"), times):
         response.freezes, response.urgent = active, True
 
 
-def _policy_news(node: Node, response: News) -> None:
+def _add_policy_updates(node: Node, response: SyncResponse) -> None:
     """Add the vaults for which the node should call `tss.nodes.policies`. Older nodes do not support this."""
-    if version_of(node.software) < _POLICY_STATEMENTS_SINCE:
+    if parse_version(node.software) < _POLICY_STATEMENTS_SINCE:
         return
-    response.policy_news = sorted(map(str, policy_updates.query(node)()))
-    response.urgent |= bool(response.policy_news) and throttle.due(
+    response.policy_news = sorted(map(str, policy_updates.policy_updates_query(node)()))
+    response.urgent |= bool(response.policy_news) and throttle.should_record(
         (node.pk, "policies"), tuple(response.policy_news)
     )
 
 
-def _size(documents: dict[str, Any]) -> int:
+def _estimate_size(documents: dict[str, Any]) -> int:
     """Estimate the size of a request's documents in bytes, counting only the parts that can be large."""
     texts = (
         documents["manifest"],
@@ -396,7 +419,7 @@ def _size(documents: dict[str, Any]) -> int:
     return sum(map(len, texts)) + sum(len(change["manifest"]) for change in documents["decrees"])
 
 
-def _numbers(fields: Fields, name: str, *, limit: int, high: int) -> dict[str, int]:
+def _parse_number_map(fields: FieldReader, name: str, *, limit: int, high: int) -> dict[str, int]:
     path, value = fields.path(name), fields.take(name)
     if not isinstance(value, dict) or len(value) > limit:
         raise WireError(path, f"must be an object of at most {limit} entries")
@@ -406,10 +429,10 @@ def _numbers(fields: Fields, name: str, *, limit: int, high: int) -> dict[str, i
     return dict(value)
 
 
-def _decisions(fields: Fields, name: str) -> dict[str, str]:
+def _parse_decision_map(fields: FieldReader, name: str) -> dict[str, str]:
     path, value = fields.path(name), fields.take(name)
-    if not isinstance(value, dict) or len(value) > MAX_KNOWN:
-        raise WireError(path, f"must be an object of at most {MAX_KNOWN} entries")
+    if not isinstance(value, dict) or len(value) > MAX_KNOWN_REQUESTS:
+        raise WireError(path, f"must be an object of at most {MAX_KNOWN_REQUESTS} entries")
     for digest, decision in value.items():
         _check_hash(digest, f"{path}.{digest[:64]}")
         if decision not in Decision.values:

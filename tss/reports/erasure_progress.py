@@ -1,6 +1,6 @@
 """Report on the erasure of retired shares, based on the holders' signed statements (R26, R28)."""
 
-from tss.documents import intent_of, manifest_of
+from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, SetStatement, ShareSet, State, TssRequest
 from tss.responses import ErasureProgress, NodeMembership
 from vaults.representation import membership
@@ -8,7 +8,7 @@ from vaults.selectors import memberships_elsewhere
 from wire.share_set_statement import ERASED
 
 
-def erasures(request: TssRequest) -> list[ErasureProgress]:
+def list_erasure_progress(request: TssRequest) -> list[ErasureProgress]:
     """Return the erasure progress of each share set that the request has retired.
 
     A set is unusable once n - t + 1 holders have erased their shares.
@@ -16,25 +16,25 @@ def erasures(request: TssRequest) -> list[ErasureProgress]:
     # The last set of a retired group is already superseded before its Erase has succeeded.
     if request.type == RequestType.ERASE and request.state != State.SUCCEEDED:
         return []
-    hashes = [retired.certificate_hash.hex() for retired in intent_of(request.intent).retires]
+    hashes = [retired.certificate_hash.hex() for retired in parse_intent(request.intent).retires]
     sets = ShareSet.objects.filter(certificate_hash__in=hashes, superseded_at__isnull=False)
-    return [progress(share_set) for share_set in sets.order_by("pk")]
+    return [get_erasure_progress(share_set) for share_set in sets.order_by("pk")]
 
 
-def also_holds(request: TssRequest) -> list[NodeMembership]:
+def list_other_memberships(request: TssRequest) -> list[NodeMembership]:
     """Return the other groups in which a replaced node holds shares. Each needs its own change (R28)."""
     return [
         {"tss_node_id": replacement.old, **membership(holder)}
-        for replacement in intent_of(request.intent).replaces
+        for replacement in parse_intent(request.intent).replaces
         for holder in memberships_elsewhere(
             organisation=request.organisation, tss_node_id=replacement.old, group=request.target_group
         )
     ]
 
 
-def progress(share_set: ShareSet) -> ErasureProgress:
+def get_erasure_progress(share_set: ShareSet) -> ErasureProgress:
     """Return how many holders of the set have signed that they erased their shares, and who has not."""
-    manifest = manifest_of(share_set.manifest)
+    manifest = parse_manifest(share_set.manifest)
     statements = SetStatement.objects.filter(ceremony=share_set.ceremony_id, state=ERASED)
     erased = set(statements.values_list("node_id", flat=True))
     enough = manifest.participants - manifest.threshold + 1

@@ -8,38 +8,38 @@ from django.conf import settings
 from django.utils import timezone
 
 from tss.ceremonies import attempts, rounds
-from tss.documents import intent_of, names_of
+from tss.documents import load_participant_names, parse_intent
 from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
-from tss.reports.erasure_progress import also_holds, erasures
-from tss.reports.review_flags import flags
-from tss.reports.verification_documents import names_by_node
+from tss.reports.erasure_progress import list_erasure_progress, list_other_memberships
+from tss.reports.review_flags import list_review_flags
+from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds, tallies_or_empty
-from tss.requests.preconditions import must_go_on, obstacle
+from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.sync import reported_epochs
-from tss.vote_tally import lacking_signatures
+from tss.vote_tally import find_missing_signatures
 from vaults.models import Node
-from vaults.representation import online
+from vaults.representation import is_online
 from wire.canonical_json import CanonicalError
 from wire.ceremony_context import MAX_ATTEMPTS
 from wire.erase_proof import valid_until
 from wire.fields import WireError
-from wire.software_version import version_of
+from wire.software_version import parse_version
 
 _NEW_REQUEST = "Make a new request if it is still wanted."
-_TAKES_BACK = (
+_RESTORE_ADVICE = (
     "Leave the holders' nodes running: this database was restored from an older backup, and takes back "
     "from them what it lacks, within minutes. Then ask anew. If it stays so, restore a later backup."
 )
 # A node refuses with these codes if it knows a later share set or policy than the request is based on.
-_LATER = ("source_superseded", "target_superseded", "unknown_policy")
+_DATABASE_BEHIND_CODES = ("source_superseded", "target_superseded", "unknown_policy")
 
 
-def explain(request: TssRequest) -> Explanation:
+def explain_request(request: TssRequest) -> Explanation:
     """Return a summary of the request's state, the reasons why it waits, and advice on what to do next."""
     try:
-        intent_of(request.intent)
-        summary, waiting_for, advice = _BY_STATE.get(State(request.state), _ended)(request)
+        parse_intent(request.intent)
+        summary, waiting_for, advice = _BY_STATE.get(State(request.state), _explain_ended)(request)
         damaged = False
     except (CanonicalError, WireError) as error:
         damaged = True
@@ -52,29 +52,29 @@ def explain(request: TssRequest) -> Explanation:
         "summary": summary,
         "waiting_for": waiting_for,
         "next": advice,
-        "flags": flags(request),
+        "flags": list_review_flags(request),
         "attempt": request.attempt,
         "expires_timestamp": milliseconds(request.expires_at),
-        "retry": None if damaged or request.state != State.FAILED else _retry(request),
-        "erasure": [] if damaged else erasures(request),
-        "also_holds": [] if damaged else also_holds(request),
+        "retry": None if damaged or request.state != State.FAILED else _describe_retry(request),
+        "erasure": [] if damaged else list_erasure_progress(request),
+        "also_holds": [] if damaged else list_other_memberships(request),
         "evidence": Evidence.objects.filter(ceremony__request=request).count(),
     }
 
 
-_Answer = tuple[str, list[WaitReason], str]
+_StateExplanation = tuple[str, list[WaitReason], str]
 # These texts describe an approval that has only one of its two signatures, by the missing kind.
-_LACKING = {
+_MISSING_SIGNATURE_TEXTS = {
     SignedBy.PASSKEY: "the node has approved, the passkey has not yet",
     SignedBy.NODE: "the passkey has approved, the node has not yet",
 }
 
 
-def _awaiting(request: TssRequest) -> _Answer:
-    names = names_by_node(request)
+def _explain_awaiting(request: TssRequest) -> _StateExplanation:
+    names = get_voter_names(request)
     waiting: list[WaitReason] = []
-    if problem := obstacle(request):
-        waiting.append(_reason("obstacle", problem))
+    if problem := find_unsatisfiable_reason(request):
+        waiting.append(_build_reason("obstacle", problem))
     missing: dict[str, None] = {}
     for tally in tallies_or_empty(request):
         open_ids = [node_id for node_id in tally.counting if node_id not in tally.received]
@@ -83,29 +83,31 @@ def _awaiting(request: TssRequest) -> _Answer:
             needed = tally.vote.needed - len(tally.received)
             message = (
                 f"{needed} more {tally.vote.side} holder(s) must approve, of "
-                f"{_named(open_ids, names) or 'whom nobody is left'} "
+                f"{_join_names(open_ids, names) or 'whom nobody is left'} "
                 f"({len(tally.received)} of {tally.vote.needed} have)"
             )
-            waiting.append(_reason("approval_missing", message, open_ids, side=tally.vote.side))
-    waiting += _nodes(request, list(missing), names)
-    behind = _behind(request)
+            waiting.append(_build_reason("approval_missing", message, open_ids, side=tally.vote.side))
+    waiting += _find_node_problems(request, list(missing), names)
+    behind = _find_database_behind(request)
     waiting += behind
     time = request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC")
     if timezone.now() >= request.expires_at:
         return f"Its time ended at {time}; the sweeper is about to expire it.", waiting, _NEW_REQUEST
     if missing:
-        summary = f"It waits for the approval of {_named(missing, names)}, until {time} at the latest."
+        summary = f"It waits for the approval of {_join_names(missing, names)}, until {time} at the latest."
     elif problem:
         summary = f"It cannot be approved any more, and is about to end: {problem}."
     else:
         summary = "Every approval that it needs is in, and it is about to go on."
-    lacking = lacking_signatures(request)
-    for kind, message in _LACKING.items():
+    lacking = find_missing_signatures(request)
+    for kind, message in _MISSING_SIGNATURE_TEXTS.items():
         node_ids = [node_id for node_id in missing if lacking.get(node_id) == kind]
         if node_ids:
-            waiting.append(_reason("signature_missing", f"{_named(node_ids, names)}: {message}", node_ids))
-    if behind or any(each.get("refusal_code") in _LATER for each in waiting):
-        return summary, waiting, _TAKES_BACK
+            waiting.append(
+                _build_reason("signature_missing", f"{_join_names(node_ids, names)}: {message}", node_ids)
+            )
+    if behind or any(each.get("refusal_code") in _DATABASE_BEHIND_CODES for each in waiting):
+        return summary, waiting, _RESTORE_ADVICE
     signer = settings.QUORATE["SIGNER_COMMAND"]
     approve = f"Approve on the holders' nodes: {signer} requests, then {signer} approve."
     return summary, waiting, _join_advice(request, waiting, names) or approve
@@ -119,86 +121,91 @@ def _join_advice(request: TssRequest, waiting: list[WaitReason], names: dict[str
     signer = settings.QUORATE["SIGNER_COMMAND"]
     # A node reports a refusal but not its end, so the advice has to cover what follows too.
     return (
-        f"Confirm the vault's trust anchor on the nodes of {_named(joining, names)}: run "
+        f"Confirm the vault's trust anchor on the nodes of {_join_names(joining, names)}: run "
         f"{signer} anchor join {request.vault_id}, and compare the fingerprint with a holder of the key. "
         f"After that, {signer} requests shows whether the request waits for an approval."
     )
 
 
-def _approved(request: TssRequest) -> _Answer:
+def _explain_approved(request: TssRequest) -> _StateExplanation:
     waiting: list[WaitReason] = []
-    if problem := obstacle(request):
-        waiting.append(_reason("obstacle", problem))
+    if problem := find_unsatisfiable_reason(request):
+        waiting.append(_build_reason("obstacle", problem))
     running = Ceremony.objects.filter(vault=request.vault_id, state=CeremonyState.OPEN).first()
     if running is not None:
         message = (
             f"request {running.request_id} of the vault is running, and ceremonies of one key take turns"
         )
-        waiting.append(_reason("vault_busy", message, request_id=running.request_id))
-    behind = _behind(request)
+        waiting.append(_build_reason("vault_busy", message, request_id=running.request_id))
+    behind = _find_database_behind(request)
     waiting += behind
-    names = names_by_node(request)
-    needed = intent_of(request.intent).eligible if request.type == RequestType.ERASE else names
-    waiting += _nodes(request, list(needed), names)
+    names = get_voter_names(request)
+    needed = parse_intent(request.intent).eligible if request.type == RequestType.ERASE else names
+    waiting += _find_node_problems(request, list(needed), names)
     if not waiting:
-        waiting.append(_reason("queued", "a worker is about to open the ceremony"))
+        waiting.append(_build_reason("queued", "a worker is about to open the ceremony"))
     default_advice = "Nothing, if nodes and workers are up; it starts by itself."
-    advice = _TAKES_BACK if behind else _join_advice(request, waiting, names) or default_advice
+    advice = _RESTORE_ADVICE if behind else _join_advice(request, waiting, names) or default_advice
     return f"It is approved and waits to start: {waiting[0]['message']}.", waiting, advice
 
 
-def _behind(request: TssRequest) -> list[WaitReason]:
+def _find_database_behind(request: TssRequest) -> list[WaitReason]:
     """Return a wait reason if nodes hold a later share set of the vault than the database, else []."""
-    problem = reported_epochs.problem(request.vault_id)
+    problem = reported_epochs.explain_database_behind(request.vault_id)
     return (
-        [_reason("database_behind", problem, reported_epochs.witnesses(request.vault_id))] if problem else []
+        [_build_reason("database_behind", problem, reported_epochs.list_nodes_ahead(request.vault_id))]
+        if problem
+        else []
     )
 
 
-def _running(request: TssRequest) -> _Answer:
+def _explain_running(request: TssRequest) -> _StateExplanation:
     ceremony = request.ceremonies.filter(state=CeremonyState.OPEN).first()
     if ceremony is None:
         return "It is being carried out.", [], "Nothing."
-    names = names_of(ceremony)
-    silent = rounds.silent(ceremony)
+    names = load_participant_names(ceremony)
+    silent = rounds.find_silent_participants(ceremony)
     if not silent:
         message = "all messages are in; the certificate is being checked"
-        return f"{message[0].upper()}{message[1:]}.", [_reason("certificate", message)], "Nothing."
+        return f"{message[0].upper()}{message[1:]}.", [_build_reason("certificate", message)], "Nothing."
     ids = dict(ceremony.members.values_list("index", "node_id"))
     who = ", ".join(names[index] for index in silent)
     message = f"round {ceremony.round + 1} of {ceremony.rounds} (attempt {ceremony.attempt}) waits for {who}"
     late = [ids[index] for index in silent]
-    waiting = [_reason("round", message, late), *_nodes(request, late, names_by_node(request))]
+    waiting = [
+        _build_reason("round", message, late),
+        *_find_node_problems(request, late, get_voter_names(request)),
+    ]
     return f"It runs: {message}.", waiting, f"See that the nodes of {who} are up."
 
 
-def _failed(request: TssRequest) -> _Answer:
-    reason = _reason("failed", request.state_reason, request.failed_node_ids)
+def _explain_failed(request: TssRequest) -> _StateExplanation:
+    reason = _build_reason("failed", request.state_reason, request.failed_node_ids)
     summary = f"It failed: {request.state_reason}."
     if not request.retryable:
         return summary, [reason], f"A retry cannot help. {_NEW_REQUEST}"
-    if must_go_on(request):
+    if is_past_commit_point(request):
         message = "All holders have prepared their shares, so the same ceremony goes on"
         return summary, [reason], f"{message}: bring back the nodes named, then retry."
     return summary, [reason], "Bring back the nodes named or leave them out, then retry."
 
 
-def _ended(request: TssRequest) -> _Answer:
+def _explain_ended(request: TssRequest) -> _StateExplanation:
     reason = f": {request.state_reason}" if request.state_reason else ""
     return f"It is {request.state}{reason}.", [], _NEW_REQUEST
 
 
-def _erased(request: TssRequest) -> _Answer:
+def _explain_erased(request: TssRequest) -> _StateExplanation:
     """Explain a successful Erase, which is complete only when the group's nodes have erased their shares."""
-    [progress] = erasures(request)
+    [progress] = list_erasure_progress(request)
     count = f"{progress['erased']} of {progress['participants']} nodes have erased their shares"
     missing = progress["not_erased"]
     if not missing:
         return f"It has succeeded: {count}.", [], "Have the group's holders destroy their old backups."
     names = dict(request.target_group.holders.values_list("node", "name"))
-    message = f"the nodes of {_named(missing, names)} have not signed that they erased their shares"
-    waiting = [_reason("erasure", message, missing), *_nodes(request, missing, names)]
-    until = datetime.fromtimestamp(valid_until(intent_of(request.intent)) / 1000, UTC)
+    message = f"the nodes of {_join_names(missing, names)} have not signed that they erased their shares"
+    waiting = [_build_reason("erasure", message, missing), *_find_node_problems(request, missing, names)]
+    until = datetime.fromtimestamp(valid_until(parse_intent(request.intent)) / 1000, UTC)
     advice = (
         f"Keep these nodes running. Each node erases after the grace period, if it receives the Erase before "
         f"{until:%Y-%m-%d %H:%M} UTC. If a node does not, read its log and request a new Erase."
@@ -213,14 +220,14 @@ def _erased(request: TssRequest) -> _Answer:
     return f"It has succeeded: {count}. The remaining shares {use}.", waiting, advice
 
 
-def _succeeded(request: TssRequest) -> _Answer:
+def _explain_succeeded(request: TssRequest) -> _StateExplanation:
     if request.type == RequestType.ERASE:
-        return _erased(request)
-    usable_sets = [each for each in erasures(request) if not each["worthless"]]
+        return _explain_erased(request)
+    usable_sets = [each for each in list_erasure_progress(request) if not each["worthless"]]
     if not usable_sets:
         return "It has succeeded.", [], "Nothing."
     waiting = [
-        _reason(
+        _build_reason(
             "erasure",
             f"{each['erased']} of {each['participants']} retired shares of epoch {each['epoch']} are erased; "
             f"they are worthless after {each['worthless_after']}",
@@ -235,55 +242,57 @@ def _succeeded(request: TssRequest) -> _Answer:
     )
 
 
-_BY_STATE: dict[State, Callable[[TssRequest], _Answer]] = {
-    State.AWAITING_APPROVAL: _awaiting,
-    State.APPROVED: _approved,
-    State.RUNNING: _running,
-    State.FAILED: _failed,
-    State.SUCCEEDED: _succeeded,
+_BY_STATE: dict[State, Callable[[TssRequest], _StateExplanation]] = {
+    State.AWAITING_APPROVAL: _explain_awaiting,
+    State.APPROVED: _explain_approved,
+    State.RUNNING: _explain_running,
+    State.FAILED: _explain_failed,
+    State.SUCCEEDED: _explain_succeeded,
 }
 
 
-def _retry(request: TssRequest) -> RetryPlan:
+def _describe_retry(request: TssRequest) -> RetryPlan:
     """Return what another attempt would do, and which holders it would use (R20, R21)."""
-    blamed = attempts.blamed_in(request.ceremonies.all())
-    same_ceremony = must_go_on(request)
-    dealers = attempts.dealers_for(request, blamed) or ()
-    eligible = intent_of(request.intent).eligible
+    blamed = attempts.collect_blame(request.ceremonies.all())
+    same_ceremony = is_past_commit_point(request)
+    dealers = attempts.choose_next_dealers(request, blamed) or ()
+    eligible = parse_intent(request.intent).eligible
     return {
         "possible": request.retryable,
         "same_ceremony": same_ceremony,
         "attempts_left": MAX_ATTEMPTS - request.attempt,
         "dealers": list(dealers),
-        "leaves_out": sorted(blamed.anybody & set(eligible) - set(dealers)),
+        "leaves_out": sorted(blamed.all_blamed & set(eligible) - set(dealers)),
     }
 
 
-def _nodes(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[WaitReason]:
+def _find_node_problems(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[WaitReason]:
     """Return the wait reasons for those of the nodes that are offline, are outdated or have refused."""
     nodes = Node.objects.in_bulk(node_ids)
-    offline = [node_id for node_id in node_ids if not online(nodes[node_id])]
-    minimum = intent_of(request.intent).min_software
-    old = [node_id for node_id in node_ids if version_of(nodes[node_id].software) < version_of(minimum)]
+    offline = [node_id for node_id in node_ids if not is_online(nodes[node_id])]
+    minimum = parse_intent(request.intent).min_software
+    old = [node_id for node_id in node_ids if parse_version(nodes[node_id].software) < parse_version(minimum)]
     reasons = []
     if offline:
         reasons.append(
-            _reason("node_offline", f"the nodes of {_named(offline, names)} have not called lately", offline)
+            _build_reason(
+                "node_offline", f"the nodes of {_join_names(offline, names)} have not called lately", offline
+            )
         )
     if old:
-        message = f"the nodes of {_named(old, names)} run software older than {minimum}"
-        reasons.append(_reason("software_too_old", message, old))
+        message = f"the nodes of {_join_names(old, names)} run software older than {minimum}"
+        reasons.append(_build_reason("software_too_old", message, old))
     for refusal in Refusal.objects.filter(request=request, node__in=node_ids).order_by("received_at"):
         message = f"{names[refusal.node_id]}'s node will not take part: {refusal.message}"
-        reasons.append(_reason("node_refused", message, [refusal.node_id], refusal_code=refusal.code))
+        reasons.append(_build_reason("node_refused", message, [refusal.node_id], refusal_code=refusal.code))
     return reasons
 
 
-def _reason(
+def _build_reason(
     code: str, message: str, node_ids: Iterable[str] = (), **more: Unpack[WaitReasonDetails]
 ) -> WaitReason:
     return {"code": code, "message": message, "node_ids": list(node_ids), **more}
 
 
-def _named(node_ids: Iterable[str], names: dict[str, str]) -> str:
+def _join_names(node_ids: Iterable[str], names: dict[str, str]) -> str:
     return ", ".join(names.get(node_id, node_id) for node_id in node_ids)

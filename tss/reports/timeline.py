@@ -4,7 +4,7 @@ from django.db.models import Count, Max
 
 from tss.ceremonies import rounds
 from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
-from tss.reports.verification_documents import names_by_node
+from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds
 from tss.responses import Timeline, TimelineEntry
 from wire.envelope import ROUND_MESSAGE
@@ -12,18 +12,23 @@ from wire.envelope import ROUND_MESSAGE
 _NODE = "node:"
 
 
-def timeline(request: TssRequest) -> Timeline:
+def build_timeline(request: TssRequest) -> Timeline:
     """Return the request's events, ceremonies, complete rounds and share statements, oldest first."""
-    names = names_by_node(request)
+    names = get_voter_names(request)
     # The sort is stable, so events with the same time stay in version order.
     entries = sorted(
-        [*_events(request, names), *_ceremonies(request), *_rounds(request), *_statements(request, names)],
+        [
+            *_list_event_entries(request, names),
+            *_list_ceremony_entries(request),
+            *_list_round_entries(request),
+            *_list_statement_entries(request, names),
+        ],
         key=lambda entry: entry["time"],
     )
     return {"tss_request_id": request.id, "state": request.state, "entries": entries}
 
 
-def _events(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
+def _list_event_entries(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
     return [
         {
             "time": milliseconds(event.time),
@@ -38,7 +43,7 @@ def _events(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
     ]
 
 
-def _ceremonies(request: TssRequest) -> list[TimelineEntry]:
+def _list_ceremony_entries(request: TssRequest) -> list[TimelineEntry]:
     entries: list[TimelineEntry] = []
     for ceremony in request.ceremonies.order_by("started_at"):
         common = {"session_id": ceremony.session_id, "attempt": ceremony.attempt}
@@ -57,7 +62,7 @@ def _ceremonies(request: TssRequest) -> list[TimelineEntry]:
     return entries
 
 
-def _rounds(request: TssRequest) -> list[TimelineEntry]:
+def _list_round_entries(request: TssRequest) -> list[TimelineEntry]:
     ceremonies = {ceremony.pk: ceremony for ceremony in request.ceremonies.all()}
     round_counts = (
         Message.objects.filter(ceremony__request=request, type=ROUND_MESSAGE)
@@ -71,11 +76,11 @@ def _rounds(request: TssRequest) -> list[TimelineEntry]:
             "detail": {"session_id": row["ceremony"], "round": row["round"] + 1},
         }
         for row in round_counts
-        if row["count"] == rounds.expected(ceremonies[row["ceremony"]], row["round"])
+        if row["count"] == rounds.count_expected_messages(ceremonies[row["ceremony"]], row["round"])
     ]
 
 
-def _statements(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
+def _list_statement_entries(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
     rows = SetStatement.objects.filter(ceremony__request=request)
     if request.type == RequestType.ERASE and Erasure.objects.filter(request=request).exists():
         rows = SetStatement.objects.filter(

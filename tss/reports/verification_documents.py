@@ -5,9 +5,9 @@ from operator import attrgetter
 from typing import Any
 
 from tss import responses
-from tss.approval_cache import approvals_of
+from tss.approval_cache import get_approvals
 from tss.ceremonies import signatures
-from tss.documents import intent_of, stored_certificate
+from tss.documents import load_certificate, parse_intent
 from tss.models import (
     CeremonyState,
     Erasure,
@@ -19,8 +19,8 @@ from tss.models import (
     State,
     TssRequest,
 )
-from tss.proofs import certificates, to_base64
-from tss.reports.review_flags import flags
+from tss.proofs import load_certificates_for, to_base64
+from tss.reports.review_flags import list_review_flags
 from tss.representation import milliseconds, serialize_request
 from vaults.errors import wrong_state
 from vaults.models import ApiKey, GroupType, Vault
@@ -29,22 +29,22 @@ from vaults.selectors import groups_in_use
 from wire.envelope import ROUND_MESSAGE
 
 
-def intent(request: TssRequest) -> responses.IntentDossier:
+def build_intent_documents(request: TssRequest) -> responses.IntentDossier:
     """Return everything that the offline verifier needs, apart from a pinned trust anchor (R3).
 
-    `certificate` is the final certificate in Base64, or "" if there is none. `certificates` is the chain from
-    the KeyGen to the sets that the intent names. `proof` is present only for a successful Erase.
+    `certificate` is the final certificate in Base64, or "" if there is none. `certificates` is the
+    chain from the KeyGen to the sets that the intent names. `proof` is present only for a successful Erase.
     """
     erasure = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
     proof: responses.ErasureProof = {"proof": to_base64(bytes(erasure.proof))} if erasure else {}
-    return {**proof, **_documents(request)}
+    return {**proof, **_collect_documents(request)}
 
 
-def _documents(request: TssRequest) -> responses.IntentDocuments:
+def _collect_documents(request: TssRequest) -> responses.IntentDocuments:
     final_certificate = (
         ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
     )
-    chain = certificates([intent_of(request.intent)])
+    chain = load_certificates_for([parse_intent(request.intent)])
     return {
         "intent": json.loads(request.intent),
         "canonical": request.intent,
@@ -53,33 +53,37 @@ def _documents(request: TssRequest) -> responses.IntentDocuments:
         "source_manifest": request.source_manifest,
         "policy": request.policy,
         "new_policy": request.new_policy,
-        "approvals": [row.signed for row in _decisions(request)],
+        "approvals": [row.signed for row in _sort_decisions(request)],
         "certificate": to_base64(bytes(final_certificate)) if final_certificate else "",
         "certificates": [to_base64(certificate) for certificate in chain],
     }
 
 
-def receipt(request: TssRequest) -> responses.Receipt:
+def build_receipt(request: TssRequest) -> responses.Receipt:
     """Return a Sign request's documents and signatures, from which the verifier reports who approved what.
 
     `names` has the display names of the vault, holders and requester by id; nobody has signed them. Raises
     ServiceError 2029 if the request has no signatures.
     """
-    if not has_signed(request):
+    if not has_signatures(request):
         raise wrong_state("a receipt is for a Sign request that has succeeded")
-    names = {str(request.vault_id): request.vault.name, **names_by_node(request)}
-    requester = intent_of(request.intent).requester
+    names = {str(request.vault_id): request.vault.name, **get_voter_names(request)}
+    requester = parse_intent(request.intent).requester
     if creator := request.requester_member or ApiKey.objects.filter(public_key=requester.api_key).first():
         names[requester.id] = creator.name
-    return {**_documents(request), "signatures": signatures.represent(request), "names": names}
+    return {
+        **_collect_documents(request),
+        "signatures": signatures.serialize_signatures(request),
+        "names": names,
+    }
 
 
-def has_signed(request: TssRequest) -> bool:
+def has_signatures(request: TssRequest) -> bool:
     """Return whether the request has produced signatures."""
-    return bool(signatures.represent(request))
+    return bool(signatures.serialize_signatures(request))
 
 
-def attestation(vault: Vault) -> AddressAttestation:
+def build_attestation(vault: Vault) -> AddressAttestation:
     """Return the certificate and manifest of the Main group's share set, which attest the vault's root keys.
 
     All Main holders' nodes signed the certificate when they received their shares. Anybody can derive the
@@ -92,12 +96,12 @@ def attestation(vault: Vault) -> AddressAttestation:
     return {"certificate": to_base64(bytes(share_set.certificate)), "manifest": share_set.manifest}
 
 
-def export_package(request: TssRequest) -> responses.ExportPackage:
+def build_export_package(request: TssRequest) -> responses.ExportPackage:
     """Return the holders' encrypted messages of an Export, with the intent and certificate to verify them.
 
     Raises ServiceError 2029 unless the request is a successful Export whose messages are still stored.
     """
-    source = intent_of(request.intent).source
+    source = parse_intent(request.intent).source
     if request.type != RequestType.EXPORT or request.state != State.SUCCEEDED or source is None:
         raise wrong_state("the request is no Export that has succeeded")
     ceremony = {"ceremony__request": request, "ceremony__state": CeremonyState.SUCCEEDED}
@@ -105,17 +109,17 @@ def export_package(request: TssRequest) -> responses.ExportPackage:
     messages = [to_base64(bytes(envelope)) for envelope in rows.values_list("envelope", flat=True)]
     if not messages:
         raise wrong_state("the messages were deleted with the mailbox: ask for another Export")
-    certificate = stored_certificate(source.certificate_hash.hex())
+    certificate = load_certificate(source.certificate_hash.hex())
     return {"intent": request.intent, "certificate": to_base64(certificate.encode()), "messages": messages}
 
 
-def approvals(request: TssRequest) -> responses.Approvals:
+def serialize_decisions(request: TssRequest) -> responses.Approvals:
     """Return the holders' signed decisions on the request, and the nodes' refusals.
 
     A decision's `flag` says why the approval should be reviewed (A15), and is usually "".
     """
-    names = names_by_node(request)
-    flagged = {node_id: flag["code"] for flag in flags(request) for node_id in flag["node_ids"]}
+    names = get_voter_names(request)
+    flagged = {node_id: flag["code"] for flag in list_review_flags(request) for node_id in flag["node_ids"]}
     return {
         "digest": request.digest,
         **serialize_request(request)["approvals"],
@@ -130,7 +134,7 @@ def approvals(request: TssRequest) -> responses.Approvals:
                 "received_timestamp": milliseconds(row.received_at),
                 "signed": row.signed,
             }
-            for row in _decisions(request)
+            for row in _sort_decisions(request)
         ],
         "refusals": [
             {
@@ -145,7 +149,7 @@ def approvals(request: TssRequest) -> responses.Approvals:
     }
 
 
-def evidence(request: TssRequest) -> responses.Evidence:
+def serialize_evidence(request: TssRequest) -> responses.Evidence:
     """Return the request's pairs of conflicting envelopes in Base64, verifiable with the roster (R22)."""
     rows = Evidence.objects.filter(ceremony__request=request).order_by("received_at", "pk")
     return {
@@ -166,10 +170,10 @@ def evidence(request: TssRequest) -> responses.Evidence:
     }
 
 
-def names_by_node(request: TssRequest) -> dict[str, str]:
+def get_voter_names(request: TssRequest) -> dict[str, str]:
     """Return the display names of the request's voters and notified holders, by node id."""
     return {voter.node_id: voter.name for voter in sorted(request.voters.all(), key=attrgetter("pk"))}
 
 
-def _decisions(request: TssRequest) -> list[Any]:
-    return sorted(approvals_of(request), key=lambda row: (row.received_at, row.pk))
+def _sort_decisions(request: TssRequest) -> list[Any]:
+    return sorted(get_approvals(request), key=lambda row: (row.received_at, row.pk))

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from django.utils import timezone
 
 from tss import webhook_events
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import Ceremony, CeremonyState, Erasure, ShareSet, TssRequest
 from tss.requests import expiry
 from tss.sync import notify_nodes
@@ -15,17 +15,17 @@ from vaults.models import Group
 from wire.erase_proof import valid_until
 
 
-def apply(request: TssRequest, proof: bytes, actor: Actor) -> None:
+def apply_erase(request: TssRequest, proof: bytes, actor: Actor) -> None:
     """Store the proof and delete the group, in the transaction of the success, which locks the vault."""
     group = Group.objects.select_related("vault").get(pk=request.target_group_id)
-    until = datetime.fromtimestamp(valid_until(intent_of(request.intent)) / 1000, UTC)
+    until = datetime.fromtimestamp(valid_until(parse_intent(request.intent)) / 1000, UTC)
     Erasure.objects.create(request=request, group=group, proof=proof, valid_until=until)
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=timezone.now())
-        webhook_events.set_superseded(share_set)
+        webhook_events.emit_set_superseded(share_set)
     stalled = Ceremony.objects.filter(request__target_group=group, state=CeremonyState.STALLED)
     stalled.update(state=CeremonyState.FAILED)
     if group.retired_at is None:
         vaults.retire_group(actor=actor, group=group)
-    expiry.recheck(group.vault)
+    expiry.recheck_requests(group.vault)
     notify_nodes.wake_holders(request)

@@ -5,10 +5,10 @@ import logging
 from django.db import transaction
 from django.utils import timezone
 
-from tss.errors import Stale
+from tss.errors import StaleRowError
 from tss.models import State, TssRequest
-from tss.requests.lifecycle import STOPPABLE, changes, transition, with_fresh
-from tss.requests.preconditions import must_go_on, obstacle
+from tss.requests.lifecycle import CANCELLABLE_STATES, batched_request_writes, retry_on_conflict, transition
+from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -20,18 +20,22 @@ _MAX_TRIES = 64
 _RECHECK = Actor.system("recheck")
 
 
-def expire(request_id: str) -> None:
+def expire_request(request_id: str) -> None:
     """Expire the request if it is overdue and has not started. Otherwise do nothing."""
 
-    with_fresh(request_id, expired)
+    retry_on_conflict(request_id, expire_if_overdue)
 
 
-def expired(fresh: TssRequest) -> bool:
+def expire_if_overdue(fresh: TssRequest) -> bool:
     """Expire the request if it is overdue and has not started, and return whether it was expired.
 
-    Call it in the transaction in which `fresh` was just read, for example as the step of `with_fresh`.
+    Call it in the transaction in which `fresh` was just read, for example as the step of `retry_on_conflict`.
     """
-    if fresh.state not in STOPPABLE or timezone.now() < fresh.expires_at or must_go_on(fresh):
+    if (
+        fresh.state not in CANCELLABLE_STATES
+        or timezone.now() < fresh.expires_at
+        or is_past_commit_point(fresh)
+    ):
         return False
     missing_votes = "" if fresh.state == State.APPROVED else " before enough holders had approved"
     notify_nodes.wake_holders(fresh)
@@ -43,30 +47,32 @@ def expired(fresh: TssRequest) -> bool:
 
 def expire_overdue(limit: int = 200) -> None:
     """Expire up to `limit` overdue requests that have not started."""
-    overdue = TssRequest.objects.filter(state__in=STOPPABLE, expires_at__lte=timezone.now())
+    overdue = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
     for request_id in list(overdue.order_by("expires_at").values_list("pk", flat=True)[:limit]):
         try:
-            expire(request_id)
+            expire_request(request_id)
         except Exception:  # A request that cannot be expired must not stop the sweeper.
             logger.exception("request %s could not be expired", request_id)
 
 
-def recheck(vault: Vault) -> None:
+def recheck_requests(vault: Vault) -> None:
     """Mark the vault's waiting requests Unsatisfiable if their preconditions no longer hold (P12, P13).
 
     Call it last in the transaction that changed the vault, before the audit event.
     """
-    stoppable = TssRequest.objects.filter(vault=vault, state__in=STOPPABLE).select_related("target_group")
+    stoppable = TssRequest.objects.filter(vault=vault, state__in=CANCELLABLE_STATES).select_related(
+        "target_group"
+    )
     for _ in range(_MAX_TRIES):
         if not (waiting := list(stoppable.order_by("pk"))):
             return
         try:
-            with transaction.atomic(), changes():
+            with transaction.atomic(), batched_request_writes():
                 for request in waiting:
-                    if reason := obstacle(request):
+                    if reason := find_unsatisfiable_reason(request):
                         notify_nodes.wake_holders(request)
                         transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
-        except Stale:
+        except StaleRowError:
             continue
         return
     raise ServiceError(ErrorCode.INTERNAL, "the requests of the vault change too fast, try again")

@@ -31,7 +31,7 @@ from quorate.db import (
 from quorate.runtime import pubsub
 from quorate.webhooks import outbox
 from tss import approval_cache, jobs
-from tss.errors import Stale
+from tss.errors import StaleRowError
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, serialize_request
 from vaults import services as vaults
@@ -40,19 +40,19 @@ from vaults.errors import ErrorCode, ServiceError, wrong_state
 from wire.ceremony_context import MAX_ATTEMPTS
 
 __all__ = [
-    "STOPPABLE",
+    "CANCELLABLE_STATES",
     "TRANSITIONS",
-    "add",
-    "also",
-    "alter",
-    "changes",
+    "batched_request_writes",
     "compatible_status",
-    "end_key",
-    "note",
-    "opened",
+    "defer_insert",
+    "defer_sql",
+    "defer_update",
+    "end_wakeup_key",
+    "lock_and_retry",
+    "record_creation",
+    "record_event",
+    "retry_on_conflict",
     "transition",
-    "with_all",
-    "with_fresh",
 ]
 
 T = TypeVar("T")
@@ -70,23 +70,23 @@ TRANSITIONS: dict[State, frozenset[State]] = {
     State.FAILED: frozenset({State.APPROVED, State.SUCCEEDED}),
 }
 # A request in these states is open but not running, so it can still be cancelled.
-STOPPABLE = (State.AWAITING_APPROVAL, State.APPROVED)
+CANCELLABLE_STATES = (State.AWAITING_APPROVAL, State.APPROVED)
 
-_ENDS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BEFORE_RUNNING), "failed")
+_END_EVENTS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BEFORE_RUNNING), "failed")
 _MAX_REASON = 500
 # Once a request starts or ends, its early messages are either in the mailbox or useless.
-_NO_LONGER_EARLY = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"
+_CLEAR_EARLY_MESSAGES = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"
 # One of k concurrent decisions wins each try, so the last needs k tries. No process runs more than this at
 # once.
 _MAX_TRIES = 64
-_FRESH = CompiledQuery(
+_FRESH_REQUESTS = CompiledQuery(
     lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
 )
 # These columns show whether a request has changed since it was read. The time is included because a database
 # restored from an older dump reuses version numbers.
 _STAMP = ("id", "version", "updated_at")
 _GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
-_STAMPS = CompiledQuery(
+_LOCK_AND_READ_STAMPS = CompiledQuery(
     lambda requests: (
         TssRequest.objects.select_for_update(of=["self"], no_key=True)
         .filter(pk__in=requests)
@@ -95,7 +95,7 @@ _STAMPS = CompiledQuery(
     )
 )
 # This holds the ids of the requests whose rows the current transaction has locked.
-_held: ContextVar[frozenset[str]] = ContextVar("requests held", default=frozenset())
+_locked_request_ids: ContextVar[frozenset[str]] = ContextVar("requests held", default=frozenset())
 
 
 def transition(
@@ -117,8 +117,8 @@ def transition(
     outcome that a restored database has lost (`tss.restore`). `rows` writes related rows, after the swap
     and before the audit event.
 
-    Raises `Stale` if another transaction won, or ServiceError 2029 if the table forbids the transition. Any
-    error rolls back the caller's whole transaction.
+    Raises `StaleRowError` if another transaction won, or ServiceError 2029 if the table forbids the
+    transition. Any error rolls back the caller's whole transaction.
     """
     current = State(request.state)
     if not proven and to not in TRANSITIONS.get(current, frozenset()):
@@ -126,8 +126,8 @@ def transition(
     attempt = request.attempt + (current is State.FAILED and to is State.APPROVED and not same_attempt)
     if attempt > MAX_ATTEMPTS:  # R20
         raise wrong_state(f"a request has at most {MAX_ATTEMPTS} attempts")
-    with transaction.atomic(savepoint=False), _changing(request):
-        _swap(
+    with transaction.atomic(savepoint=False), _batch_writes_for(request):
+        _compare_and_swap(
             request,
             state=to,
             state_reason=reason[:_MAX_REASON],
@@ -137,73 +137,77 @@ def transition(
             look_at=None,
         )
         detail = {"from": current, "reason": reason[:_MAX_REASON]}
-        _event(request, kind="transition", actor=actor, detail=detail)
-        _emit(request, _ENDS.get(to, "updated"))
-        if to in _ENDS:
-            pubsub.notify([end_key(request.pk)])
+        _add_timeline_event(request, kind="transition", actor=actor, detail=detail)
+        _emit_webhook(request, _END_EVENTS.get(to, "updated"))
+        if to in _END_EVENTS:
+            pubsub.notify([end_wakeup_key(request.pk)])
         if to is State.APPROVED:
-            transaction.on_commit(lambda: _call_worker(request), robust=True)
+            transaction.on_commit(lambda: _enqueue_start(request), robust=True)
         if rows is not None:
             rows()
-        if request.type == RequestType.SIGN and current in STOPPABLE and to not in STOPPABLE:
-            also(RawSql(_NO_LONGER_EARLY, [request.pk]))
-        _audit(request, actor, to.lower(), {"version": request.version, "reason": reason})
+        if (
+            request.type == RequestType.SIGN
+            and current in CANCELLABLE_STATES
+            and to not in CANCELLABLE_STATES
+        ):
+            defer_sql(RawSql(_CLEAR_EARLY_MESSAGES, [request.pk]))
+        _record_audit_event(request, actor, to.lower(), {"version": request.version, "reason": reason})
     return request
 
 
-def end_key(request_id: str) -> str:
+def end_wakeup_key(request_id: str) -> str:
     """Return the wake-up key (`quorate.runtime.pubsub`) that is notified when the request ends."""
     return f"end:{request_id}"
 
 
-def opened(request: TssRequest, actor: Actor) -> None:
+def record_creation(request: TssRequest, actor: Actor) -> None:
     """Write the timeline, webhook and audit events of a new request, in the transaction that creates it."""
     with batched_writes():
-        _event(request, kind="created", actor=actor, detail={})
-        _emit(request, "created")
-        _audit(request, actor, "created", {"type": request.type, "digest": request.digest})
+        _add_timeline_event(request, kind="created", actor=actor, detail={})
+        _emit_webhook(request, "created")
+        _record_audit_event(request, actor, "created", {"type": request.type, "digest": request.digest})
 
 
-def add(row: Model) -> None:
+def defer_insert(row: Model) -> None:
     """Queue the INSERT of a row, to be written in one batch with the pending changes of requests."""
     _CHANGES.add(row)
 
 
-def alter(model: type[Model], as_read: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
+def defer_update(model: type[Model], as_read: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
     """Queue a compare-and-swap UPDATE of a row that belongs to a request.
 
-    If the row no longer matches `as_read` when the batch is written, `Stale` is raised and the transaction is
-    retried.
+    If the row no longer matches `as_read` when the batch is written, `StaleRowError` is raised and the
+    transaction is retried.
     """
-    _CHANGES.add(_Condition(update_sql(model, as_read, changes, "RETURNING 1")))
+    _CHANGES.add(_RequiredUpdate(update_sql(model, as_read, changes, "RETURNING 1")))
 
 
-def also(statement: RawSql) -> None:
+def defer_sql(statement: RawSql) -> None:
     """Queue an SQL statement, to be run in one batch with the pending changes of requests."""
     _CHANGES.add(statement)
 
 
-def note(*, request: TssRequest, kind: str, actor: Actor, detail: dict[str, Any]) -> TssRequest:
+def record_event(*, request: TssRequest, kind: str, actor: Actor, detail: dict[str, Any]) -> TssRequest:
     """Record an event that does not change the request's state, with its webhook and audit events.
 
-    It increments the version by compare-and-swap, which serializes concurrent decisions. Raises `Stale` if
-    another transaction changed the request first.
+    It increments the version by compare-and-swap, which serializes concurrent decisions. Raises
+    `StaleRowError` if another transaction changed the request first.
     """
-    with transaction.atomic(savepoint=False), _changing(request):
-        _swap(request)
-        _event(request, kind=kind, actor=actor, detail=detail)
-        _emit(request, "updated")
-        _audit(request, actor, kind, {"version": request.version, **detail})
+    with transaction.atomic(savepoint=False), _batch_writes_for(request):
+        _compare_and_swap(request)
+        _add_timeline_event(request, kind=kind, actor=actor, detail=detail)
+        _emit_webhook(request, "updated")
+        _record_audit_event(request, actor, kind, {"version": request.version, **detail})
     return request
 
 
-def with_fresh(
+def retry_on_conflict(
     request_id: str,
     step: Callable[[TssRequest], T],
     *,
     locks: Sequence[RawSql] = (),
 ) -> T:
-    """Load the request and run `step` on it in a transaction, retrying whenever `Stale` is raised.
+    """Load the request and run `step` on it in a transaction, retrying whenever `StaleRowError` is raised.
 
     The `locks` are taken before the request is read. The approvals are loaded with the request; adding an
     approval changes the version, so they are equally fresh. Raises TssRequest.DoesNotExist, or ServiceError
@@ -211,24 +215,24 @@ def with_fresh(
     """
 
     def read_and_step() -> T:
-        rows = _FRESH.bind(requests=[request_id])
-        *_, found, approval_rows = execute_batch(*locks, rows, approval_cache.query([request_id]))
+        rows = _FRESH_REQUESTS.bind(requests=[request_id])
+        *_, found, approval_rows = execute_batch(*locks, rows, approval_cache.approvals_query([request_id]))
         if not found:
             raise TssRequest.DoesNotExist
-        approval_cache.know_approvals(found[0], approval_rows)
+        approval_cache.cache_approvals(found[0], approval_rows)
         return step(found[0])
 
-    return _tried(read_and_step)
+    return _retry_transaction(read_and_step)
 
 
-def with_all(
+def lock_and_retry(
     requests: Collection[TssRequest],
     step: Callable[[], T],
     *,
-    sharing: Collection[uuid.UUID] = (),
-    asking: Sequence[BoundQuery] = (),
+    shared_vaults: Collection[uuid.UUID] = (),
+    queries: Sequence[BoundQuery] = (),
 ) -> T:
-    """Lock already loaded requests and run `step` in a transaction, retrying like `with_fresh`.
+    """Lock already loaded requests and run `step` in a transaction, retrying like `retry_on_conflict`.
 
     Requests that changed since they were read are reloaded in place. On a database with row locks, concurrent
     steps on one request wait for each other instead of conflicting. The vaults in `shared_vaults` get a
@@ -236,60 +240,60 @@ def with_all(
 
     The step must not lock a vault exclusively, because other transactions lock the vault before the request.
     """
-    locks = [statement for each in sorted(sharing) for statement in vaults.sharing_vault(each)]
+    locks = [statement for each in sorted(shared_vaults) for statement in vaults.lock_vault_shared_sql(each)]
     ids = sorted({each.pk for each in requests})
 
     def compare_and_step() -> T:
         # A request without cached approvals will be reloaded in any case.
-        incomplete = [each for each in requests if not approval_cache.knows_approvals(each)]
-        expected = (*asking, *_fresh_queries(incomplete))
-        with preload(*expected, first=(*locks, _STAMPS.bind(requests=ids))) as (*_, stamps):
-            _read_anew([each for each in requests if _stamp(each) not in stamps])
+        incomplete = [each for each in requests if not approval_cache.has_cached_approvals(each)]
+        expected = (*queries, *_fresh_queries(incomplete))
+        with preload(*expected, first=(*locks, _LOCK_AND_READ_STAMPS.bind(requests=ids))) as (*_, stamps):
+            _reload_in_place([each for each in requests if _get_stamp(each) not in stamps])
             return step()
 
     def clear_cached_approvals() -> None:
         for each in requests:
-            approval_cache.know_approvals(each, None)
+            approval_cache.cache_approvals(each, None)
 
-    return _tried(compare_and_step, held=ids, undone=clear_cached_approvals)
+    return _retry_transaction(compare_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
 
 
-def _tried(
-    step: Callable[[], T], *, held: Collection[str] = (), undone: Callable[[], None] = lambda: None
+def _retry_transaction(
+    step: Callable[[], T], *, locked_ids: Collection[str] = (), on_rollback: Callable[[], None] = lambda: None
 ) -> T:
-    """Run `step` in a transaction, and retry it whenever it raises `Stale`.
+    """Run `step` in a transaction, and retry it whenever it raises `StaleRowError`.
 
     `locked_ids` are the requests that the step locks first. `on_rollback` runs after each failed transaction.
     """
     for _ in range(_MAX_TRIES):
-        token = _held.set(_held.get().union(held))
+        token = _locked_request_ids.set(_locked_request_ids.get().union(locked_ids))
         try:
-            with transaction.atomic(), changes():
+            with transaction.atomic(), batched_request_writes():
                 return step()
         except BaseException as error:
-            undone()
-            if not isinstance(error, Stale):
+            on_rollback()
+            if not isinstance(error, StaleRowError):
                 raise
         finally:
-            _held.reset(token)
+            _locked_request_ids.reset(token)
     raise ServiceError(ErrorCode.INTERNAL, "the request changes too fast, try again")
 
 
-def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
+def _get_stamp(request: TssRequest) -> tuple[Any, ...] | None:
     """Return the values that show whether the request has changed, or None without cached approvals."""
-    if not approval_cache.knows_approvals(request):
+    if not approval_cache.has_cached_approvals(request):
         return None
     group = request.target_group
     return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
 
 
 def _fresh_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
-    """Return the queries that `_read_anew` runs for these requests."""
+    """Return the queries that `_reload_in_place` runs for these requests."""
     ids = sorted({each.pk for each in requests})
-    return [_FRESH.bind(requests=ids), approval_cache.query(ids)] if ids else []
+    return [_FRESH_REQUESTS.bind(requests=ids), approval_cache.approvals_query(ids)] if ids else []
 
 
-def _read_anew(requests: Sequence[TssRequest]) -> None:
+def _reload_in_place(requests: Sequence[TssRequest]) -> None:
     """Reload the requests in place, so that all references see them. Raises TssRequest.DoesNotExist."""
     if not requests:
         return
@@ -301,13 +305,13 @@ def _read_anew(requests: Sequence[TssRequest]) -> None:
         if request.pk not in rows:
             raise TssRequest.DoesNotExist
         vars(request).update(vars(rows[request.pk]))
-        approval_cache.know_approvals(
+        approval_cache.cache_approvals(
             request, [each for each in approval_rows if each.request_id == request.pk]
         )
 
 
 @dataclass
-class _Swap:
+class _RequestUpdate:
     """A pending update of a request, which applies only if the row still has this state and version."""
 
     request: str
@@ -317,26 +321,26 @@ class _Swap:
 
 
 @dataclass
-class _Condition:
-    """A pending statement that must match a row; otherwise `Stale` is raised."""
+class _RequiredUpdate:
+    """A pending statement that must match a row; otherwise `StaleRowError` is raised."""
 
     statement: RawSql
 
 
-def _swap(request: TssRequest, **changes: Any) -> None:
+def _compare_and_swap(request: TssRequest, **changes: Any) -> None:
     """Apply the changes and increment the version. The UPDATE is deferred if the request's row is locked."""
     changes |= {"version": request.version + 1, "updated_at": timezone.now()}
-    swap = _Swap(request.pk, request.state, request.version, changes)
-    if request.pk in _held.get():
+    swap = _RequestUpdate(request.pk, request.state, request.version, changes)
+    if request.pk in _locked_request_ids.get():
         _CHANGES.add(swap)
-    elif not execute_batch(_swapped(swap))[0]:
-        raise Stale
+    elif not execute_batch(_build_swap_sql(swap))[0]:
+        raise StaleRowError
     for name, value in changes.items():
         setattr(request, name, value)
 
 
 @contextmanager
-def changes() -> Iterator[None]:
+def batched_request_writes() -> Iterator[None]:
     """Batch writes, and flush the changes of requests on exit so that later queries see them."""
     with batched_writes() as outermost:
         yield
@@ -344,39 +348,39 @@ def changes() -> Iterator[None]:
             _CHANGES.flush()
 
 
-def _changing(request: TssRequest) -> AbstractContextManager[object]:
+def _batch_writes_for(request: TssRequest) -> AbstractContextManager[object]:
     """Return the write batch for changing the request. A locked request's writes wait for the outer batch."""
-    return batched_writes() if request.pk in _held.get() else changes()
+    return batched_writes() if request.pk in _locked_request_ids.get() else batched_request_writes()
 
 
-def _write(changes: "list[_Change]") -> WriteSteps:
+def _write_changes(changes: "list[_Change]") -> WriteSteps:
     """Write the queued changes: one UPDATE per request, one INSERT per model, and other statements."""
-    swaps: dict[str, _Swap] = {}
+    swaps: dict[str, _RequestUpdate] = {}
     rows: dict[type[Model], list[Model]] = {}
     conditions: list[RawSql] = []
     others: list[RawSql] = []
     for change in changes:
         match change:
-            case _Swap():
+            case _RequestUpdate():
                 swaps.setdefault(change.request, change).changes |= change.changes
-            case _Condition():
+            case _RequiredUpdate():
                 conditions.append(change.statement)
             case RawSql():
                 others.append(change)
             case _:
                 rows.setdefault(type(change), []).append(change)
-    required = [*map(_swapped, swaps.values()), *conditions]
+    required = [*map(_build_swap_sql, swaps.values()), *conditions]
     results = yield [*required, *map(insert_sql, rows.values()), *others]
     if not all(results[: len(required)]):
-        raise Stale
+        raise StaleRowError
 
 
-def _swapped(swap: _Swap) -> RawSql:
+def _build_swap_sql(swap: _RequestUpdate) -> RawSql:
     where = {"id": swap.request, "state": swap.state, "version": swap.version}
     return update_sql(TssRequest, where, swap.changes, "RETURNING id")
 
 
-def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
+def _add_timeline_event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
     _CHANGES.add(
         RequestEvent(
             request_id=request.pk,
@@ -390,7 +394,7 @@ def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, An
     )
 
 
-def _emit(request: TssRequest, action: str) -> None:
+def _emit_webhook(request: TssRequest, action: str) -> None:
     # Webhook consumers written for Cobo know only its three request types.
     family = "wallets.mpc" if request.type in COMPATIBLE_TYPES else "quorate"
     outbox.emit(
@@ -401,15 +405,17 @@ def _emit(request: TssRequest, action: str) -> None:
     )
 
 
-def _audit(request: TssRequest, actor: Actor, action: str, detail: dict[str, Any]) -> None:
-    actor.did(f"tss_request.{action}", f"tss_request:{request.id}", detail, request.organisation_id)
+def _record_audit_event(request: TssRequest, actor: Actor, action: str, detail: dict[str, Any]) -> None:
+    actor.record_audit_event(
+        f"tss_request.{action}", f"tss_request:{request.id}", detail, request.organisation_id
+    )
 
 
-def _call_worker(request: TssRequest) -> None:
+def _enqueue_start(request: TssRequest) -> None:
     # A request that has started in the same transaction needs no worker.
     if request.state == State.APPROVED:
-        jobs.deliver(jobs.JobKind.START_CEREMONY, request.id)
+        jobs.enqueue_job(jobs.JobKind.START_CEREMONY, request.id)
 
 
-_Change = _Swap | _Condition | RawSql | Model
-_CHANGES = WriteQueue[_Change](_write, order=0)
+_Change = _RequestUpdate | _RequiredUpdate | RawSql | Model
+_CHANGES = WriteQueue[_Change](_write_changes, order=0)

@@ -4,18 +4,18 @@ import uuid
 
 from quorate.db import BoundQuery, CompiledQuery
 from tss import freezes
-from tss.documents import intent_of, manifest_of
+from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
-from tss.vote_tally import tallies
+from tss.vote_tally import tally_votes
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey, Vault
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.freeze import STOPPED
+from wire.freeze import FROZEN_TYPES
 from wire.intent import Intent
 from wire.required_approvals import SOURCE
 
 # These are the group types that the source group may have, by request type.
-_SOURCES = {
+_SOURCE_GROUP_TYPES = {
     RequestType.KEY_GEN_FROM_KEY_GROUP: (GroupType.MAIN,),
     RequestType.RECOVERY: (GroupType.RECOVERY,),
     RequestType.ROLE_CHANGE: (GroupType.MAIN, GroupType.RECOVERY),
@@ -23,52 +23,59 @@ _SOURCES = {
     RequestType.ERASE: (GroupType.MAIN,),
 }
 
-_ACTIVE = CompiledQuery(
+_ACTIVE_SETS = CompiledQuery(
     lambda groups: ShareSet.objects.filter(group__id__in=groups, active=True).values_list(
         "group", "certificate_hash"
     )
 )
-_UNCHANGED = CompiledQuery(
+_POLICY_UNCHANGED = CompiledQuery(
     lambda vault, policy: Vault.objects.filter(pk=vault, policy=policy).values_list("pk")
 )
-_VALID = CompiledQuery(
+_VALID_HOLDERS = CompiledQuery(
     lambda group: Holder.objects.filter(group=group, status=HolderStatus.VALID).values_list("node", flat=True)
 )
 
 
-def obstacle(request: TssRequest) -> str:
+def find_unsatisfiable_reason(request: TssRequest) -> str:
     """Return why the request can no longer be carried out, or "" if it still can.
 
     Share sets and keys are checked until the result is published. Freezes, policy, roster and votes are
     checked only until the ceremony runs, because the nodes have then verified them themselves.
     """
     try:
-        intent = intent_of(request.intent)
-        state_problem = _sets(request, intent) or _groups(request, intent)
+        intent = parse_intent(request.intent)
+        state_problem = _find_share_set_problem(request, intent) or _find_group_problem(request, intent)
         if state_problem or request.state == State.RUNNING:
             return state_problem
-        problem = _freeze(request) or _policy(request) or _roster(request, intent) or _votes(request)
-        return "" if problem and must_go_on(request) else problem
+        problem = (
+            _find_freeze_problem(request)
+            or _find_policy_problem(request)
+            or _find_roster_problem(request, intent)
+            or _find_vote_problem(request)
+        )
+        return "" if problem and is_past_commit_point(request) else problem
     except (CanonicalError, WireError) as error:
         return f"its stored documents are damaged: {error}"
 
 
-def queries(request: TssRequest, intent: Intent) -> list[BoundQuery]:
-    """Return the queries that `obstacle` runs for every request, for `preload`."""
+def precondition_queries(request: TssRequest, intent: Intent) -> list[BoundQuery]:
+    """Return the queries that `find_unsatisfiable_reason` runs for every request, for `preload`."""
     common = [
-        _ACTIVE.bind(groups=list(_named(request, intent))),
-        _UNCHANGED.bind(vault=request.vault_id, policy=request.policy),
-        freezes.of_vault(request.vault_id),
+        _ACTIVE_SETS.bind(groups=list(_list_named_sets(request, intent))),
+        _POLICY_UNCHANGED.bind(vault=request.vault_id, policy=request.policy),
+        freezes.vault_freezes_query(request.vault_id),
     ]
-    return [*common, _VALID.bind(group=request.source_group_id)] if request.source_group_id else common
+    return (
+        [*common, _VALID_HOLDERS.bind(group=request.source_group_id)] if request.source_group_id else common
+    )
 
 
-def root_keys(vault_id: uuid.UUID) -> dict[str, str]:
+def load_root_keys(vault_id: uuid.UUID) -> dict[str, str]:
     """Return the vault's root extended public keys, by curve."""
     return dict(RootKey.objects.filter(vault=vault_id).values_list("curve", "root_extended_public_key"))
 
 
-def main_groups(vault_id: uuid.UUID) -> set[uuid.UUID]:
+def load_main_group_ids(vault_id: uuid.UUID) -> set[uuid.UUID]:
     """Return the id of the vault's active Main group, or an empty set."""
     mains = Group.objects.filter(
         vault=vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
@@ -76,7 +83,7 @@ def main_groups(vault_id: uuid.UUID) -> set[uuid.UUID]:
     return set(mains.values_list("pk", flat=True))
 
 
-def must_go_on(request: TssRequest) -> bool:
+def is_past_commit_point(request: TssRequest) -> bool:
     """Return whether the request has a stalled ceremony, which must be completed and cannot be cancelled.
 
     All participants have then prepared their shares, and some may already use them (R26).
@@ -84,7 +91,7 @@ def must_go_on(request: TssRequest) -> bool:
     return request.ceremonies.filter(state=CeremonyState.STALLED).exists()
 
 
-def unfinished_dealing(group: Group) -> str:
+def find_unfinished_dealing(group: Group) -> str:
     """Return why the group cannot be erased yet, or "": its holders have dealt shares that may be in use."""
     stalled = Ceremony.objects.filter(state=CeremonyState.STALLED, request__source_group=group)
     request_id = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
@@ -95,7 +102,7 @@ def unfinished_dealing(group: Group) -> str:
     )
 
 
-def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
+def _list_named_sets(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
     """Return a description and the certificate hash of each share set that the intent names, by group id."""
     named = {str(request.target_group_id): ("target group", intent.target.certificate_hash.hex())}
     for retired in intent.retires:
@@ -105,10 +112,10 @@ def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
     return named
 
 
-def _sets(request: TssRequest, intent: Intent) -> str:
+def _find_share_set_problem(request: TssRequest, intent: Intent) -> str:
     """Return a reason if a share set that the intent names has been superseded, else "" (test 47)."""
-    named = _named(request, intent)
-    active = {str(group_id): hash for group_id, hash in _ACTIVE(groups=list(named))}
+    named = _list_named_sets(request, intent)
+    active = {str(group_id): hash for group_id, hash in _ACTIVE_SETS(groups=list(named))}
     if intent.type == RequestType.ERASE:
         # A retired group has no active set, and its nodes may still hold the last one.
         sets = ShareSet.objects.filter(group=request.target_group_id).order_by("-epoch")
@@ -119,41 +126,41 @@ def _sets(request: TssRequest, intent: Intent) -> str:
     return ""
 
 
-def _groups(request: TssRequest, intent: Intent) -> str:
+def _find_group_problem(request: TssRequest, intent: Intent) -> str:
     """Return a reason if the target or source group has changed in a way that invalidates the intent, else
     "".
     """
     target = request.target_group
     if intent.type == RequestType.ERASE:
-        return _source(request, intent) or unfinished_dealing(target)
+        return _find_source_problem(request, intent) or find_unfinished_dealing(target)
     if target.retired_at is not None:
         return "the target group was deleted or replaced meanwhile"
-    if target.status == GroupStatus.NEW and not _same_seats(target.manifest, request.manifest):
+    if target.status == GroupStatus.NEW and not _has_same_holders(target.manifest, request.manifest):
         return "the target group has another roster meanwhile"
-    if intent.source is None and root_keys(request.vault_id):
+    if intent.source is None and load_root_keys(request.vault_id):
         return "the vault has root keys meanwhile"
     if target.status == GroupStatus.NEW and target.type == GroupType.MAIN:
         retired = {each.group_id for each in intent.retires}
-        if set(map(str, main_groups(request.vault_id))) - retired:
+        if set(map(str, load_main_group_ids(request.vault_id))) - retired:
             return "the vault has an active MainGroup meanwhile"
     if intent.type == RequestType.ROLE_CHANGE and target.type != GroupType.SIGNING:
         return f"the target group is a {target.type} meanwhile"
-    return _source(request, intent)
+    return _find_source_problem(request, intent)
 
 
-def _same_seats(first: str, second: str) -> bool:
+def _has_same_holders(first: str, second: str) -> bool:
     """Return whether two manifests have the same holders, threshold and role, ignoring card versions."""
-    seats = [(each.node_ids, each.threshold, each.role) for each in map(manifest_of, (first, second))]
+    seats = [(each.node_ids, each.threshold, each.role) for each in map(parse_manifest, (first, second))]
     return seats[0] == seats[1]
 
 
-def _source(request: TssRequest, intent: Intent) -> str:
+def _find_source_problem(request: TssRequest, intent: Intent) -> str:
     if request.source_group_id in (None, request.target_group_id):
         return ""
     source = Group.objects.get(pk=request.source_group_id)
     if source.retired_at is not None:
         return "the source group was deleted or replaced meanwhile"
-    if source.type not in _SOURCES[RequestType(intent.type)]:
+    if source.type not in _SOURCE_GROUP_TYPES[RequestType(intent.type)]:
         return f"the source group is a {source.type} meanwhile"
     if source.type == GroupType.RECOVERY and request.state != State.RUNNING:
         erases = TssRequest.objects.filter(target_group=source, type=RequestType.ERASE, state=State.RUNNING)
@@ -162,18 +169,18 @@ def _source(request: TssRequest, intent: Intent) -> str:
     return ""
 
 
-def _freeze(request: TssRequest) -> str:
-    freeze = freezes.standing(request.vault_id) if request.type in STOPPED else None
+def _find_freeze_problem(request: TssRequest) -> str:
+    freeze = freezes.find_active_freeze(request.vault_id) if request.type in FROZEN_TYPES else None
     return f"{freeze.node.name} has frozen the vault" if freeze else ""
 
 
-def _policy(request: TssRequest) -> str:
+def _find_policy_problem(request: TssRequest) -> str:
     # P12: an approval is valid only under the policy that the intent names.
-    unchanged = _UNCHANGED(vault=request.vault_id, policy=request.policy)
+    unchanged = _POLICY_UNCHANGED(vault=request.vault_id, policy=request.policy)
     return "" if unchanged else "the vault's policy changed meanwhile"
 
 
-def _roster(request: TssRequest, intent: Intent) -> str:
+def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     """Return a reason if the target roster is outdated, else "".
 
     The holders that are being replaced must be exactly those that the intent replaces (P13), and the roster
@@ -181,7 +188,7 @@ def _roster(request: TssRequest, intent: Intent) -> str:
     """
     if not intent.makes_shares:
         return ""
-    roster = manifest_of(request.manifest)
+    roster = parse_manifest(request.manifest)
     newest = dict(Node.objects.filter(pk__in=roster.node_ids).values_list("pk", "card_version"))
     for card in roster.holders:
         if newest[card.node_id] > card.version:
@@ -200,14 +207,14 @@ def _roster(request: TssRequest, intent: Intent) -> str:
     return f"{min(still_listed)} is being replaced meanwhile" if still_listed else ""
 
 
-def _votes(request: TssRequest) -> str:
+def _find_vote_problem(request: TssRequest) -> str:
     """Return a reason if too few holders remain to win one of the request's votes, else ""."""
     valid: set[str] | None = None
-    for tally in tallies(request):
+    for tally in tally_votes(request):
         usable = tally.counting
         if tally.vote.side == SOURCE:
             if valid is None:
-                valid = set(_VALID(group=request.source_group_id))
+                valid = set(_VALID_HOLDERS(group=request.source_group_id))
             usable = tuple(node_id for node_id in usable if node_id in valid)
         if len(usable) < tally.vote.needed:
             return (

@@ -12,10 +12,10 @@ from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss.builders.source_holders import expected_keys, held_by
+from tss.builders.source_holders import get_expected_keys, require_active_set
 from tss.ceremonies import publish, rounds
-from tss.documents import stored_certificate
-from tss.errors import ItemRefused, Stale
+from tss.documents import load_certificate
+from tss.errors import ItemRefused, StaleRowError
 from tss.models import (
     COMPATIBLE_TYPES,
     OPEN_STATES,
@@ -31,12 +31,12 @@ from tss.models import (
     Voter,
 )
 from tss.requests import erase_result, expiry, governance_changes
-from tss.requests.lifecycle import changes, note, opened, transition
-from tss.requests.preconditions import obstacle
-from tss.restore.verification import TEXTS, Past, check_certificate
+from tss.requests.lifecycle import batched_request_writes, record_creation, record_event, transition
+from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.restore.verification import DOCUMENT_FIELDS, HistoricRequest, check_certificate
 from tss.selectors import count_scope
 from tss.sync import notify_nodes
-from tss.vote_tally import least_voters, tallies
+from tss.vote_tally import count_minimum_voters, tally_votes
 from vaults import row_counts
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -45,11 +45,11 @@ from vaults.models import Group, GroupType, Holder, Member, Node, Vault
 from vaults.selectors import parse_id
 from wire.approval import APPROVE
 from wire.intent import Intent
-from wire.required_approvals import SOURCE, votes
+from wire.required_approvals import SOURCE, required_votes
 
 _REASON = "taken back from a holder's node: this database is older"
 # For each request type, these are the allowed types of the source group, and whether it is also the target.
-_SOURCES: dict[str, tuple[tuple[str, ...], bool]] = {
+_SOURCE_RULES: dict[str, tuple[tuple[str, ...], bool]] = {
     RequestType.KEY_GEN_FROM_KEY_GROUP: ((GroupType.MAIN,), False),
     RequestType.RECOVERY: ((GroupType.RECOVERY,), False),
     RequestType.REFRESH: (tuple(GroupType.values), True),
@@ -62,32 +62,32 @@ _SOURCES: dict[str, tuple[tuple[str, ...], bool]] = {
 _CAN_SUCCEED = (*OPEN_STATES, State.SUCCEEDED)
 _NEW_GROUPS = {"signing": GroupType.SIGNING, "recovery": GroupType.RECOVERY, "main": GroupType.MAIN}
 # This timeline event records a holder's claim that a request succeeded although the database says otherwise.
-_SHOWN = "shown_as_past"
+_UPLOADED_EVENT = "shown_as_past"
 
 
-def is_known(digest: str) -> bool:
+def is_result_stored(digest: str) -> bool:
     """Return whether the database already has the successful result of the request with this digest."""
     done = TssRequest.objects.filter(digest=digest, state=State.SUCCEEDED)
     return done.exists() or ShareSet.objects.filter(ceremony__request__digest=digest).exists()
 
 
-def take_back(*, node: Node, past: Past) -> None:
+def restore_request(*, node: Node, historic: HistoricRequest) -> None:
     """Record a verified past request as Succeeded, and apply its effects to the database.
 
     Raises ItemRefused if the request does not follow from the database's current state, or not yet.
     """
-    if is_known(past.digest):
+    if is_result_stored(historic.digest):
         return
-    if node.pk not in past.cards:
+    if node.pk not in historic.cards:
         raise ItemRefused("foreign_node", "the request is another holder's business")
-    vault = Vault.objects.select_related("organisation").filter(pk=past.intent.vault_id).first()
-    if vault is None or str(vault.organisation_id) != past.intent.organisation_id:
+    vault = Vault.objects.select_related("organisation").filter(pk=historic.intent.vault_id).first()
+    if vault is None or str(vault.organisation_id) != historic.intent.organisation_id:
         raise ItemRefused("unknown_vault", "there is no such vault here")
     try:
-        with transaction.atomic(), changes():
-            vaults.hold_vault(vault)
-            restored = is_known(past.digest) or _take_back(node, vault, past)
-    except (Stale, ServiceError, IntegrityError) as error:
+        with transaction.atomic(), batched_request_writes():
+            vaults.lock_vault(vault)
+            restored = is_result_stored(historic.digest) or _restore_locked(node, vault, historic)
+    except (StaleRowError, ServiceError, IntegrityError) as error:
         raise ItemRefused("not_yet", f"it does not follow from these rows now: {error}") from None
     if not restored:
         raise ItemRefused(
@@ -95,44 +95,46 @@ def take_back(*, node: Node, past: Past) -> None:
         )
 
 
-def _take_back(node: Node, vault: Vault, historic: Past) -> bool:
+def _restore_locked(node: Node, vault: Vault, historic: HistoricRequest) -> bool:
     """Restore the request while the vault is locked. Return False if more holders must confirm it first."""
-    actor, source = Actor.of_node(node), _check_follows(vault, historic)
+    actor, source = Actor.of_node(node), _check_applies_to_database(vault, historic)
     check_certificate(historic, source)
-    _let_join(vault, historic)
-    request = _request(actor, vault, historic)
+    _restore_nodes_and_group(vault, historic)
+    request = _get_or_create_request(actor, vault, historic)
     if not _may_have_succeeded(request, actor, historic):
         return False
-    if historic.certificate is not None and _is_ending(request, historic.certificate):
+    if historic.certificate is not None and _is_about_to_publish(request, historic.certificate):
         raise ItemRefused("not_yet", "all its messages are here, and a worker is about to publish it")
-    _keep_approvals(request, historic)
-    if not all(tally.won for tally in tallies(request)):
+    _store_approvals(request, historic)
+    if not all(tally.won for tally in tally_votes(request)):
         raise ItemRefused("missing_approval", "the votes do not approve the request (R13, R14)")
     # The preconditions are checked as for a running request: the share sets that it names must be active now.
     before, request.state = request.state, State.RUNNING
-    problem = obstacle(request)
+    problem = find_unsatisfiable_reason(request)
     request.state = before
     if historic.certificate is not None:
-        problem = problem or publish.conflict(request, historic.certificate)
+        problem = problem or publish.find_conflict(request, historic.certificate)
     if problem:
         raise ItemRefused("not_yet", problem)
 
     def rows() -> None:
-        _end_ceremonies(request, historic.certificate)
+        _fail_other_ceremonies(request, historic.certificate)
         if historic.proof:
-            erase_result.apply(request, historic.proof, actor)
+            erase_result.apply_erase(request, historic.proof, actor)
         elif historic.certificate is None:
-            governance_changes.apply(request)
-            expiry.recheck(vault)
+            governance_changes.apply_governance_change(request)
+            expiry.recheck_requests(vault)
         else:
-            publish.publish(_ceremony(request, historic.certificate), request, historic.certificate)
+            publish.publish_share_set(
+                _restore_ceremony(request, historic.certificate), request, historic.certificate
+            )
 
     transition(request=request, to=State.SUCCEEDED, actor=actor, reason=_REASON, proven=True, rows=rows)
     notify_nodes.wake_holders(request)
     return True
 
 
-def _may_have_succeeded(request: TssRequest, actor: Actor, historic: Past) -> bool:
+def _may_have_succeeded(request: TssRequest, actor: Actor, historic: HistoricRequest) -> bool:
     """Return whether to accept the request as successful, even if the database says it ended otherwise.
 
     A governance change has no certificate, and may really have been cancelled or rejected after the restore.
@@ -146,15 +148,15 @@ def _may_have_succeeded(request: TssRequest, actor: Actor, historic: Past) -> bo
         or request.state in _CAN_SUCCEED
     ):
         return True
-    uploads = RequestEvent.objects.filter(request=request, kind=_SHOWN)
+    uploads = RequestEvent.objects.filter(request=request, kind=_UPLOADED_EVENT)
     if not uploads.filter(actor=actor.label).exists():
-        note(request=request, kind=_SHOWN, actor=actor, detail={})
+        record_event(request=request, kind=_UPLOADED_EVENT, actor=actor, detail={})
     holders = historic.source_manifest.node_ids if historic.source_manifest else ()
     holder_uploads = uploads.filter(actor__in=[f"node:{node_id}" for node_id in holders])
     return holder_uploads.count() >= historic.intent.source.threshold
 
 
-def _check_follows(vault: Vault, historic: Past) -> Certificate | None:
+def _check_applies_to_database(vault: Vault, historic: HistoricRequest) -> Certificate | None:
     """Check that the request starts from the database's current state, as its type allows (R12, R16, R26).
 
     Returns the certificate of its source share set, or None for a first key. Raises ItemRefused.
@@ -169,7 +171,7 @@ def _check_follows(vault: Vault, historic: Past) -> Certificate | None:
         if not Group.objects.filter(pk=target.group_id, vault=vault).exists() or intent.retires:
             raise ItemRefused("unknown_group", "the group of this first key is not known here")
         return None
-    types, in_place = _SOURCES.get(intent.type, ((), False))
+    types, in_place = _SOURCE_RULES.get(intent.type, ((), False))
     source = Group.objects.filter(pk=intent.source.group_id, vault=vault, retired_at=None).first()
     if source is None or source.type not in types or in_place != (target.group_id == str(source.pk)):
         raise ItemRefused("not_yet", f"the source is no group that a {intent.type} could start from here")
@@ -177,7 +179,7 @@ def _check_follows(vault: Vault, historic: Past) -> Certificate | None:
         raise ItemRefused("wrong_target_set", f"a {intent.type} starts from the set that the group holds")
     _check_retires(vault, intent)
     # The proof of an Erase was verified against the keys that the intent names.
-    if historic.proof and intent.expected != expected_keys(held_by(source, "source")):
+    if historic.proof and intent.expected != get_expected_keys(require_active_set(source, "source")):
         raise ItemRefused("bad_key_proof", "the proof of the Erase is for other keys than the vault's")
     active = ShareSet.objects.filter(group=source, active=True).first()
     if active is None or active.certificate_hash != intent.source.certificate_hash.hex():
@@ -185,10 +187,10 @@ def _check_follows(vault: Vault, historic: Past) -> Certificate | None:
     # The voters must be the actual holders of the shares, whatever roster the intent names.
     rosters = [(active, historic.texts["source_manifest"])]
     if historic.certificate is None:
-        rosters += [(each, historic.texts["manifest"]) for each in _active(vault, target.group_id)]
+        rosters += [(each, historic.texts["manifest"]) for each in _select_active_set(vault, target.group_id)]
     if any(share_set.manifest != uploaded for share_set, uploaded in rosters):
         raise ItemRefused("documents_mismatch", "the roster is not the one that holds the shares")
-    return stored_certificate(active.certificate_hash)
+    return load_certificate(active.certificate_hash)
 
 
 def _check_retires(vault: Vault, intent: Intent) -> None:
@@ -202,18 +204,18 @@ def _check_retires(vault: Vault, intent: Intent) -> None:
     elif intent.type == RequestType.RECOVERY:
         main = Group.objects.filter(vault=vault, type=GroupType.MAIN, status="Valid", retired_at=None)
         allowed = {str(group_id) for group_id in main.values_list("pk", flat=True)}
-    held = _active(vault, target.group_id).values_list("epoch", flat=True).first()
+    held = _select_active_set(vault, target.group_id).values_list("epoch", flat=True).first()
     if {each.group_id for each in intent.retires} != allowed:
         raise ItemRefused("bad_retires", f"a {intent.type} cannot retire these share sets")
     if intent.makes_shares and target.epoch != (held or 0) + 1:
         raise ItemRefused("not_yet", "the target group holds another epoch here")
 
 
-def _active(vault: Vault, group_id: str) -> "QuerySet[ShareSet]":
+def _select_active_set(vault: Vault, group_id: str) -> "QuerySet[ShareSet]":
     return ShareSet.objects.filter(group__vault=vault, group=uuid.UUID(group_id), active=True)
 
 
-def _let_join(vault: Vault, historic: Past) -> None:
+def _restore_nodes_and_group(vault: Vault, historic: HistoricRequest) -> None:
     """Restore the nodes that enrolled after the dump, and the target group if it is missing too."""
     known = Node.objects.in_bulk(list(historic.cards))
     for node_id, card in historic.cards.items():
@@ -228,16 +230,16 @@ def _let_join(vault: Vault, historic: Past) -> None:
         )
 
 
-def _request(actor: Actor, vault: Vault, historic: Past) -> TssRequest:
+def _get_or_create_request(actor: Actor, vault: Vault, historic: HistoricRequest) -> TssRequest:
     """Return the request's row, rebuilding it with its voters if the database has none."""
     rows = TssRequest.objects.select_related("target_group", "vault")
     request = rows.filter(digest=historic.digest).first()
     if request is not None:
         return request
     intent = historic.intent
-    required_votes = votes(intent, historic.manifest, historic.policy)
-    needed = least_voters(required_votes)
-    created_at = _time(intent.not_before)
+    votes = required_votes(intent, historic.manifest, historic.policy)
+    needed = count_minimum_voters(votes)
+    created_at = _from_milliseconds(intent.not_before)
     request = TssRequest(
         id=intent.request_id,
         organisation=vault.organisation,
@@ -248,14 +250,14 @@ def _request(actor: Actor, vault: Vault, historic: Past) -> TssRequest:
         # The row is not created as open, because that could conflict with another open request of the group.
         state=State.SUCCEEDED,
         description=intent.description,
-        requester_member=_requester(vault, intent),
+        requester_member=_find_requester(vault, intent),
         digest=historic.digest,
         approvals_needed=needed,
         protocol_minimum=min(needed, historic.manifest.threshold),
         created_at=created_at,
         updated_at=created_at,
-        expires_at=_time(intent.expires),
-        **{name: historic.texts[name] for name in TEXTS},
+        expires_at=_from_milliseconds(intent.expires),
+        **{name: historic.texts[name] for name in DOCUMENT_FIELDS},
     )
     request.save(force_insert=True)
     names = dict(Node.objects.filter(pk__in=list(historic.cards)).values_list("pk", "name"))
@@ -264,8 +266,8 @@ def _request(actor: Actor, vault: Vault, historic: Past) -> TssRequest:
         holder.node_id: holder for holder in Holder.objects.filter(group=request.target_group_id)
     }
     names |= {node_id: holder.name for node_id, holder in current_holders.items()}
-    sides = {vote.side: set(vote.node_ids) for vote in required_votes}
-    requester_nodes = _own_nodes(request)
+    sides = {vote.side: set(vote.node_ids) for vote in votes}
+    requester_nodes = _find_requester_nodes(request)
     Voter.objects.bulk_create(
         Voter(
             request=request,
@@ -276,25 +278,25 @@ def _request(actor: Actor, vault: Vault, historic: Past) -> TssRequest:
             counts_as_source=node_id in sides.get(SOURCE, set()) - requester_nodes,
             signer=node_id in current_holders and current_holders[node_id].signer,
         )
-        for node_id in dict.fromkeys(node_id for vote in required_votes for node_id in vote.node_ids)
+        for node_id in dict.fromkeys(node_id for vote in votes for node_id in vote.node_ids)
     )
     if request.type in COMPATIBLE_TYPES:
-        row_counts.count(count_scope(request.target_group_id))
-    opened(request, actor)
+        row_counts.increment(count_scope(request.target_group_id))
+    record_creation(request, actor)
     return request
 
 
-def _is_ending(request: TssRequest, certificate: Certificate) -> bool:
+def _is_about_to_publish(request: TssRequest, certificate: Certificate) -> bool:
     """Return whether the certificate's ceremony has all its messages and only waits for a worker.
 
     Nodes have the certificate shortly before the database does; nothing has been lost in that case.
     """
     session_id = certificate.statement.context.session_id().hex()
-    ceremonies = request.ceremonies.filter(pk=session_id, state__in=rounds.LISTENING)
+    ceremonies = request.ceremonies.filter(pk=session_id, state__in=rounds.ACCEPTING_STATES)
     return ceremonies.filter(round__gte=F("rounds")).exists()
 
 
-def _keep_approvals(request: TssRequest, historic: Past) -> None:
+def _store_approvals(request: TssRequest, historic: HistoricRequest) -> None:
     """Store the missing approvals. Stored decisions remain, so no rejection or withdrawal is undone (R13)."""
     now = timezone.now()
     known = set(request.approvals.values_list("node_id", "kind"))
@@ -307,14 +309,14 @@ def _keep_approvals(request: TssRequest, historic: Past) -> None:
     )
 
 
-def _end_ceremonies(request: TssRequest, certificate: Certificate | None) -> None:
+def _fail_other_ceremonies(request: TssRequest, certificate: Certificate | None) -> None:
     """Fail the request's other open or stalled ceremonies, which the nodes have already ended."""
     session_id = certificate.statement.context.session_id().hex() if certificate else ""
-    unfinished = request.ceremonies.filter(state__in=rounds.LISTENING).exclude(pk=session_id)
+    unfinished = request.ceremonies.filter(state__in=rounds.ACCEPTING_STATES).exclude(pk=session_id)
     unfinished.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
 
 
-def _ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:
+def _restore_ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:
     """Return the ceremony that produced the certificate, marked as succeeded and rebuilt if it is missing."""
     context, now = certificate.statement.context, timezone.now()
     session_id = context.session_id().hex()
@@ -344,19 +346,19 @@ def _ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:
     return ceremony
 
 
-def _requester(vault: Vault, intent: Intent) -> Member | None:
+def _find_requester(vault: Vault, intent: Intent) -> Member | None:
     member_id = parse_id(intent.requester.id)
     if intent.requester.kind != "member" or member_id is None:
         return None
     return Member.objects.filter(organisation=vault.organisation_id, pk=member_id).first()
 
 
-def _own_nodes(request: TssRequest) -> set[str]:
+def _find_requester_nodes(request: TssRequest) -> set[str]:
     """Return the ids of the nodes that the requester owns (R14)."""
     if request.requester_member is None:
         return set()
     return set(request.requester_member.nodes.values_list("pk", flat=True))
 
 
-def _time(milliseconds: int) -> datetime:
+def _from_milliseconds(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(milliseconds / 1000, UTC)

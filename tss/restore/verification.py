@@ -10,32 +10,32 @@ from dataclasses import dataclass
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.succession import check_succession
-from tss.builders.draft import reference
-from tss.documents import intent_of, manifest_of, policy_of
+from tss.builders.draft import build_group_reference
+from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.errors import ItemRefused
 from tss.models import SignedBy
 from tss.proofs import from_base64
 from vaults.selectors import parse_id
-from wire.approval import APPROVE, Approval
+from wire.approval import APPROVE, NodeApproval
 from wire.canonical_json import Json
 from wire.ceremony_context import session_context
 from wire.erase_proof import is_proved
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 from wire.holder_card import HolderCard
 from wire.intent import ERASE, Intent
 from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey
-from wire.required_approvals import votes
+from wire.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.required_approvals import required_votes
 from wire.vault_policy import VaultPolicy
-from wire.vote_checks import check_passkey, complete, holder_cards
+from wire.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
-TEXTS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
+DOCUMENT_FIELDS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
 _MAX_TEXT = 1 << 20
 
 
 @dataclass(frozen=True)
-class Past:
+class HistoricRequest:
     """A successful past request that a node has uploaded, with its documents parsed.
 
     `texts` has the canonical JSON documents by column name. `approvals` has the valid approvals in wire form,
@@ -62,39 +62,39 @@ class Past:
         return holder_cards(self.manifest, self.source_manifest)
 
 
-def read(value: Json) -> Past:
+def parse_historic_request(value: Json) -> HistoricRequest:
     """Parse an uploaded request, and verify that its documents match the intent and that its votes were won.
 
     Raises ItemRefused, WireError or CanonicalError.
     """
-    fields = Fields(value, "request")
-    texts = {name: fields.text(name, max_length=_MAX_TEXT, empty=True) for name in TEXTS}
+    fields = FieldReader(value, "request")
+    texts = {name: fields.text(name, max_length=_MAX_TEXT, empty=True) for name in DOCUMENT_FIELDS}
     decisions = fields.list("decisions")
     encoded = fields.text("certificate", max_length=_MAX_TEXT, empty=True)
     fields.end()
-    intent, manifest = intent_of(texts["intent"]), manifest_of(texts["manifest"])
+    intent, manifest = parse_intent(texts["intent"]), parse_manifest(texts["manifest"])
     groups = [group.group_id for group in (intent.source, intent.target) if group]
     if None in map(parse_id, (intent.vault_id, *groups)):
         raise ItemRefused("malformed", "an id in it is none of this site's")
-    source = manifest_of(texts["source_manifest"]) if texts["source_manifest"] else None
-    policy = policy_of(texts["policy"])
-    _check_named(intent, manifest, source, policy, texts["new_policy"])
+    source = parse_manifest(texts["source_manifest"]) if texts["source_manifest"] else None
+    policy = parse_policy(texts["policy"])
+    _check_documents_match(intent, manifest, source, policy, texts["new_policy"])
     if source is not None and not set(intent.eligible) <= set(source.node_ids):
         raise ItemRefused("bad_eligible", "somebody votes for the source who is no holder of it (R21)")
-    approvals = _approvals(decisions, intent, holder_cards(manifest, source))
+    approvals = _collect_valid_approvals(decisions, intent, holder_cards(manifest, source))
     # Nodes store the proof of an Erase in the certificate field.
-    proof = _proof(encoded, intent) if intent.type == ERASE else b""
-    certificate = None if proof else _certificate(encoded, intent)
-    historic = Past(texts, intent, manifest, source, policy, approvals, certificate, proof)
+    proof = _parse_erase_proof(encoded, intent) if intent.type == ERASE else b""
+    certificate = None if proof else _parse_final_certificate(encoded, intent)
+    historic = HistoricRequest(texts, intent, manifest, source, policy, approvals, certificate, proof)
     by_node = {node_id for node_id, kind in approvals if kind == SignedBy.NODE}
     by_passkey = {node_id for node_id, kind in approvals if kind == SignedBy.PASSKEY}
-    approved = complete(historic.cards, by_node, by_passkey)
-    if not all(vote.won(approved) for vote in votes(intent, manifest, policy)):
+    approved = complete_voters(historic.cards, by_node, by_passkey)
+    if not all(vote.is_won(approved) for vote in required_votes(intent, manifest, policy)):
         raise ItemRefused("missing_approval", "the votes that were shown do not approve the request")
     return historic
 
 
-def check_certificate(historic: Past, source: Certificate | None) -> None:
+def check_certificate(historic: HistoricRequest, source: Certificate | None) -> None:
     """Raise ItemRefused unless the request's certificate is valid, belongs to it and follows `source`.
 
     `source` is the certificate of the source share set, taken from the database.
@@ -118,7 +118,7 @@ def check_certificate(historic: Past, source: Certificate | None) -> None:
         raise ItemRefused("invalid_certificate", str(error)) from None
 
 
-def _check_named(
+def _check_documents_match(
     intent: Intent, manifest: Manifest, source: Manifest | None, policy: VaultPolicy, new_policy: str
 ) -> None:
     """Raise ItemRefused unless each document is the one that the intent names."""
@@ -126,7 +126,7 @@ def _check_named(
     if source is not None and intent.source is not None:
         named.append((source, intent.source))
     same = (source is None) == (intent.source is None) and all(
-        reference(roster, group.certificate_hash) == group
+        build_group_reference(roster, group.certificate_hash) == group
         and (roster.organisation_id, roster.vault_id) == (intent.organisation_id, intent.vault_id)
         for roster, group in named
     )
@@ -134,21 +134,21 @@ def _check_named(
     if bool(new_policy) != bool(intent.new_policy_hash):
         same = False
     elif new_policy:
-        changed = policy_of(new_policy)
+        changed = parse_policy(new_policy)
         followed = (changed.hash(), changed.vault_id, changed.predecessor)
         same = same and followed == (intent.new_policy_hash, intent.vault_id, intent.policy_hash)
     if not same:
         raise ItemRefused("documents_mismatch", "the documents are not those that the intent names")
 
 
-def _proof(encoded: str, intent: Intent) -> bytes:
+def _parse_erase_proof(encoded: str, intent: Intent) -> bytes:
     proof = from_base64(encoded)
     if not is_proved(intent, proof):
         raise ItemRefused("bad_key_proof", "the proof of the Erase is missing or invalid")
     return proof
 
 
-def _certificate(encoded: str, intent: Intent) -> Certificate | None:
+def _parse_final_certificate(encoded: str, intent: Intent) -> Certificate | None:
     if bool(encoded) != intent.makes_shares:
         raise ItemRefused("no_certificate", "a certificate goes with new shares, and with nothing else")
     if not encoded:
@@ -159,21 +159,21 @@ def _certificate(encoded: str, intent: Intent) -> Certificate | None:
         raise ItemRefused("invalid_certificate", str(error)) from None
 
 
-def _approvals(
+def _collect_valid_approvals(
     decisions: Iterable[Json], intent: Intent, cards: Mapping[str, HolderCard]
 ) -> dict[tuple[str, str], Json]:
     """Return the valid approvals by node id and `SignedBy` value. Invalid decisions are ignored."""
     approvals: dict[tuple[str, str], Json] = {}
     for item in decisions:
         try:
-            if is_passkey(item):
+            if is_passkey_approval(item):
                 vote = PasskeyApproval.from_json(item)
-                check_passkey(vote, intent, intent.digest(), cards)
+                verify_passkey_for_intent(vote, intent, intent.digest(), cards)
                 kind, decision = SignedBy.PASSKEY, vote.decision
                 node_id = vote.node_id
             else:
-                approval = Approval.from_json(item)
-                if not _is_valid(approval, intent, cards):
+                approval = NodeApproval.from_json(item)
+                if not _is_valid_approval(approval, intent, cards):
                     continue
                 kind, decision, node_id = SignedBy.NODE, approval.decision, approval.node_id
         except (WireError, PasskeyError):
@@ -183,7 +183,7 @@ def _approvals(
     return approvals
 
 
-def _is_valid(approval: Approval, intent: Intent, cards: Mapping[str, HolderCard]) -> bool:
+def _is_valid_approval(approval: NodeApproval, intent: Intent, cards: Mapping[str, HolderCard]) -> bool:
     card = cards.get(approval.node_id)
     return (
         card is not None

@@ -3,25 +3,35 @@
 Holders' decisions are handled in `tss.voting.node_decisions`.
 """
 
-from tss.requests.expiry import expire, expire_overdue, expired, recheck
+from tss.requests.expiry import expire_if_overdue, expire_overdue, expire_request, recheck_requests
 from tss.services.cancel_retry import cancel_request, retry_request
 from tss.services.creation import create_request
 from tss.services.fee_bump import replace_request
-from tss.services.first_key import ask_for_first_key
-from tss.services.freezing import freeze
-from tss.services.resubmit import ask_again, can_ask_again
+from tss.services.first_key import request_first_key
+from tss.services.freezing import freeze_vault
+from tss.services.resubmit import can_resubmit, resubmit_request
 
 __all__ = [
-    "ask_again",
-    "ask_for_first_key",
-    "can_ask_again",
+    "can_resubmit",
     "cancel_request",
     "create_request",
-    "expire",
+    "expire_if_overdue",
     "expire_overdue",
-    "expired",
-    "freeze",
-    "recheck",
+    "expire_request",
+    "freeze_vault",
+    "recheck_requests",
     "replace_request",
+    "request_first_key",
+    "resubmit_request",
     "retry_request",
 ]
+
+# Aliases for the names in release 0.2.0.
+ask_again = resubmit_request
+ask_for_first_key = request_first_key
+can_ask_again = can_resubmit
+expire = expire_request
+expired = expire_if_overdue
+freeze = freeze_vault
+recheck = recheck_requests
+__all__ += ["ask_again", "ask_for_first_key", "can_ask_again", "expire", "expired", "freeze", "recheck"]

@@ -4,8 +4,8 @@ from django.db import IntegrityError
 from django.utils import timezone
 
 from tss.models import State, TssRequest
-from tss.requests.lifecycle import STOPPABLE, transition, with_fresh
-from tss.requests.preconditions import must_go_on, obstacle
+from tss.requests.lifecycle import CANCELLABLE_STATES, retry_on_conflict, transition
+from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import wrong_state
@@ -15,15 +15,15 @@ def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
     """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended."""
 
     def step(fresh: TssRequest) -> TssRequest:
-        if fresh.state not in STOPPABLE:
+        if fresh.state not in CANCELLABLE_STATES:
             raise wrong_state(f"a request that is {fresh.state} cannot be cancelled")
-        if must_go_on(fresh):
+        if is_past_commit_point(fresh):
             raise wrong_state("all holders have prepared their new shares: the request can only be completed")
         notify_nodes.wake_holders(fresh)
         reason = f"cancelled by {actor.label}"
         return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=reason)
 
-    return with_fresh(request.id, step)
+    return retry_on_conflict(request.id, step)
 
 
 def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
@@ -38,10 +38,10 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
             raise wrong_state(f"a request that is {fresh.state} cannot be retried")
         if not fresh.retryable:
             raise wrong_state(f"a retry cannot help: {fresh.state_reason}")
-        resumes = must_go_on(fresh)
+        resumes = is_past_commit_point(fresh)
         if not resumes and timezone.now() >= fresh.expires_at:
             raise wrong_state("the request has expired: make a new one")
-        if reason := obstacle(fresh):
+        if reason := find_unsatisfiable_reason(fresh):
             raise wrong_state(f"{reason}: make a new request")
         notify_nodes.wake_holders(fresh)
         return transition(
@@ -53,6 +53,6 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
         )
 
     try:
-        return with_fresh(request.id, step)
+        return retry_on_conflict(request.id, step)
     except IntegrityError:
         raise wrong_state("the group has another open request meanwhile") from None

@@ -9,11 +9,11 @@ from django.db import transaction
 
 from quorate.db import RawSql, insert_sql, preload
 from tss import freezes
-from tss.approval_cache import know_approvals, know_voters, voters_of
-from tss.builders import BUILDERS, Draft, Wish, quorum_safety, signing
-from tss.builders.node_versions import SINCE, Asked, newer_in
-from tss.builders.source_holders import needed_decoding, own
-from tss.documents import policy_of
+from tss.approval_cache import cache_approvals, cache_voters, get_voters
+from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
+from tss.builders.node_versions import FEATURE_VERSIONS, RequestVoters, find_newest_feature
+from tss.builders.source_holders import find_required_decoding, is_own_node
+from tss.documents import parse_policy
 from tss.models import (
     COMPATIBLE_TYPES,
     OPEN_STATES,
@@ -24,35 +24,35 @@ from tss.models import (
     Voter,
 )
 from tss.representation import milliseconds
-from tss.requests.lifecycle import add, changes, opened
-from tss.requests.preconditions import obstacle
+from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
+from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.selectors import count_scope
-from tss.services.signed_requests import signed_request_of
+from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, proof_cache, push_events
-from tss.vote_tally import least_voters
+from tss.vote_tally import count_minimum_voters
 from vaults import row_counts
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
 from wire.canonical_json import CanonicalError
-from wire.ceremony_context import protocols_of
-from wire.freeze import STOPPED
-from wire.intent import CURVES, SHARING_TYPES, Intent, Requester, intent_digest
-from wire.required_approvals import SOURCE, TARGET, Vote, voters, votes
+from wire.ceremony_context import allowed_protocols
+from wire.freeze import FROZEN_TYPES
+from wire.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
+from wire.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
 
 # This actor creates the scheduled Refresh requests.
-SCHEDULE = Actor.system("schedule")
+SCHEDULE_ACTOR = Actor.system("schedule")
 _ID_TRIES = 5
 _MAX_DESCRIPTION = 1000
-_ROBOT = "robot"
+_SERVICE_ACCOUNT = "robot"
 # These actors are neither members nor API keys: `system` is the schedule or a management command, and
 # `rpc_key` is a key in a URL (`quorate.rpc.rpc_keys`). An intent limits the length of the requester's id.
-_ROBOTS = ("system", "rpc_key")
+_SERVICE_ACTOR_KINDS = ("system", "rpc_key")
 _MAX_REQUESTER = 64
 
 
-def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
+def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest:
     """Create a request and notify the holders that must approve its intent.
 
     Pass `savepoint=False` to save a round trip if the caller rolls back its whole transaction on any error.
@@ -71,42 +71,42 @@ def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
     is_sign = wish.type == RequestType.SIGN
     with transaction.atomic(savepoint=savepoint):
         # The vault's lock keeps its groups, share sets and policy unchanged until the request is stored.
-        shared_locks = vaults.sharing_vault(wish.vault.pk) if is_sign else ()
+        shared_locks = vaults.lock_vault_shared_sql(wish.vault.pk) if is_sign else ()
         if not shared_locks:
-            (vaults.share_vault if is_sign else vaults.hold_vault)(wish.vault)
-        return _create(wish, shared_locks)
+            (vaults.lock_vault_shared if is_sign else vaults.lock_vault)(wish.vault)
+        return _validate_and_create(wish, shared_locks)
 
 
-def _create(params: Wish, shared_locks: Sequence[RawSql]) -> TssRequest:
+def _validate_and_create(params: RequestParams, shared_locks: Sequence[RawSql]) -> TssRequest:
     vault_id = params.vault.pk
-    sign_queries = signing.first_queries(vault_id) if params.type == RequestType.SIGN else ()
+    sign_queries = signing.expected_sign_queries(vault_id) if params.type == RequestType.SIGN else ()
     queries = (
-        freezes.of_vault(vault_id),
-        quorum_safety.query(vault_id),
-        proof_cache.of_vault(vault_id),
+        freezes.vault_freezes_query(vault_id),
+        quorum_safety.unerased_sets_query(vault_id),
+        proof_cache.vault_histories_query(vault_id),
         *sign_queries,
     )
     with preload(*queries, first=shared_locks) as shared:
         for [(policy,)] in shared:
             params.vault.policy = policy
         _check_creator(params)
-        if params.type in STOPPED:
+        if params.type in FROZEN_TYPES:
             freezes.check_not_frozen(params.vault)
         draft = BUILDERS[RequestType(params.type)](params)
-        if _is_taken(params, draft):
-            raise _another_open(params)
+        if _has_open_request(params, draft):
+            raise _another_open_error(params)
         _check_stalled(params, draft)
         for _ in range(_ID_TRIES):
-            request = _save(params, draft)
+            request = _save_request(params, draft)
             if request is not None:
                 return request
     raise ServiceError(ErrorCode.INTERNAL, "found no free request id")
 
 
-def _check_creator(params: Wish) -> None:
+def _check_creator(params: RequestParams) -> None:
     """Raise ServiceError 2025 unless the vault's policy lets the actor create this type of request (R12)."""
     allowed = params.vault_policy.creators.get(params.type, ())
-    role = params.actor.member.role if params.actor.member is not None else _ROBOT
+    role = params.actor.member.role if params.actor.member is not None else _SERVICE_ACCOUNT
     if role not in allowed:
         allowed_roles = f"only {', '.join(allowed)}" if allowed else "nobody"
         raise ServiceError(
@@ -114,7 +114,7 @@ def _check_creator(params: Wish) -> None:
         )
 
 
-def _check_stalled(params: Wish, draft: Draft) -> None:
+def _check_stalled(params: RequestParams, draft: Draft) -> None:
     """Raise ServiceError 2029 if the target group has a stalled ceremony that must be completed first (R26).
 
     A Recovery is exempt, because it is the way out if that ceremony cannot be completed. Requests that create
@@ -126,14 +126,14 @@ def _check_stalled(params: Wish, draft: Draft) -> None:
         target_group=draft.target, state=State.FAILED, ceremonies__state=CeremonyState.STALLED
     )
     for request in stalled.select_related("target_group"):
-        if not obstacle(request):
+        if not find_unsatisfiable_reason(request):
             raise wrong_state(
                 f"all holders have prepared the new shares of TSS request {request.id}: retry that one",
                 params.names.target,
             )
 
 
-def _is_taken(params: Wish, draft: Draft) -> bool:
+def _has_open_request(params: RequestParams, draft: Draft) -> bool:
     """Return whether another open request changes the target group. Sign requests never conflict."""
     if params.type == RequestType.SIGN:
         return False
@@ -144,52 +144,54 @@ def _is_taken(params: Wish, draft: Draft) -> bool:
     )
 
 
-def _save(params: Wish, draft: Draft) -> TssRequest | None:
+def _save_request(params: RequestParams, draft: Draft) -> TssRequest | None:
     """Store the request with all its rows, or return None if its random id is already in use."""
-    request, intent, request_voters = _build(params, draft)
-    voter_rows = _electorate(request, params, draft, request_voters)
-    request.approvals_needed = least_voters(request_voters.votes)
-    request.protocol_minimum = least_voters([_by_protocol(vote, intent) for vote in request_voters.votes])
+    request, intent, request_voters = _build_request(params, draft)
+    voter_rows = _build_voter_rows(request, params, draft, request_voters)
+    request.approvals_needed = count_minimum_voters(request_voters.votes)
+    request.protocol_minimum = count_minimum_voters(
+        [_without_policy(vote, intent) for vote in request_voters.votes]
+    )
     # The database's unique constraints decide between concurrent callers, whichever of them checked first.
     insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
-    know_voters(request, voter_rows)
-    with preload(*push_events.queries(request), first=[insert]) as [inserted]:
+    cache_voters(request, voter_rows)
+    with preload(*push_events.new_request_queries(request), first=[insert]) as [inserted]:
         if inserted:
-            _announce(request, params, voter_rows)
+            _finish_creation(request, params, voter_rows)
             return request
-    if _is_taken(params, draft):
-        raise _another_open(params)
+    if _has_open_request(params, draft):
+        raise _another_open_error(params)
     return None
 
 
-def _announce(request: TssRequest, params: Wish, voter_rows: Sequence[Voter]) -> None:
+def _finish_creation(request: TssRequest, params: RequestParams, voter_rows: Sequence[Voter]) -> None:
     """Store the voters of a new request, notify their nodes, and record the creation events."""
-    with changes():
+    with batched_request_writes():
         for voter in voter_rows:
-            add(voter)
-        know_approvals(request, [])
+            defer_insert(voter)
+        cache_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
-            row_counts.count(count_scope(request.target_group_id))
-        notify_nodes.wake(voters_of(request), push_events.shown(request))
-        opened(request, params.actor)
+            row_counts.increment(count_scope(request.target_group_id))
+        notify_nodes.wake_nodes(get_voters(request), push_events.build_request_events(request))
+        record_creation(request, params.actor)
 
 
-def _new_id(now: datetime) -> str:
+def _generate_id(now: datetime) -> str:
     """Return a request id that sorts by time to the millisecond. Nodes upload lost requests in this order."""
     return f"{now:%Y%m%d%H%M%S}{now.microsecond // 1000:03d}{secrets.randbelow(10**15):015d}"
 
 
-def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
+def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Intent, RequestVoters]:
     """Build the intent, the unsaved request row and the voters from a draft."""
     now = datetime.now(UTC)
     # The intent has milliseconds, and the row must have exactly the same expiry.
     now = now.replace(microsecond=now.microsecond // 1000 * 1000)
     expires = now + timedelta(milliseconds=params.vault_policy.request_lifetime)
-    source, protocols = draft.source, protocols_of(params.type, draft.batch)
+    source, protocols = draft.source, allowed_protocols(params.type, draft.batch)
     intent = Intent(
         organisation_id=str(params.vault.organisation_id),
         vault_id=str(params.vault.id),
-        request_id=_new_id(now),
+        request_id=_generate_id(now),
         type=params.type,
         source=source.held.reference() if source else None,
         target=draft.target_reference(),
@@ -200,13 +202,15 @@ def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         new_policy_hash=draft.new_policy_hash,
         original_main=draft.original_main,
         remaining_recovery=draft.remaining_recovery,
-        operators_needed=quorum_safety.operators_needed(params.vault, draft.manifest, _nodes(draft)),
+        operators_needed=quorum_safety.count_operators_needed(
+            params.vault, draft.manifest, _get_loaded_nodes(draft)
+        ),
         overlap_accepted=params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocols[0],
-        min_software=SINCE[protocols[0]],
+        min_software=FEATURE_VERSIONS[protocols[0]],
         policy_hash=params.vault_policy.hash(),
-        requester=_requester(params.actor),
+        requester=_build_requester(params.actor),
         not_before=milliseconds(now),
         expires=milliseconds(expires),
         nonce=secrets.token_bytes(32),
@@ -215,15 +219,15 @@ def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         export=params.recipient,
         importer=params.brought.importer if params.brought else None,
     )
-    decoding = needed_decoding(source.held, params, intent.readings) if source else ""
+    decoding = find_required_decoding(source.held, params, intent.decoded_payloads) if source else ""
     if decoding:
         # The number of required approvals depends on `min_software`.
-        intent = replace(intent, min_software=SINCE[decoding])
-    request_voters = _asked(intent, params, draft)
+        intent = replace(intent, min_software=FEATURE_VERSIONS[decoding])
+    request_voters = _collect_voters(intent, params, draft)
     rosters = (draft.manifest, source.held.manifest if source else None)
-    rules = (params.vault_policy, policy_of(draft.new_policy) if draft.new_policy else None)
-    protocol, min_software = request_voters.newest(
-        protocols, decoding or newer_in(draft.batch, rosters, rules)
+    rules = (params.vault_policy, parse_policy(draft.new_policy) if draft.new_policy else None)
+    protocol, min_software = request_voters.choose_protocol(
+        protocols, decoding or find_newest_feature(draft.batch, rosters, rules)
     )
     intent = replace(intent, protocol=protocol, min_software=min_software)
     try:
@@ -242,7 +246,7 @@ def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         requester_member=params.actor.member,
         replaces=params.replaces,
         external_id=params.external_id,
-        signed_request=signed_request_of(params),
+        signed_request=encode_signed_request(params),
         intent=encoded.decode(),
         digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),
@@ -256,22 +260,26 @@ def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
     return request, intent, request_voters
 
 
-def _nodes(draft: Draft) -> dict[str, Node]:
+def _get_loaded_nodes(draft: Draft) -> dict[str, Node]:
     """Return the nodes that were already loaded for the draft, by id."""
     return {each.node_id: each.node for each in draft.source.eligible} if draft.source else {}
 
 
-def _asked(intent: Intent, params: Wish, draft: Draft) -> Asked:
-    all_votes = votes(intent, draft.manifest, params.vault_policy)
+def _collect_voters(intent: Intent, params: RequestParams, draft: Draft) -> RequestVoters:
+    all_votes = required_votes(intent, draft.manifest, params.vault_policy)
     names = dict(draft.told)
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
     names |= {node_id: seat.name for node_id, seat in draft.seats.items()}
-    nodes = quorum_safety.nodes_of(dict.fromkeys((*voters(all_votes), *draft.told)), _nodes(draft))
-    return Asked(all_votes, nodes, names)
+    nodes = quorum_safety.load_nodes(
+        dict.fromkeys((*all_voters(all_votes), *draft.told)), _get_loaded_nodes(draft)
+    )
+    return RequestVoters(all_votes, nodes, names)
 
 
-def _electorate(request: TssRequest, params: Wish, draft: Draft, request_voters: Asked) -> list[Voter]:
+def _build_voter_rows(
+    request: TssRequest, params: RequestParams, draft: Draft, request_voters: RequestVoters
+) -> list[Voter]:
     """Return an unsaved `Voter` for each holder that votes or is notified.
 
     Raises ServiceError 2025 if only the requester's own nodes would vote.
@@ -284,8 +292,8 @@ def _electorate(request: TssRequest, params: Wish, draft: Draft, request_voters:
     # R14: another person must consent, and the service signer is not a person.
     others = [
         nodes[node_id]
-        for node_id in voters(request_voters.votes)
-        if nodes[node_id].kind != NodeKind.SERVICE and not own(nodes[node_id], params.actor)
+        for node_id in all_voters(request_voters.votes)
+        if nodes[node_id].kind != NodeKind.SERVICE and not is_own_node(nodes[node_id], params.actor)
     ]
     if params.actor.member is not None and not others:
         raise ServiceError(
@@ -298,31 +306,31 @@ def _electorate(request: TssRequest, params: Wish, draft: Draft, request_voters:
             name=request_voters.names[node_id],
             source=node_id in sides[SOURCE],
             target=node_id in sides[TARGET],
-            counts_as_source=node_id in sides[SOURCE] and not own(nodes[node_id], params.actor),
+            counts_as_source=node_id in sides[SOURCE] and not is_own_node(nodes[node_id], params.actor),
             signer=node_id in draft.seats and draft.seats[node_id].signer,
         )
-        for node_id in dict.fromkeys((*voters(request_voters.votes), *draft.told))
+        for node_id in dict.fromkeys((*all_voters(request_voters.votes), *draft.told))
     ]
 
 
-def _by_protocol(vote: Vote, intent: Intent) -> Vote:
+def _without_policy(vote: RequiredVote, intent: Intent) -> RequiredVote:
     """Return the vote with only the approvals that the protocol needs, ignoring the vault's policy."""
     if vote.side == SOURCE and intent.source is not None:
         return replace(vote, needed=intent.source.threshold)
     return vote
 
 
-def _requester(actor: Actor) -> Requester:
+def _build_requester(actor: Actor) -> IntentRequester:
     api_key = actor.api_key.public_key if actor.api_key else ""
     if actor.member is not None:
-        return Requester(kind="member", id=str(actor.member.id), api_key=api_key)
+        return IntentRequester(kind="member", id=str(actor.member.id), api_key=api_key)
     if actor.api_key is not None:
-        return Requester(kind=_ROBOT, id=str(actor.api_key.id), api_key=api_key)
+        return IntentRequester(kind=_SERVICE_ACCOUNT, id=str(actor.api_key.id), api_key=api_key)
     kind, _, id = actor.label.partition(":")
-    if kind in _ROBOTS:
-        return Requester(kind=_ROBOT, id=id[:_MAX_REQUESTER], api_key="")
+    if kind in _SERVICE_ACTOR_KINDS:
+        return IntentRequester(kind=_SERVICE_ACCOUNT, id=id[:_MAX_REQUESTER], api_key="")
     raise ServiceError(ErrorCode.FORBIDDEN, "a request needs a member or an API key that asks for it")
 
 
-def _another_open(params: Wish) -> ServiceError:
+def _another_open_error(params: RequestParams) -> ServiceError:
     return wrong_state("the group has another open request", params.names.target)

@@ -1,15 +1,15 @@
 """Replacement of a signed payment that is not mined: speeding it up with higher fees, or cancelling it."""
 
-from chains.bitcoin.replace_by_fee import Irreplaceable
-from tss.builders import Wish
-from tss.documents import intent_of
+from chains.bitcoin.replace_by_fee import NotReplaceableError
+from tss.builders import RequestParams
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.services.creation import create_request
 from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, wrong_state
 from vaults.models import GroupStatus
-from wire.fee_bump import can_be_replaced, replacing_batch
-from wire.signed_request import SignedCall
+from wire.fee_bump import build_replacement_batch, can_be_replaced
+from wire.signed_request import SignedHttpRequest
 
 
 def replace_request(
@@ -20,7 +20,7 @@ def replace_request(
     rise: int | None = None,
     description: str = "",
     external_id: str = "",
-    signed_call: SignedCall | None = None,
+    signed_call: SignedHttpRequest | None = None,
 ) -> TssRequest:
     """Create a Sign request that reuses the nonces or coins of a successful Sign request.
 
@@ -29,20 +29,20 @@ def replace_request(
     the replaced request. Raises ServiceError like `create_request`, and 2029 if the request cannot be
     replaced.
     """
-    if problem := why_not(request):
+    if problem := explain_not_replaceable(request):
         raise wrong_state(problem)
     if external_id and external_id != request.external_id:
         original_id = request.external_id or "none"
         raise invalid("external_id", f"must be that of the replaced request, which has {original_id}")
     try:
         with as_api_errors():
-            batch = replacing_batch(intent_of(request.intent), rise, call_off=call_off)
-    except Irreplaceable as error:
+            batch = build_replacement_batch(parse_intent(request.intent), rise, call_off=call_off)
+    except NotReplaceableError as error:
         raise wrong_state(str(error)) from None
     group = request.target_group
     in_use = group.status == GroupStatus.VALID and group.retired_at is None
     return create_request(
-        Wish(
+        RequestParams(
             actor=actor,
             vault=request.vault,
             type=RequestType.SIGN,
@@ -56,11 +56,11 @@ def replace_request(
     )
 
 
-def why_not(request: TssRequest) -> str:
+def explain_not_replaceable(request: TssRequest) -> str:
     """Return why the request's payment cannot be sped up or cancelled, or "" if it can."""
     if request.type != RequestType.SIGN or request.state != State.SUCCEEDED:
         return "only what has been signed can be replaced: cancel what has not"
-    if not can_be_replaced(intent_of(request.intent)):
+    if not can_be_replaced(parse_intent(request.intent)):
         return "it has signed no transaction of Ethereum or Bitcoin, and no others can be replaced"
     later = request.replaced_by.filter(state__in=(*OPEN_STATES, State.SUCCEEDED)).first()
     return f"request {later.id} replaces it already: go on from that one" if later else ""

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from django.db import transaction
 from django.utils import timezone
 
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
-from tss.requests.preconditions import must_go_on
+from tss.requests.preconditions import is_past_commit_point
 from tss.services.cancel_retry import retry_request
 from tss.services.creation import create_request
 from vaults import selectors
@@ -19,11 +19,11 @@ from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Node, Organisation, Vault, VaultType
 from vaults.services import HolderChoice
-from vaults.services.vaults import check_scheme
-from vaults.text_validation import same_name
+from vaults.services.vaults import check_threshold
+from vaults.text_validation import normalize_name
 
 
-def ask_for_first_key(
+def request_first_key(
     *, actor: Actor, organisation: Organisation, vault_name: str, nodes: Sequence[Node], threshold: int
 ) -> TssRequest:
     """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
@@ -32,10 +32,12 @@ def ask_for_first_key(
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
     """
     # The input is validated before anything is created.
-    check_scheme(len(nodes), threshold)
+    check_threshold(len(nodes), threshold)
     if len({node.pk for node in nodes}) < len(nodes):
         raise invalid("holders", "name the same node twice")
-    group = _main_group(actor, _vault(actor, organisation, vault_name), nodes, threshold)
+    group = _get_or_create_main_group(
+        actor, _get_or_create_vault(actor, organisation, vault_name), nodes, threshold
+    )
     request = _newest_key_gen(group)
     if request is not None:
         if request.state in (*OPEN_STATES, State.SUCCEEDED):
@@ -43,22 +45,22 @@ def ask_for_first_key(
         if request.state == State.FAILED:
             return retry_request(actor=actor, request=request)
     return create_request(
-        Wish(actor=actor, vault=group.vault, type=RequestType.KEY_GEN, target_group_id=str(group.id))
+        RequestParams(actor=actor, vault=group.vault, type=RequestType.KEY_GEN, target_group_id=str(group.id))
     )
 
 
-def _vault(actor: Actor, organisation: Organisation, name: str) -> Vault:
+def _get_or_create_vault(actor: Actor, organisation: Organisation, name: str) -> Vault:
     # Release 0.1.0 stored the name without normalizing it.
-    existing = Vault.objects.filter(organisation=organisation, name__in=(name, same_name(name))).first()
+    existing = Vault.objects.filter(organisation=organisation, name__in=(name, normalize_name(name))).first()
     return existing or vaults.create_vault(
         actor=actor, organisation=organisation, name=name, type=VaultType.ORG_CONTROLLED
     )
 
 
-def _main_group(actor: Actor, vault: Vault, nodes: Sequence[Node], threshold: int) -> Group:
+def _get_or_create_main_group(actor: Actor, vault: Vault, nodes: Sequence[Node], threshold: int) -> Group:
     with transaction.atomic():
         # The lock makes two concurrent callers find the same group.
-        vaults.hold_vault(vault)
+        vaults.lock_vault(vault)
         groups = selectors.groups(vault=vault, types=[GroupType.MAIN]).order_by("-created_at", "-id")
         if main := groups.filter(status=GroupStatus.VALID).first():
             if not _is_held_by(main, nodes, threshold):
@@ -68,7 +70,7 @@ def _main_group(actor: Actor, vault: Vault, nodes: Sequence[Node], threshold: in
                 )
             return main
         for group in groups:
-            if _is_held_by(group, nodes, threshold) and not _is_spent(group):
+            if _is_held_by(group, nodes, threshold) and not _is_unusable(group):
                 return group
         return vaults.create_group(
             actor=actor,
@@ -85,7 +87,7 @@ def _is_held_by(group: Group, nodes: Sequence[Node], threshold: int) -> bool:
     return group.threshold == threshold and held_by == {node.pk for node in nodes}
 
 
-def _is_spent(group: Group) -> bool:
+def _is_unusable(group: Group) -> bool:
     """Return whether the group's KeyGen has failed for good, so that a new group is needed.
 
     Nodes that activated the failed KeyGen's share set refuse another KeyGen for the same group (R26).
@@ -93,7 +95,7 @@ def _is_spent(group: Group) -> bool:
     request = _newest_key_gen(group)
     if request is None or request.state != State.FAILED:
         return False
-    is_late = timezone.now() >= request.expires_at and not must_go_on(request)
+    is_late = timezone.now() >= request.expires_at and not is_past_commit_point(request)
     return is_late or not request.retryable
 
 

@@ -8,20 +8,20 @@ from django.utils import timezone
 from quorate.runtime import pubsub
 from tss import freezes
 from tss.models import Freeze
-from tss.requests.expiry import recheck
+from tss.requests.expiry import recheck_requests
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Holder, Node, Vault
 from wire.fields import WireError
 from wire.freeze import MAX_AHEAD_MS
-from wire.freeze import Freeze as FreezeStatement
+from wire.freeze import SignedFreeze as FreezeStatement
 
 # A freeze is submitted right after it is signed. This limit prevents the replay of an old statement.
 _MAX_AGE = timedelta(milliseconds=MAX_AHEAD_MS)
 
 
-def freeze(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
+def freeze_vault(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
     """Freeze a vault with the signed statement `word` of the holder `node`.
 
     Waiting requests that the freeze blocks are ended and must be created again. Raises ServiceError 2006 if
@@ -33,23 +33,23 @@ def freeze(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
     except WireError as error:
         raise invalid(error.field, error.message) from None
     named = Vault.objects.filter(pk=word.vault_id)
-    vault = named.first() if freezes.holders(named).filter(pk=node.pk).exists() else None
+    vault = named.first() if freezes.select_freezing_nodes(named).filter(pk=node.pk).exists() else None
     if vault is None or word.card.node_id != node.pk:
         raise ServiceError(ErrorCode.NOT_FOUND, "this holder has no share of such a vault")
     signed_at = datetime.fromtimestamp(word.time / 1000, UTC)
     if abs(timezone.now() - signed_at) > _MAX_AGE:
         raise invalid("freeze.time", "is not of now: see to the clock")
     with transaction.atomic():
-        vaults.hold_vault(vault)
+        vaults.lock_vault(vault)
         previous = Freeze.objects.filter(vault=vault, node=node).first()
         if previous is not None and previous.time >= signed_at:
             return previous
         row, _ = Freeze.objects.update_or_create(
             vault=vault, node=node, defaults={"word": word.to_json(), "time": signed_at, "lifted_at": None}
         )
-        freezes.announce(vault, "quorate.vault.frozen", word.reason, node)
+        freezes.emit_freeze_event(vault, "quorate.vault.frozen", word.reason, node)
         pubsub.notify(Holder.objects.filter(group__vault=vault).values_list("node", flat=True).distinct())
-        recheck(vault)
+        recheck_requests(vault)
         detail = {"reason": word.reason, "holder": node.tss_node_id}
-        actor.did("vault.frozen", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_audit_event("vault.frozen", f"vault:{vault.id}", detail, vault.organisation_id)
     return row

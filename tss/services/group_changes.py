@@ -10,9 +10,9 @@ from dataclasses import replace
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
-from tss.builders.params import COMPATIBLE, Wish
+from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
-from tss.requests.expiry import recheck
+from tss.requests.expiry import recheck_requests
 from tss.services.creation import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -26,8 +26,10 @@ _IN_PATH = replace(COMPATIBLE, target="key_share_holder_group_id")
 def delete_group(*, actor: Actor, group: Group) -> Group:
     """Retire a group that no open request uses (R16). Raises ServiceError 2029."""
     with transaction.atomic():
-        vaults.hold_vault(group.vault)
-        using = _open(group.vault).filter(Q(target_group=group) | Q(source_group=group)).first()
+        vaults.lock_vault(group.vault)
+        using = (
+            _select_open_requests(group.vault).filter(Q(target_group=group) | Q(source_group=group)).first()
+        )
         if using is not None:
             raise wrong_state(f"TSS request {using.id} is {using.state} and uses the group: cancel it first")
         return vaults.retire_group(actor=actor, group=group)
@@ -44,7 +46,7 @@ def upgrade_group(
     if group.type != GroupType.SIGNING:
         raise wrong_state(f"the group is a {group.type}: only a SigningGroup can be promoted")
     return create_request(
-        Wish(
+        RequestParams(
             actor=actor,
             vault=group.vault,
             type=RequestType.ROLE_CHANGE,
@@ -65,7 +67,7 @@ def replace_holder(*, actor: Actor, holder: Holder, new_tss_node_id: str) -> Hol
         actor=actor,
         holder=holder,
         new_tss_node_id=new_tss_node_id,
-        rows=lambda: recheck(holder.group.vault),
+        rows=lambda: recheck_requests(holder.group.vault),
     )
 
 
@@ -75,7 +77,7 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
     Raises ServiceError 2006 for an invalid field, or 2029.
     """
     with transaction.atomic():
-        vaults.hold_vault(vault)
+        vaults.lock_vault(vault)
         # A failed KeyGen may be retried. Its intent names the policy, and its participants may hold shares.
         may_return = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True)
         under_way = TssRequest.objects.filter(may_return, vault=vault).first()
@@ -87,5 +89,5 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
         return vaults.set_first_policy(actor=actor, vault=vault, changes=changes)
 
 
-def _open(vault: Vault) -> "QuerySet[TssRequest]":
+def _select_open_requests(vault: Vault) -> "QuerySet[TssRequest]":
     return TssRequest.objects.filter(vault=vault, state__in=OPEN_STATES)

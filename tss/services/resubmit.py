@@ -1,8 +1,8 @@
 """Resubmission of a request that ended without any effect."""
 
-from tss.builders import Wish
-from tss.builders.params import Brought
-from tss.documents import intent_of, manifest_of, policy_of
+from tss.builders import RequestParams
+from tss.builders.params import ImportedKeys
+from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import RequestType, State, TssRequest
 from tss.services.creation import create_request
 from vaults import policies
@@ -13,38 +13,38 @@ from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
 # The source group of these types differs from their target group.
-_FROM_OTHERS = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
+_TYPES_WITH_OTHER_SOURCE = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
 
 
-def can_ask_again(request: TssRequest) -> bool:
+def can_resubmit(request: TssRequest) -> bool:
     """Return whether the request has ended without effect and cannot be retried."""
     if request.state == State.FAILED:
         return not request.retryable
     return request.state in (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 
 
-def ask_again(*, actor: Actor, request: TssRequest) -> TssRequest:
+def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
     """Create a new request with the same parameters, based on the vault's current state. It needs new
     approvals.
 
     Raises ServiceError 2029 if the request is open, retryable or successful, and otherwise like
     `create_request`.
     """
-    if not can_ask_again(request):
+    if not can_resubmit(request):
         raise wrong_state(f"a request that is {request.state} needs no other in its place")
     try:
-        return create_request(_wish(actor, request))
+        return create_request(_rebuild_params(actor, request))
     except (CanonicalError, WireError):
         raise wrong_state("its stored documents are damaged: make a new request") from None
 
 
-def _wish(actor: Actor, request: TssRequest) -> Wish:
-    intent, reshares = intent_of(request.intent), request.type == RequestType.RESHARE
-    manifest = manifest_of(request.manifest)
+def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
+    intent, reshares = parse_intent(request.intent), request.type == RequestType.RESHARE
+    manifest = parse_manifest(request.manifest)
     rows = {voter.node_id: voter for voter in request.voters.all()}
     target_voters = [rows[node_id] for node_id in manifest.node_ids] if reshares else []
-    source = str(request.source_group_id) if request.type in _FROM_OTHERS else ""
-    return Wish(
+    source = str(request.source_group_id) if request.type in _TYPES_WITH_OTHER_SOURCE else ""
+    return RequestParams(
         actor=actor,
         vault=request.vault,
         type=request.type,
@@ -55,17 +55,17 @@ def _wish(actor: Actor, request: TssRequest) -> Wish:
         accept_overlap=intent.overlap_accepted,
         holders=[HolderChoice(holder.node_id, holder.name, signer=holder.signer) for holder in target_voters],
         threshold=manifest.threshold if reshares else None,
-        policy=_changes(request) if request.new_policy else None,
+        policy=_diff_policy(request) if request.new_policy else None,
         original_main=intent.original_main,
         batch=intent.sign,
         recipient=intent.export,
-        brought=Brought(intent.importer, intent.expected) if intent.importer else None,
+        brought=ImportedKeys(intent.importer, intent.expected) if intent.importer else None,
     )
 
 
-def _changes(request: TssRequest) -> dict[str, object]:
+def _diff_policy(request: TssRequest) -> dict[str, object]:
     """Return the rules in which a PolicyChange's new policy differs from the policy that it would have
     replaced.
     """
-    before, after = (policy_of(text).to_json() for text in (request.policy, request.new_policy))
+    before, after = (parse_policy(text).to_json() for text in (request.policy, request.new_policy))
     return {name: after[name] for name in policies.RULES if after.get(name) != before.get(name)}

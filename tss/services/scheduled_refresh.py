@@ -6,48 +6,48 @@ from datetime import timedelta
 from django.db import transaction
 from django.utils import timezone
 
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.models import RequestType
-from tss.services.creation import SCHEDULE, create_request
+from tss.services.creation import SCHEDULE_ACTOR, create_request
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus
 
 # The Refresh after an Import is requested at this interval until it succeeds.
-_UNTIL_DONE = timedelta(days=1)
+_IMPORT_REFRESH_INTERVAL = timedelta(days=1)
 
 logger = logging.getLogger(__name__)
 
 
-def refresh_due(limit: int = 100) -> None:
+def request_due_refreshes(limit: int = 100) -> None:
     """Create a Refresh request for every group that is due. One failure does not stop the others."""
     due = Group.objects.filter(
         next_refresh_at__lte=timezone.now(), status=GroupStatus.VALID, retired_at__isnull=True
     )
     for group in due.select_related("vault__organisation").order_by("next_refresh_at")[:limit]:
         try:
-            _refresh(group)
+            _request_refresh(group)
         except Exception:  # A database error for one group must not stop the sweeper.
             logger.exception("group %s could not be refreshed", group.pk)
 
 
-def _refresh(group: Group) -> None:
+def _request_refresh(group: Group) -> None:
     """Create the group's Refresh request, once per period however many sweepers run (T06).
 
     Only the sweeper that advances `next_refresh_at` creates the request.
     """
     # The next period starts now and not at the due time, so a long outage causes one Refresh and not many.
-    next_time = timezone.now() + (group.refresh_every or _UNTIL_DONE)
+    next_time = timezone.now() + (group.refresh_every or _IMPORT_REFRESH_INTERVAL)
     with transaction.atomic():
         # The vault is locked before the group's row, in the same order as in a change of shares.
-        vaults.hold_vault(group.vault)
+        vaults.lock_vault(group.vault)
         unchanged = Group.objects.filter(pk=group.pk, next_refresh_at=group.next_refresh_at)
         if unchanged.update(next_refresh_at=next_time) != 1:
             return
         try:
             create_request(
-                Wish(
-                    actor=SCHEDULE,
+                RequestParams(
+                    actor=SCHEDULE_ACTOR,
                     vault=group.vault,
                     type=RequestType.REFRESH,
                     target_group_id=str(group.id),
@@ -56,7 +56,7 @@ def _refresh(group: Group) -> None:
             )
         except ServiceError as error:
             # Another request is open, or the policy forbids a Refresh. The next period tries again.
-            SCHEDULE.did(
+            SCHEDULE_ACTOR.record_audit_event(
                 "group.refresh_skipped",
                 f"group:{group.id}",
                 {"reason": error.message},

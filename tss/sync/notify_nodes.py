@@ -4,23 +4,23 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
 from quorate.runtime import pubsub
-from tss.approval_cache import voters_of
+from tss.approval_cache import get_voters
 from tss.models import Ceremony, TssRequest
 
 
 def wake_holders(request: TssRequest) -> None:
     """Wake the nodes of all holders that vote on the request or are notified of it, after the commit."""
-    wake(voters_of(request))
+    wake_nodes(get_voters(request))
 
 
 def wake_participants(ceremony: Ceremony) -> None:
     """Wake the participants of a ceremony after the commit."""
-    wake(ceremony.members.values_list("node", flat=True))
+    wake_nodes(ceremony.members.values_list("node", flat=True))
 
 
-def wake(nodes: Iterable[str], events: Mapping[str, str] = MappingProxyType({})) -> None:
+def wake_nodes(nodes: Iterable[str], events: Mapping[str, str] = MappingProxyType({})) -> None:
     """Wake the nodes with these ids after the commit.
 
     `events` maps node ids to pushed events (`tss.sync.push_events`). A node without an event is told to sync.
     """
-    pubsub.send({node_id: events.get(node_id, "") for node_id in nodes})
+    pubsub.publish({node_id: events.get(node_id, "") for node_id in nodes})

@@ -16,22 +16,22 @@ _ANNOUNCED = CompiledQuery(
 )
 
 
-def announce(vault_id: uuid.UUID) -> None:
+def announce_governance_change(vault_id: uuid.UUID) -> None:
     """Flag a governance change for every holder's node and wake the nodes. The caller must lock the vault."""
     node_ids = set(Holder.objects.filter(group__vault=vault_id).values_list("node", flat=True))
     rows = [PolicyStatement(vault_id=vault_id, node_id=node_id) for node_id in sorted(node_ids)]
     PolicyStatement.objects.bulk_create(rows, ignore_conflicts=True)
-    mark(vault_id)
-    notify_nodes.wake(node_ids)
+    mark_policy_update(vault_id)
+    notify_nodes.wake_nodes(node_ids)
 
 
-def mark(vault_id: uuid.UUID) -> None:
+def mark_policy_update(vault_id: uuid.UUID) -> None:
     """Flag an update that each node learns of at its next sync, without waking it. The caller must lock the
     vault.
     """
     PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
 
 
-def query(node: Node) -> BoundQuery:
+def policy_updates_query(node: Node) -> BoundQuery:
     """Return the query for the ids of the vaults that have policy updates for the node."""
     return _ANNOUNCED.bind(node=node.pk)

@@ -10,33 +10,35 @@ from typing import Any
 
 from quorate.db import BoundQuery
 from tss import proofs
-from tss.approval_cache import voters_of
+from tss.approval_cache import get_voters
 from tss.models import Ceremony, CeremonyState, TssRequest
-from tss.proofs import Proved, to_base64
+from tss.proofs import VerifiedHistory, to_base64
 from tss.sync import proof_cache
 from wire.envelope import Envelope
 
 
-def queries(request: TssRequest) -> list[BoundQuery]:
-    """Return the queries that `shown` runs, for `preload`."""
-    return [proofs.query(request, verified) for verified, _ in _alike(request)]
+def new_request_queries(request: TssRequest) -> list[BoundQuery]:
+    """Return the queries that `build_request_events` runs, for `preload`."""
+    return [proofs.governance_changes_query(request, verified) for verified, _ in _group_voters(request)]
 
 
-def _alike(request: TssRequest) -> list[tuple[Proved, list[str]]]:
-    return proof_cache.alike(voters_of(request), request.vault_id) if request.source_group_id else []
+def _group_voters(request: TssRequest) -> list[tuple[VerifiedHistory, list[str]]]:
+    return (
+        proof_cache.group_by_history(get_voters(request), request.vault_id) if request.source_group_id else []
+    )
 
 
-def shown(request: TssRequest) -> dict[str, str]:
+def build_request_events(request: TssRequest) -> dict[str, str]:
     """Return the event for a new request by node id, for the voters that have verified all history."""
     events: dict[str, str] = {}
-    for verified, node_ids in _alike(request):
-        documents = proofs.documents(request, verified)
+    for verified, node_ids in _group_voters(request):
+        documents = proofs.build_documents(request, verified)
         if not documents["certificates"] and not documents["decrees"]:
-            events |= dict.fromkeys(node_ids, _written(requests=[{"documents": documents}]))
+            events |= dict.fromkeys(node_ids, _encode_event(requests=[{"documents": documents}]))
     return events
 
 
-def start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:
+def serialize_start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:
     """Return the data that a participant needs to start a ceremony. `documents` are those of its request."""
     return {
         "session_id": ceremony.session_id,
@@ -46,18 +48,20 @@ def start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def begun(ceremony: Ceremony, documents: Mapping[str, Any], nodes: Iterable[str]) -> dict[str, str]:
+def build_start_events(
+    ceremony: Ceremony, documents: Mapping[str, Any], nodes: Iterable[str]
+) -> dict[str, str]:
     """Return the event that starts the ceremony, for each node id in `nodes`."""
-    return dict.fromkeys(nodes, _written(starts=[start(ceremony, documents)]))
+    return dict.fromkeys(nodes, _encode_event(starts=[serialize_start(ceremony, documents)]))
 
 
-def messages(
+def build_round_events(
     session_id: str, round: int, envelopes: Iterable[Envelope], members: Mapping[str, int]
 ) -> dict[str, str]:
     """Return an event with the round's messages for each participant. `members` maps node ids to indices."""
     texts = [(envelope.sender, envelope.recipient, to_base64(envelope.encode())) for envelope in envelopes]
     return {
-        node_id: _written(
+        node_id: _encode_event(
             messages=[
                 {
                     "session_id": session_id,
@@ -74,17 +78,17 @@ def messages(
     }
 
 
-def succeeded(session_id: str, request: TssRequest, nodes: Iterable[str]) -> dict[str, str]:
+def build_success_events(session_id: str, request: TssRequest, nodes: Iterable[str]) -> dict[str, str]:
     """Return the event that closes a successful signing request and its ceremony, for each id in `nodes`."""
     ended = {"session_id": session_id, "state": CeremonyState.SUCCEEDED, "reason": "", "certificate": None}
     closed = {"digest": request.digest, "state": request.state}
-    return dict.fromkeys(nodes, _written(closed=[closed], ended=[ended]))
+    return dict.fromkeys(nodes, _encode_event(closed=[closed], ended=[ended]))
 
 
-def can_wait(event: str) -> bool:
+def can_be_delayed(event: str) -> bool:
     """Return whether the event only closes a request, so that it may wait for the next event."""
     return event.startswith('{"closed":')
 
 
-def _written(**fields: Any) -> str:
+def _encode_event(**fields: Any) -> str:
     return json.dumps(fields, separators=(",", ":"))

@@ -25,14 +25,14 @@ from vaults.selectors import parse_id
 from wire.node_api_limits import MAX_EPOCHS
 
 
-def query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `problem` runs, for `preload`."""
-    return _BEYOND.bind(vault=vault_id)
+def missing_sets_query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `explain_database_behind` runs, for `preload`."""
+    return _EPOCHS_AHEAD.bind(vault=vault_id)
 
 
-def problem(vault_id: uuid.UUID) -> str:
+def explain_database_behind(vault_id: uuid.UUID) -> str:
     """Return a message if a holder reports a later share set of the vault than the database has, else ""."""
-    for epoch, stored_epoch, _ in query(vault_id)():
+    for epoch, stored_epoch, _ in missing_sets_query(vault_id)():
         return (
             f"nodes hold a later share set (epoch {epoch}) than this database (epoch {stored_epoch}), "
             "which takes it back from them"
@@ -40,12 +40,12 @@ def problem(vault_id: uuid.UUID) -> str:
     return ""
 
 
-def witnesses(vault_id: uuid.UUID) -> list[str]:
+def list_nodes_ahead(vault_id: uuid.UUID) -> list[str]:
     """Return the ids of the nodes that report a later share set of the vault than the database has."""
-    return sorted({node_id for _, _, node_id in query(vault_id)()})
+    return sorted({node_id for _, _, node_id in missing_sets_query(vault_id)()})
 
 
-def compare(node: Node, epochs: Mapping[str, int]) -> None:
+def compare_epochs(node: Node, epochs: Mapping[str, int]) -> None:
     """Record the node's groups for which it reports a different epoch than the database has.
 
     `epochs` maps group ids to the epoch of the newest certified set in the node's store. An omitted group
@@ -60,26 +60,28 @@ def compare(node: Node, epochs: Mapping[str, int]) -> None:
     groups = Group.objects.filter(~Exists(unfinished), holders__node=node, retired_at=None)
     if len(epochs) >= MAX_EPOCHS:
         groups = groups.filter(pk__in=list(claimed))
-    in_sync, verified_epochs = [], proof_cache.epochs(node)
+    in_sync, verified_epochs = [], proof_cache.load_verified_epochs(node)
     for group in groups.select_related("vault").annotate(known=Coalesce(Max("share_sets__epoch"), 0)):
         epoch = claimed.get(group.pk, 0)
-        if epoch < verified_epochs.get(group.pk, 0) and not _said_before(node, group, epoch):
-            proof_cache.forget(node, group.vault_id)  # The node has just been restored from a backup.
+        if epoch < verified_epochs.get(group.pk, 0) and not _is_already_reported(node, group, epoch):
+            proof_cache.clear_verified_history(
+                node, group.vault_id
+            )  # The node has just been restored from a backup.
         if epoch == group.known:
             in_sync.append(group.pk)
         else:
-            _note(node, group, epoch, group.known)
+            _record_reported_epoch(node, group, epoch, group.known)
     ReportedSet.objects.filter(node=node, group__in=in_sync).delete()
 
 
-def _said_before(node: Node, group: Group, epoch: int) -> bool:
+def _is_already_reported(node: Node, group: Group, epoch: int) -> bool:
     return ReportedSet.objects.filter(group=group, node=node, epoch=epoch).exists()
 
 
-def _note(node: Node, group: Group, epoch: int, known: int) -> None:
+def _record_reported_epoch(node: Node, group: Group, epoch: int, known: int) -> None:
     ReportedSet.objects.update_or_create(group=group, node=node, defaults={"epoch": epoch})
-    if epoch > known and throttle.due(("later_set", node.pk, group.pk)):
-        Actor.of_node(node).did(
+    if epoch > known and throttle.should_record(("later_set", node.pk, group.pk)):
+        Actor.of_node(node).record_audit_event(
             "share_set.missing",
             f"group:{group.pk}",
             {"epoch": epoch, "known": known},
@@ -87,7 +89,7 @@ def _note(node: Node, group: Group, epoch: int, known: int) -> None:
         )
 
 
-def _reported(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
+def _select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
     """Select the reported epoch, the database's epoch and the node id of reports that are ahead, highest
     first.
     """
@@ -98,4 +100,4 @@ def _reported(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
     return rows.order_by("-epoch").values_list("epoch", "known", "node")
 
 
-_BEYOND = CompiledQuery(_reported)
+_EPOCHS_AHEAD = CompiledQuery(_select_epochs_ahead)

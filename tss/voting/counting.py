@@ -12,16 +12,23 @@ from django.utils import timezone
 
 from quorate.db import batched_writes
 from tss import webhook_events
-from tss.approval_cache import approvals_of, know_approvals
+from tss.approval_cache import cache_approvals, get_approvals
 from tss.ceremonies import startup
-from tss.documents import intent_of
-from tss.errors import REFUSALS, ItemRefused
+from tss.documents import parse_intent
+from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Approval, Decision, RequestType, SignedBy, State, TssRequest, Voter
 from tss.representation import milliseconds
-from tss.requests.lifecycle import STOPPABLE, add, alter, note, transition, with_all
-from tss.requests.preconditions import must_go_on, obstacle
+from tss.requests.lifecycle import (
+    CANCELLABLE_STATES,
+    defer_insert,
+    defer_update,
+    lock_and_retry,
+    record_event,
+    transition,
+)
+from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.sync import notify_nodes
-from tss.vote_tally import tallies
+from tss.vote_tally import tally_votes
 from vaults.actors import Actor
 from wire.node_request_signature import MAX_SKEW_MS
 
@@ -29,13 +36,13 @@ T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
 # These fields hold a passkey's proof. A different proof of the same vote is not a second vote (P18).
-_PROOF = {"authenticator_data", "client_data", "signature"}
+_PASSKEY_PROOF_FIELDS = {"authenticator_data", "client_data", "signature"}
 # A withdrawal overwrites these fields of the approval.
-_REPLACED = ("decision", "reason", "signed", "early", "received_at")
+_WITHDRAWAL_FIELDS = ("decision", "reason", "signed", "early", "received_at")
 
 
 @dataclass(frozen=True)
-class Ballot:
+class VerifiedDecision:
     """A holder's decision whose signature has been verified.
 
     `kind` is a `SignedBy` value, `time` is in Unix milliseconds, and `signed` is the wire form. `early` has
@@ -50,31 +57,31 @@ class Ballot:
     signed: dict[str, Any]
     early: str = ""
 
-    def says_the_same_as(self, signed: dict[str, Any]) -> bool:
+    def is_same_as(self, signed: dict[str, Any]) -> bool:
         """Return whether the wire form `signed` is the same decision, ignoring a passkey's proof."""
         if self.kind == SignedBy.NODE:
             return signed == self.signed
-        names = self.signed.keys() - _PROOF
+        names = self.signed.keys() - _PASSKEY_PROOF_FIELDS
         return all(signed[name] == self.signed[name] for name in names)
 
 
-class _NotBegun(Exception):
+class _StartFailedError(Exception):
     """Starting an approved Sign request failed. The approval is then stored without starting the request."""
 
 
-def cast(voter: Voter, ballot: Ballot, on_counted: Callable[[], None]) -> None:
-    """Count one decision, and call `on_counted` in the same transaction. Raises the errors that `cast_all`
-    returns.
+def count_decision(voter: Voter, ballot: VerifiedDecision, on_counted: Callable[[], None]) -> None:
+    """Count one decision, and call `on_counted` in the same transaction. Raises the errors that
+    `count_decisions` returns.
     """
 
     def step() -> None:
-        _count(voter.request, voter, ballot)
+        _apply_decision(voter.request, voter, ballot)
         on_counted()
 
-    _for_each([voter], step)
+    _run_and_start_approved([voter], step)
 
 
-def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
+def count_decisions(votes: Sequence[tuple[Voter, VerifiedDecision]]) -> list[Exception | None]:
     """Count decisions in one transaction, and return for each of them None or the error that refused it.
 
     Repeating a decision changes nothing, and the last approval of a Sign starts its ceremony. Voters of the
@@ -82,22 +89,22 @@ def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
     `closed`, `bad_time` and `own_request`.
     """
 
-    def outcome(voter: Voter, ballot: Ballot) -> Exception | None:
+    def outcome(voter: Voter, ballot: VerifiedDecision) -> Exception | None:
         try:
             with batched_writes():  # The queued writes of a refused decision are dropped.
-                _count(voter.request, voter, ballot)
-        except REFUSALS as refusal:
+                _apply_decision(voter.request, voter, ballot)
+        except ITEM_ERRORS as refusal:
             return refusal
         return None
 
     voters = [voter for voter, _ in votes]
-    outcomes = _for_each(voters, lambda: [outcome(*each) for each in votes])
+    outcomes = _run_and_start_approved(voters, lambda: [outcome(*each) for each in votes])
     for voter in compress(voters, outcomes):
-        know_approvals(voter.request, None)  # The cache may contain the refused decision.
+        cache_approvals(voter.request, None)  # The cache may contain the refused decision.
     return outcomes
 
 
-def _for_each(voters: Sequence[Voter], step: Callable[[], T]) -> T:
+def _run_and_start_approved(voters: Sequence[Voter], step: Callable[[], T]) -> T:
     """Lock the voters' requests, run `step`, and start the Sign requests that it has approved."""
     new_decisions = Counter(voter.request for voter in voters)
     sign_requests = [request for request in new_decisions if request.type == RequestType.SIGN]
@@ -106,40 +113,42 @@ def _for_each(voters: Sequence[Voter], step: Callable[[], T]) -> T:
         request
         for request in sign_requests
         if request.state == State.AWAITING_APPROVAL
-        and len(approvals_of(request)) + new_decisions[request] >= request.approvals_needed
+        and len(get_approvals(request)) + new_decisions[request] >= request.approvals_needed
     ]
 
     def step_and_start() -> T:
         not_yet_approved = [request for request in sign_requests if request.state != State.APPROVED]
         outcome = step()
         if approved := [request for request in not_yet_approved if request.state == State.APPROVED]:
-            _begin(approved)
+            _start_approved(approved)
         return outcome
 
     try:
         vault_ids = {request.vault_id for request in sign_requests}
-        return with_all(new_decisions, step_and_start, sharing=vault_ids, asking=startup.queries(likely))
-    except _NotBegun:
-        return with_all(new_decisions, step)
+        return lock_and_retry(
+            new_decisions, step_and_start, shared_vaults=vault_ids, queries=startup.start_queries(likely)
+        )
+    except _StartFailedError:
+        return lock_and_retry(new_decisions, step)
 
 
-def _begin(approved: Sequence[TssRequest]) -> None:
+def _start_approved(approved: Sequence[TssRequest]) -> None:
     try:
-        startup.begin(approved)
+        startup.start_sign_requests(approved)
     except Exception as error:
         # A worker retries the start until the request expires.
         ids = ", ".join(each.pk for each in approved)
         logger.exception("requests that could not begin with their last approval: %s", ids)
-        raise _NotBegun from error
+        raise _StartFailedError from error
 
 
-def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
+def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
     """Validate and store one decision, and make the transition that it causes. Raises ItemRefused."""
     holder_rows = (
-        row for row in approvals_of(request) if (row.node_id, row.kind) == (voter.node_id, ballot.kind)
+        row for row in get_approvals(request) if (row.node_id, row.kind) == (voter.node_id, ballot.kind)
     )
     earlier = next(holder_rows, None)
-    if earlier is not None and ballot.says_the_same_as(earlier.signed):
+    if earlier is not None and ballot.is_same_as(earlier.signed):
         return
     withdrawn = ballot.decision == Decision.WITHDRAW
     # R13: a rejection or withdrawal is final, and an approval is binding until it is withdrawn.
@@ -149,7 +158,7 @@ def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
     _check_time(request, ballot.time)
     if ballot.decision == Decision.APPROVE and not voter.target and not voter.counts_as_source:
         raise ItemRefused("own_request", "the requester's own approval does not count here (R14)")
-    _store(request, voter, ballot, earlier)
+    _store_decision(request, voter, ballot, earlier)
     if ballot.kind == SignedBy.PASSKEY:
         notify_nodes.wake_holders(
             request
@@ -163,40 +172,40 @@ def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
                 request=request,
                 to=State.REJECTED,
                 actor=ballot.actor,
-                reason=_sentence(voter, "rejected", ballot.reason),
+                reason=_format_reason(voter, "rejected", ballot.reason),
             )
         case _:
             _withdraw(request, voter, ballot)
 
 
-def _approve(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
+def _approve(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
     # The tally may miss an approval that commits concurrently. The compare-and-swap below then fails and the
     # step is retried, so the later of two concurrent decisions always counts both.
-    if request.state == State.AWAITING_APPROVAL and all(tally.won for tally in tallies(request)):
+    if request.state == State.AWAITING_APPROVAL and all(tally.won for tally in tally_votes(request)):
         transition(request=request, to=State.APPROVED, actor=ballot.actor)
     else:
-        _note(request, "approved", voter, ballot)
+        _record_decision_event(request, "approved", voter, ballot)
 
 
-def _withdraw(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
+def _withdraw(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
     """Apply a withdrawal, which takes effect immediately as long as the request has not started (P15)."""
-    actor, reason = ballot.actor, _sentence(voter, "withdrew", ballot.reason)
+    actor, reason = ballot.actor, _format_reason(voter, "withdrew", ballot.reason)
     notify_nodes.wake_holders(request)
-    if problem := obstacle(request):
+    if problem := find_unsatisfiable_reason(request):
         transition(request=request, to=State.UNSATISFIABLE, actor=actor, reason=f"{reason}; {problem}")
-    elif request.state == State.APPROVED and not all(tally.won for tally in tallies(request)):
+    elif request.state == State.APPROVED and not all(tally.won for tally in tally_votes(request)):
         transition(request=request, to=State.AWAITING_APPROVAL, actor=actor, reason=reason)
     else:
-        _note(request, "withdrawn", voter, ballot)
+        _record_decision_event(request, "withdrawn", voter, ballot)
 
 
-def _note(request: TssRequest, kind: str, voter: Voter, ballot: Ballot) -> None:
+def _record_decision_event(request: TssRequest, kind: str, voter: Voter, ballot: VerifiedDecision) -> None:
     detail = {"node": voter.node_id}
     if ballot.decision == Decision.WITHDRAW:
         detail["reason"] = ballot.reason
     if ballot.kind == SignedBy.PASSKEY:
         detail["passkey"] = ballot.signed["credential_id"]
-    note(request=request, kind=kind, actor=ballot.actor, detail=detail)
+    record_event(request=request, kind=kind, actor=ballot.actor, detail=detail)
 
 
 def _check_open(request: TssRequest, decision: str) -> None:
@@ -206,37 +215,39 @@ def _check_open(request: TssRequest, decision: str) -> None:
     because their holders may replace a dealer in the next attempt (R21).
     """
     may_be_retried = request.state == State.RUNNING or (request.state == State.FAILED and request.retryable)
-    is_accepted = request.state in STOPPABLE or (may_be_retried and decision == Decision.APPROVE)
+    is_accepted = request.state in CANCELLABLE_STATES or (may_be_retried and decision == Decision.APPROVE)
     if not is_accepted:
         raise ItemRefused("closed", f"the request is {request.state}")
     if timezone.now() >= request.expires_at:
         raise ItemRefused("closed", "the request has expired")
-    if decision != Decision.APPROVE and must_go_on(request):
+    if decision != Decision.APPROVE and is_past_commit_point(request):
         raise ItemRefused("closed", "all holders have prepared their new shares")
 
 
-def _store(request: TssRequest, voter: Voter, ballot: Ballot, earlier: Approval | None) -> None:
-    others = [each for each in approvals_of(request) if each is not earlier]
+def _store_decision(
+    request: TssRequest, voter: Voter, ballot: VerifiedDecision, earlier: Approval | None
+) -> None:
+    others = [each for each in get_approvals(request) if each is not earlier]
     row = earlier or Approval(request_id=request.pk, node_id=voter.node_id, kind=ballot.kind)
     row.decision, row.reason, row.signed = ballot.decision, ballot.reason, ballot.signed
     row.early = ballot.early if request.state == State.AWAITING_APPROVAL else ""
     row.received_at = timezone.now()
     if earlier is None:
-        add(row)
+        defer_insert(row)
     # Otherwise the row is from this batch, and its queued INSERT will write the new values.
     elif not row._state.adding:
         row_key = {"request": request.pk, "node": row.node_id, "kind": row.kind}
-        alter(Approval, row_key, {name: getattr(row, name) for name in _REPLACED})
-    know_approvals(request, [*others, row])
-    webhook_events.decided(request, row)
+        defer_update(Approval, row_key, {name: getattr(row, name) for name in _WITHDRAWAL_FIELDS})
+    cache_approvals(request, [*others, row])
+    webhook_events.emit_decision(request, row)
 
 
 def _check_time(request: TssRequest, time: int) -> None:
     skew = timedelta(milliseconds=MAX_SKEW_MS)
-    intent = intent_of(request.intent)
+    intent = parse_intent(request.intent)
     if not intent.not_before - MAX_SKEW_MS <= time <= milliseconds(timezone.now() + skew):
         raise ItemRefused("bad_time", "the decision's time is outside the request's life or in the future")
 
 
-def _sentence(voter: Voter, verb: str, reason: str) -> str:
+def _format_reason(voter: Voter, verb: str, reason: str) -> str:
     return f"{voter.name} {verb}" + (f": {reason}" if reason else "")

@@ -9,10 +9,10 @@ from django.utils import timezone
 
 from quorate.audit import throttle
 from quorate.db import CompiledQuery, execute_batch
-from tss.approval_cache import know_approvals, know_voters, voters_of
+from tss.approval_cache import cache_approvals, cache_voters, get_voters
 from tss.ceremonies import supervisor
-from tss.documents import cards_of
-from tss.errors import REFUSALS, ItemRefused
+from tss.documents import get_holder_cards
+from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -25,14 +25,14 @@ from tss.models import (
     Voter,
 )
 from tss.requests import expiry
-from tss.requests.lifecycle import note, with_fresh
+from tss.requests.lifecycle import record_event, retry_on_conflict
 from tss.sync import proof_cache
-from tss.voting.counting import Ballot, cast_all
+from tss.voting.counting import VerifiedDecision, count_decisions
 from vaults.actors import Actor
 from vaults.models import Node
 from wire import approval as wire_approval
 from wire.canonical_json import Json
-from wire.fields import Fields
+from wire.fields import FieldReader
 from wire.holder_card import HolderCard
 from wire.node_api_limits import MAX_CODE, MAX_REASON
 
@@ -56,7 +56,9 @@ _VOTERS = CompiledQuery(lambda digest: Voter.objects.filter(request__digest=dige
 _APPROVALS = CompiledQuery(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
 
 
-def take(submitted: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
+def accept_decisions(
+    submitted: Sequence[tuple[Node, Json]], early: Sequence[str] = ()
+) -> dict[int, Exception]:
     """Verify and count the decisions that nodes submit, and return the errors by position in `submitted`.
 
     The approval that wins the last vote approves the request, a rejection ends it, and a withdrawal revokes
@@ -64,25 +66,25 @@ def take(submitted: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> d
     has each decision's early messages (`Approval.early`).
     """
     refused: dict[int, Exception] = {}
-    approvals: dict[int, wire_approval.Approval] = {}
+    approvals: dict[int, wire_approval.NodeApproval] = {}
     for position, (node, value) in enumerate(submitted):
         try:
-            approvals[position] = wire_approval.Approval.from_json(value, "decision")
+            approvals[position] = wire_approval.NodeApproval.from_json(value, "decision")
             if approvals[position].node_id != node.tss_node_id:
                 raise ItemRefused("foreign_node", "the decision is another node's")
-        except REFUSALS as error:
+        except ITEM_ERRORS as error:
             refused[position] = error
             approvals.pop(position, None)
-    votes: dict[int, tuple[Voter, Ballot]] = {}
+    votes: dict[int, tuple[Voter, VerifiedDecision]] = {}
     requests = _load_requests(dict.fromkeys(each.digest.hex() for each in approvals.values()))
     for position, approval in approvals.items():
         node, request = submitted[position][0], requests.get(approval.digest.hex())
         try:
-            voter = _voting(voters_of(request).get(node.pk) if request else None, node)
-            votes[position] = _vote(voter, approval, early[position] if early else "")
-        except REFUSALS as error:
+            voter = _check_can_vote(get_voters(request).get(node.pk) if request else None, node)
+            votes[position] = _verify_decision(voter, approval, early[position] if early else "")
+        except ITEM_ERRORS as error:
             refused[position] = error
-    outcomes = cast_all(list(votes.values())) if votes else []
+    outcomes = count_decisions(list(votes.values())) if votes else []
     counted = zip(votes, outcomes, strict=True)
     return refused | {position: refusal for position, refusal in counted if refusal is not None}
 
@@ -97,20 +99,22 @@ def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
     requests = {}
     for found, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
         for request in found:
-            know_voters(request, voters)
-            know_approvals(request, approvals)
+            cache_voters(request, voters)
+            cache_approvals(request, approvals)
             requests[request.digest] = request
     return requests
 
 
-def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[Voter, Ballot]:
+def _verify_decision(
+    voter: Voter, approval: wire_approval.NodeApproval, early: str
+) -> tuple[Voter, VerifiedDecision]:
     """Verify a decision's signature, and expire the request if it is overdue. Raises ItemRefused."""
     # R9: the key comes from the request's roster, not from the node's current card.
-    if not approval.verify(card_of(voter).signing_key):
-        raise _not_signed(voter, approval)
+    if not approval.verify(require_voter_card(voter).signing_key):
+        raise _report_bad_signature(voter, approval)
     if timezone.now() >= voter.request.expires_at:
-        expiry.expire(voter.request_id)
-    return voter, Ballot(
+        expiry.expire_request(voter.request_id)
+    return voter, VerifiedDecision(
         actor=Actor.of_node(voter.node),
         kind=SignedBy.NODE,
         decision=approval.decision,
@@ -121,17 +125,17 @@ def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[V
     )
 
 
-def refuse(*, node: Node, value: Json) -> None:
+def accept_refusal(*, node: Node, value: Json) -> None:
     """Record a node's refusal to take part in a request, and fail an open ceremony that needs the node.
 
     Raises ItemRefused or WireError.
     """
-    fields = Fields(value, "refusal")
+    fields = FieldReader(value, "refusal")
     digest = fields.hex("digest", 32)
     code = fields.text("code", max_length=MAX_CODE)
     message = fields.text("message", max_length=MAX_REASON)
     fields.end()
-    voter = voter_of(node, digest)
+    voter = require_voter(node, digest)
 
     def step(fresh: TssRequest) -> None:
         if fresh.state not in OPEN_STATES:
@@ -148,16 +152,16 @@ def refuse(*, node: Node, value: Json) -> None:
                 node=node,
                 defaults={"code": code, "message": message, "received_at": timezone.now()},
             )
-            note(
+            record_event(
                 request=fresh,
                 kind="refused",
                 actor=Actor.of_node(node),
                 detail={"node": node.tss_node_id, "code": code, "message": message},
             )
 
-    if proof_cache.refused(voter, code):
+    if proof_cache.retry_with_more_proofs(voter, code):
         return
-    with_fresh(voter.request_id, step)
+    retry_on_conflict(voter.request_id, step)
     ceremony = (
         Ceremony.objects.select_related("request")
         .filter(request=voter.request_id, state=CeremonyState.OPEN, members__node=node)
@@ -165,7 +169,7 @@ def refuse(*, node: Node, value: Json) -> None:
     )
     # Once all messages are present, the participants have their certificate (R25), and a refusal is too late.
     if ceremony is not None and ceremony.round < ceremony.rounds:
-        supervisor.fail(
+        supervisor.fail_ceremony(
             ceremony,
             actor=Actor.of_node(node),
             reason=f"{voter.name} refused: {code}: {message}",
@@ -174,15 +178,15 @@ def refuse(*, node: Node, value: Json) -> None:
         )
 
 
-def voter_of(node: Node, digest: bytes) -> Voter:
+def require_voter(node: Node, digest: bytes) -> Voter:
     """Return the node's `Voter` row for the request with this digest. Raises ItemRefused if it has no vote.
 
     A node that is not part of the request cannot tell whether the request exists (P08).
     """
-    return _voting(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
+    return _check_can_vote(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
 
 
-def _voting(voter: Voter | None, node: Node) -> Voter:
+def _check_can_vote(voter: Voter | None, node: Node) -> Voter:
     """Return the voter, or raise ItemRefused if it is None or is only notified of the request."""
     if voter is None:
         raise ItemRefused("unknown_digest", "no request with this digest asks this node")
@@ -192,42 +196,44 @@ def _voting(voter: Voter | None, node: Node) -> Voter:
     return voter
 
 
-def card_of(voter: Voter) -> HolderCard:
+def require_voter_card(voter: Voter) -> HolderCard:
     """Return the voter's card from the request's rosters. Raises ItemRefused if it is not listed."""
-    card = cards_of(voter.request).get(voter.node_id)
+    card = get_holder_cards(voter.request).get(voter.node_id)
     if card is None:
         raise ItemRefused("unknown_digest", "no request with this digest asks this node")
     return card
 
 
-def _not_signed(voter: Voter, approval: wire_approval.Approval) -> ItemRefused:
+def _report_bad_signature(voter: Voter, approval: wire_approval.NodeApproval) -> ItemRefused:
     """Audit a decision whose signature is invalid, and return the error for it.
 
     A valid signature over another request's digest raises an alarm, because somebody has replayed it (P02).
     """
-    other = _meant(voter, approval)
+    other = _find_signed_request(voter, approval)
     if other is None:
-        if throttle.due((voter.node_id, "decision")):
-            record(voter, "denied", "the decision's signature is not valid")
+        if throttle.should_record((voter.node_id, "decision")):
+            record_voter_audit_event(voter, "denied", "the decision's signature is not valid")
         return ItemRefused("bad_signature", "the signature is not the holder's over this decision")
-    if throttle.due((voter.node_id, "decision", other)):
-        record(voter, "alarm", f"a decision about request {other} was handed in for this one")
+    if throttle.should_record((voter.node_id, "decision", other)):
+        record_voter_audit_event(
+            voter, "alarm", f"a decision about request {other} was handed in for this one"
+        )
     return ItemRefused("digest_mismatch", f"the signature is over request {other}, not over this one")
 
 
-def _meant(voter: Voter, approval: wire_approval.Approval) -> str | None:
+def _find_signed_request(voter: Voter, approval: wire_approval.NodeApproval) -> str | None:
     """Return the id of another recent request of this node for which the signature is valid, or None."""
     others = Voter.objects.filter(node=voter.node).exclude(request=voter.request_id)
     newest = others.order_by("-request__created_at").values_list("request_id", "request__digest")
     for request_id, digest in newest[:_MAX_CANDIDATES]:
         moved = replace(approval, digest=bytes.fromhex(digest))
-        if moved.verify(card_of(voter).signing_key):
+        if moved.verify(require_voter_card(voter).signing_key):
             return str(request_id)
     return None
 
 
-def record(voter: Voter, act: str, reason: str) -> None:
+def record_voter_audit_event(voter: Voter, act: str, reason: str) -> None:
     """Write an audit event for a denied or suspicious decision that was submitted in a holder's name."""
-    Actor.of_node(voter.node).did(
+    Actor.of_node(voter.node).record_audit_event(
         act, f"tss_request:{voter.request_id}", {"reason": reason}, voter.request.organisation_id
     )

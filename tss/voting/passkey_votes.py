@@ -6,25 +6,25 @@ from dataclasses import replace
 from django.utils import timezone
 
 from quorate.audit import throttle
-from tss.documents import cards_of, intent_of
+from tss.documents import get_holder_cards, parse_intent
 from tss.errors import ItemRefused
 from tss.models import SignedBy, TssRequest, Voter
 from tss.requests import expiry
-from tss.voting.counting import Ballot, cast
-from tss.voting.node_decisions import record, voter_of
+from tss.voting.counting import VerifiedDecision, count_decision
+from tss.voting.node_decisions import record_voter_audit_event, require_voter
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.canonical_json import Json
 from wire.holder_card import HolderCard
 from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import check_passkey
+from wire.vote_checks import verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
 # This many of a holder's newest requests are searched for the request to which a wrong signature belongs.
 _MAX_CANDIDATES = 20
 
 
-def vote(*, actor: Actor, node: Node, value: Json, then: Callable[[int], None]) -> None:
+def accept_passkey_vote(*, actor: Actor, node: Node, value: Json, on_counted: Callable[[int], None]) -> None:
     """Verify and count a passkey vote for the holder `node`.
 
     An approval counts once the holder's node has approved too; a rejection or withdrawal counts immediately
@@ -35,21 +35,23 @@ def vote(*, actor: Actor, node: Node, value: Json, then: Callable[[int], None]) 
     approval = PasskeyApproval.from_json(value, "vote")
     if approval.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the vote is another holder's")
-    voter = voter_of(node, approval.digest)
+    voter = require_voter(node, approval.digest)
     request = voter.request
     try:
-        counter = check_passkey(approval, intent_of(request.intent), approval.digest, cards_of(request))
+        counter = verify_passkey_for_intent(
+            approval, parse_intent(request.intent), approval.digest, get_holder_cards(request)
+        )
     except PasskeyError as error:
-        raise _refused(voter, approval, error) from None
+        raise _report_invalid_vote(voter, approval, error) from None
     # The roster dates from the request's creation. A passkey that was removed from the card since then does
     # not count.
-    if HolderCard.from_json(node.holder_card).credential(approval.credential_id) is None:
-        raise _refused(
+    if HolderCard.from_json(node.holder_card).find_credential(approval.credential_id) is None:
+        raise _report_invalid_vote(
             voter, approval, PasskeyError("former_credential", "the passkey is on the holder's card no more")
         )
     if timezone.now() >= request.expires_at:
-        expiry.expire(request.id)
-    ballot = Ballot(
+        expiry.expire_request(request.id)
+    ballot = VerifiedDecision(
         actor=actor,
         kind=SignedBy.PASSKEY,
         decision=approval.decision,
@@ -57,32 +59,36 @@ def vote(*, actor: Actor, node: Node, value: Json, then: Callable[[int], None]) 
         reason=approval.reason,
         signed=approval.to_json(),
     )
-    cast(voter, ballot, lambda: then(counter))
+    count_decision(voter, ballot, lambda: on_counted(counter))
 
 
-def _refused(voter: Voter, approval: PasskeyApproval, error: PasskeyError) -> ItemRefused:
+def _report_invalid_vote(voter: Voter, approval: PasskeyApproval, error: PasskeyError) -> ItemRefused:
     """Audit an invalid passkey vote, and return the error for it.
 
     A valid vote for another request raises an alarm, because somebody has replayed it (P02).
     """
-    other = _meant(voter, approval) if error.code == "wrong_challenge" else None
-    if throttle.due((voter.node_id, "passkey", other or error.code)):
+    other = _find_signed_request(voter, approval) if error.code == "wrong_challenge" else None
+    if throttle.should_record((voter.node_id, "passkey", other or error.code)):
         if other:
-            record(voter, "alarm", f"a passkey vote about request {other} was handed in for this one")
+            record_voter_audit_event(
+                voter, "alarm", f"a passkey vote about request {other} was handed in for this one"
+            )
         else:
-            record(voter, "denied", f"the passkey vote does not count: {error.code}")
+            record_voter_audit_event(voter, "denied", f"the passkey vote does not count: {error.code}")
     if other:
         return ItemRefused("digest_mismatch", f"the passkey signed for request {other}, not for this one")
     return ItemRefused(error.code, error.message)
 
 
-def _meant(voter: Voter, approval: PasskeyApproval) -> str | None:
+def _find_signed_request(voter: Voter, approval: PasskeyApproval) -> str | None:
     """Return the id of another recent request of this holder for which the passkey vote is valid, or None."""
     others = TssRequest.objects.filter(voters__node=voter.node).exclude(pk=voter.request_id)
     for other in others.order_by("-created_at")[:_MAX_CANDIDATES]:
         moved = replace(approval, digest=bytes.fromhex(other.digest))
         try:
-            check_passkey(moved, intent_of(other.intent), moved.digest, cards_of(other))
+            verify_passkey_for_intent(
+                moved, parse_intent(other.intent), moved.digest, get_holder_cards(other)
+            )
         except PasskeyError:
             continue
         return other.id

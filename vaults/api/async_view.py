@@ -14,7 +14,7 @@ from vaults.api.operations import OperationsMixin
 
 
 @method_decorator(csrf_exempt, name="dispatch")  # the API uses no cookies, and its errors must be JSON
-class AsyncView(OperationsMixin, View):
+class AsyncApiView(OperationsMixin, View):
     """An async GET endpoint with the same error format as DRF views. If `public`, it needs no API key."""
 
     public = False

@@ -20,20 +20,20 @@ from rest_framework.request import Request
 from quorate.db import BoundQuery, CompiledQuery
 from vaults.actors import Actor
 from vaults.api import denial_audit
-from vaults.api.signatures import SignedParts, signed_message
+from vaults.api.signatures import SignedRequestParts, find_signed_message
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey
-from wire.signed_request import SignedCall
+from wire.signed_request import SignedHttpRequest
 
 KEY_HEADER = "BIZ-API-KEY"
 NONCE_HEADER = "BIZ-API-NONCE"
 SIGNATURE_HEADER = "BIZ-API-SIGNATURE"
 
-_KEY = re.compile(r"[0-9a-f]{64}|[0-9a-f]{66}")
+_PUBLIC_KEY = re.compile(r"[0-9a-f]{64}|[0-9a-f]{66}")
 _NONCE = re.compile(r"[0-9]{1,16}")
 _SECONDS_DIGITS = 10
 _SIGNATURE = re.compile(r"(?:[0-9a-f]{2}){8,72}")
-_KNOWN = CompiledQuery(
+_API_KEY_QUERY = CompiledQuery(
     lambda public_key: ApiKey.objects.select_related(
         "organisation", "member__organisation", "member__user"
     ).filter(public_key=public_key)
@@ -41,7 +41,7 @@ _KNOWN = CompiledQuery(
 
 
 @dataclass(frozen=True)
-class Credential:
+class ApiCredential:
     """The proof of an authenticated request: its API key and its signature.
 
     `signature_hash` identifies the request and is the same for every exact replay. `call` holds the signed
@@ -50,29 +50,29 @@ class Credential:
 
     api_key: ApiKey
     signature_hash: str
-    call: SignedCall = field(repr=False)
+    call: SignedHttpRequest = field(repr=False)
 
 
 class SignedRequestAuthentication(BaseAuthentication):
     """DRF authentication that sets `request.user` to the actor and `request.auth` to the credential."""
 
-    def authenticate(self, request: Request) -> tuple[Actor, Credential]:
-        credential = authenticate(asgi_request(request))
+    def authenticate(self, request: Request) -> tuple[Actor, ApiCredential]:
+        credential = authenticate(get_asgi_request(request))
         return Actor.of_api_key(credential.api_key), credential
 
     def authenticate_header(self, request: Request) -> str:
         return "Biz-Api-Signature"
 
 
-def authenticate(request: ASGIRequest) -> Credential:
+def authenticate(request: ASGIRequest) -> ApiCredential:
     """Verify the request's signature and API key, and return its credential. Async views call this directly.
 
     Raises ServiceError 2022 (missing header), 2023 (invalid signature or clock skew) or 2024 (unusable key).
     """
-    key = _header(request, KEY_HEADER).lower()
-    nonce = _header(request, NONCE_HEADER)
-    signature_text = _header(request, SIGNATURE_HEADER).lower()
-    if not _KEY.fullmatch(key):
+    key = _require_header(request, KEY_HEADER).lower()
+    nonce = _require_header(request, NONCE_HEADER)
+    signature_text = _require_header(request, SIGNATURE_HEADER).lower()
+    if not _PUBLIC_KEY.fullmatch(key):
         raise ServiceError(
             ErrorCode.KEY_UNKNOWN, f"{KEY_HEADER} must be 64 (ED25519) or 66 (SECP256K1) hex digits"
         )
@@ -82,35 +82,38 @@ def authenticate(request: ASGIRequest) -> Credential:
         raise _bad_signature(f"{SIGNATURE_HEADER} must be a signature in hex")
     signature = bytes.fromhex(signature_text)
     parts = _signed_parts(request, nonce)
-    message = b"" if parts.ambiguous() else signed_message(bytes.fromhex(key), signature, parts)
+    message = b"" if parts.is_ambiguous() else find_signed_message(bytes.fromhex(key), signature, parts)
     signature_valid = bool(message)
-    api_key = next(iter(_KNOWN(public_key=key)), None)
+    api_key = next(iter(_API_KEY_QUERY(public_key=key)), None)
     try:
-        _check(request, signature_valid, nonce, api_key)
+        _check_request(request, signature_valid, nonce, api_key)
     except ServiceError as error:
         if api_key is not None:
             denial_audit.record_unauthenticated(api_key, request, error, verified=signature_valid)
         raise
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
-    return Credential(api_key, sha256(signature).hexdigest(), SignedCall(message, signature))
+    return ApiCredential(api_key, sha256(signature).hexdigest(), SignedHttpRequest(message, signature))
 
 
-def query(api_key: ApiKey) -> BoundQuery:
-    """Return the query that `renewed` runs. Run it last, so that a revoked key learns nothing newer."""
-    return _KNOWN.bind(public_key=api_key.public_key)
+def api_key_query(api_key: ApiKey) -> BoundQuery:
+    """Return the query that `reload_api_key` runs.
+
+    Run it last, so that a revoked key learns nothing newer.
+    """
+    return _API_KEY_QUERY.bind(public_key=api_key.public_key)
 
 
-def renewed(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
+def reload_api_key(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
     """Reload the API key during a long-running request. Raises ServiceError 2024 if it is now unusable."""
-    current: ApiKey | None = next(iter(query(api_key)()), None)
+    current: ApiKey | None = next(iter(api_key_query(api_key)()), None)
     if current is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
     _check_usable(current, request)
     return current
 
 
-def asgi_request(request: Request) -> ASGIRequest:
+def get_asgi_request(request: Request) -> ASGIRequest:
     """Return the Django request that DRF's request wraps. The coordinator runs only under ASGI."""
     inner = request._request
     if not isinstance(inner, ASGIRequest):
@@ -118,24 +121,24 @@ def asgi_request(request: Request) -> ASGIRequest:
     return inner
 
 
-def credential_of(request: Request) -> Credential:
+def get_credential(request: Request) -> ApiCredential:
     """Return the credential of an authenticated DRF request."""
     credential: object = request.auth
-    if not isinstance(credential, Credential):
+    if not isinstance(credential, ApiCredential):
         raise TypeError("the request is not authenticated")
     return credential
 
 
-def _header(request: ASGIRequest, name: str) -> str:
+def _require_header(request: ASGIRequest, name: str) -> str:
     value = request.headers.get(name, "")
     if not value:
         raise ServiceError(ErrorCode.HEADERS_MISSING, f"the header {name} is missing")
     return value
 
 
-def _signed_parts(request: ASGIRequest, nonce: str) -> SignedParts:
+def _signed_parts(request: ASGIRequest, nonce: str) -> SignedRequestParts:
     raw_path = request.scope.get("raw_path") or request.path.encode()
-    return SignedParts(
+    return SignedRequestParts(
         method=request.method or "",
         raw_path=raw_path.split(b"?", 1)[0],
         path=request.path,
@@ -145,7 +148,7 @@ def _signed_parts(request: ASGIRequest, nonce: str) -> SignedParts:
     )
 
 
-def _check(request: ASGIRequest, signature_valid: bool, nonce: str, api_key: ApiKey | None) -> None:
+def _check_request(request: ASGIRequest, signature_valid: bool, nonce: str, api_key: ApiKey | None) -> None:
     """Raise ServiceError if the signature is invalid, the nonce is too far from now or the API key is
     unusable.
     """
@@ -179,11 +182,11 @@ def _check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key's member is disabled")
     if api_key.expires_at is not None and api_key.expires_at <= timezone.now():
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key has expired")
-    if api_key.valid_ips and not _allowed_address(request.META.get("REMOTE_ADDR", ""), api_key.valid_ips):
+    if api_key.valid_ips and not _is_allowed_ip(request.META.get("REMOTE_ADDR", ""), api_key.valid_ips):
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key may not be used from this IP address")
 
 
-def _allowed_address(text: str, networks: list[str]) -> bool:
+def _is_allowed_ip(text: str, networks: list[str]) -> bool:
     try:
         address = ipaddress.ip_address(text)
     except ValueError:

@@ -12,57 +12,57 @@ from quorate.db import BoundQuery, preload
 from quorate.runtime import prefer_wait
 from vaults.actors import Actor
 from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit
-from vaults.api.authentication import asgi_request, credential_of
-from vaults.api.body import Body
-from vaults.api.errors import Answer, as_service_error
+from vaults.api.authentication import get_asgi_request, get_credential
+from vaults.api.body import RequestBody
+from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Organisation
-from vaults.scopes import allowed
+from vaults.scopes import has_scope
 
-STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
+SUCCESS_STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
 
 
-class Call:
+class ApiRequest:
     """An authenticated API request, with its actor and typed access to its body and query parameters."""
 
     def __init__(self, request: Request) -> None:
         self._request = request
-        self.credential = credential_of(request)
+        self.credential = get_credential(request)
         self.actor = Actor.of_api_key(self.credential.api_key)
         self.organisation: Organisation = self.credential.api_key.organisation
 
-    def body(self) -> Body:
+    def body(self) -> RequestBody:
         """Return the JSON object in the request body. Raises ServiceError 2003 or 2006."""
         if not self._request._request.body:
             raise ServiceError(ErrorCode.MISSING, "the request needs a JSON body")
-        return Body(self._request.data)
+        return RequestBody(self._request.data)
 
-    def optional_body(self) -> Body:
+    def optional_body(self) -> RequestBody:
         """Return the JSON object in the request body, or an empty object if there is no body."""
-        return self.body() if self._request._request.body else Body({})
+        return self.body() if self._request._request.body else RequestBody({})
 
-    def queries(self, name: str) -> list[str]:
+    def query_values(self, name: str) -> list[str]:
         """Return the distinct, non-empty values of a query parameter. A repeated filter matches any."""
         return list(dict.fromkeys(filter(None, self._request.query_params.getlist(name))))
 
-    def choices(self, name: str, allowed: Collection[str]) -> list[str]:
+    def query_choices(self, name: str, allowed: Collection[str]) -> list[str]:
         """Return the values of a query parameter. Raises ServiceError 2006 if a value is not in `allowed`."""
-        values = self.queries(name)
+        values = self.query_values(name)
         if not set(values) <= set(allowed):
             raise invalid(name, f"must be one of {', '.join(allowed)}")
         return values
 
-    def query(self, name: str) -> str:
+    def query_value(self, name: str) -> str:
         """Return the value of a query parameter, or "". Raises ServiceError 2006 if it has several."""
-        values = self.queries(name)
+        values = self.query_values(name)
         if len(values) > 1:
             raise invalid(name, "is given twice")
         return values[0] if values else ""
 
-    def number(self, name: str, *, low: int = 0, high: int, default: int) -> int:
+    def query_int(self, name: str, *, low: int = 0, high: int, default: int) -> int:
         """Return a query parameter as a decimal integer from `low` to `high`. Raises ServiceError 2006."""
-        text = self.query(name)
+        text = self.query_value(name)
         if not text:
             return default
         # The length is checked first, because int() rejects numbers with thousands of digits.
@@ -74,33 +74,37 @@ class Call:
         """Subscribe to the wake-up `key` if the client sent `Prefer: wait` (see
         `quorate.runtime.prefer_wait`).
         """
-        if waiter := prefer_wait.of(self._request._request):
+        if waiter := prefer_wait.get_prefer_wait(self._request._request):
             waiter.listen(key)
 
-    def wait(self, scope: str, poll: Callable[[], tuple[Any, bool]], queries: Sequence[BoundQuery]) -> None:
+    def wait_until_final(
+        self, scope: str, poll: Callable[[], tuple[Any, bool]], queries: Sequence[BoundQuery]
+    ) -> None:
         """Delay the response until `poll` reports a final result, if the client sent `Prefer: wait`.
 
         `poll` returns the response body and whether it is final. `queries` are the queries that it runs,
         which are preloaded in one round trip. The request waits only while the API key has `scope`.
         """
-        request, api_key = asgi_request(self._request), self.credential.api_key
-        waiter = prefer_wait.of(request)
-        if waiter is None or not allowed(api_key, scope):
+        request, api_key = get_asgi_request(self._request), self.credential.api_key
+        waiter = prefer_wait.get_prefer_wait(request)
+        if waiter is None or not has_scope(api_key, scope):
             return
 
-        def poll_again() -> prefer_wait.Look | None:
+        def poll_again() -> prefer_wait.PollResult | None:
             try:
-                with preload(*queries, authentication.query(api_key)):
+                with preload(*queries, authentication.api_key_query(api_key)):
                     value, final = poll()
-                    if not allowed(authentication.renewed(api_key, request), scope):
+                    if not has_scope(authentication.reload_api_key(api_key, request), scope):
                         return None
             except ServiceError:  # the client gets the error on its next request
                 return None
-            serialized = Answer.of(STATUS[request.method or ""], value)
+            serialized = SerializedResponse.from_json(SUCCESS_STATUS[request.method or ""], value)
             response = (
-                serialized.response() if request.method == "POST" else etags.conditional(request, serialized)
+                serialized.to_http_response()
+                if request.method == "POST"
+                else etags.conditional_response(request, serialized)
             )
-            return prefer_wait.Look(response, final)
+            return prefer_wait.PollResult(response, final)
 
         waiter.wait(f"api_key:{api_key.pk}", poll_again)
 
@@ -108,7 +112,7 @@ class Call:
 class ApiView(OperationsMixin, APIView):
     """The base class of /v2 endpoints.
 
-    Subclasses implement `handle_get`, `handle_post` or `handle_put`, each decorated with an `Operation`. A
+    Subclasses implement `handle_get`, `handle_post` or `handle_put`, each decorated with an `ApiOperation`. A
     POST or PUT runs only once per signature, in one transaction that also stores its response.
     """
 
@@ -123,31 +127,31 @@ class ApiView(OperationsMixin, APIView):
         self.perform_authentication(request)
         # The rate limit comes after authentication. Anybody can name a public key, so only requests that its
         # owner signed may count against it.
-        rate_limit.take(credential_of(request).api_key)
+        rate_limit.check_rate_limit(get_credential(request).api_key)
 
     def get(self, request: Request, **ids: str) -> HttpResponse:
         try:
-            return etags.conditional(asgi_request(request), self._run(request, ids))
+            return etags.conditional_response(get_asgi_request(request), self._run(request, ids))
         except Exception as cause:
             error = as_service_error(cause)
             if denial_audit.is_denial(error):
-                denial_audit.record(credential_of(request).api_key, asgi_request(request), error)
+                denial_audit.record(get_credential(request).api_key, get_asgi_request(request), error)
             raise
 
     def post(self, request: Request, **ids: str) -> HttpResponse:
-        serialized = idempotency.once(
-            asgi_request(request),
-            credential_of(request),
+        serialized = idempotency.run_once(
+            get_asgi_request(request),
+            get_credential(request),
             lambda: self._run(request, ids),
             check=lambda: self.check_permissions(request),
-            asking=self.asked_first(Call(request), **ids),
+            queries=self.preload_queries(ApiRequest(request), **ids),
         )
-        return serialized.response()
+        return serialized.to_http_response()
 
     put = post
     head = get
 
-    def asked_first(self, request: Call, **ids: str) -> Sequence[BoundQuery]:
+    def preload_queries(self, request: ApiRequest, **ids: str) -> Sequence[BoundQuery]:
         """Return the queries to preload for a POST or PUT.
 
         Their results show the state at the start of the request, so list only queries for which that is
@@ -155,12 +159,12 @@ class ApiView(OperationsMixin, APIView):
         """
         return ()
 
-    def _run(self, request: Request, ids: dict[str, str]) -> Answer:
+    def _run(self, request: Request, ids: dict[str, str]) -> SerializedResponse:
         """Check the scope, call the handler for the HTTP method and serialize its result."""
         self.check_permissions(request)
         method = self._method(request)
         handler = getattr(self, f"handle_{method.lower()}")
-        return Answer.of(STATUS[method], handler(Call(request), **ids))
+        return SerializedResponse.from_json(SUCCESS_STATUS[method], handler(ApiRequest(request), **ids))
 
     @staticmethod
     def _method(request: Request) -> str:

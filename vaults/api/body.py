@@ -9,14 +9,14 @@ from typing import Any, TypeVar
 
 from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, missing
 from wire.canonical_json import MAX_SAFE_INTEGER, Json
-from wire.client_fields import GivenFields
-from wire.fields import Fields
+from wire.client_fields import ClientFields
+from wire.fields import FieldReader
 from wire.record import Record
 
 R = TypeVar("R", bound=Record)
 
 
-class Body(Fields):
+class RequestBody(FieldReader):
     """A JSON object in a request body. Its path is "" for the top-level object.
 
     A null counts as a missing field, except in `is_null`. All methods raise ServiceError 2003 or 2006.
@@ -30,23 +30,23 @@ class Body(Fields):
         super().__init__(value, path)
 
     def has(self, name: str) -> bool:
-        return self._left.get(name) is not None
+        return self._unread.get(name) is not None
 
     def is_null(self, name: str) -> bool:
         """Return whether the field was sent as null, for the few fields where that differs from leaving it
         out.
         """
-        return name in self._left and not self.has(name)
+        return name in self._unread and not self.has(name)
 
     def take(self, name: str) -> Any:
         """Return the raw value of a required field."""
         if not self.has(name):
             raise missing(self.path(name))
-        return self._left[name]
+        return self._unread[name]
 
     def text(self, name: str, **rules: Any) -> str:
         """Return a required string. An empty string counts as missing, unless `rules` allow it."""
-        if self._left.get(name) == "" and not rules.get("empty"):
+        if self._unread.get(name) == "" and not rules.get("empty"):
             raise missing(self.path(name))
         return super().text(name, **{"max_length": MAX_SAFE_INTEGER, **rules})
 
@@ -74,30 +74,30 @@ class Body(Fields):
             raise invalid(self.path(name), "must be texts without U+0000")
         return [*entries]
 
-    def child(self, name: str) -> "Body | None":
+    def optional_object(self, name: str) -> "RequestBody | None":
         """Return a nested object, or None if the field is missing."""
         return self.object(name) if self.has(name) else None
 
-    def part(self, name: str, form: type[R]) -> R | None:
+    def optional_record(self, name: str, form: type[R]) -> R | None:
         """Parse a nested object as `record_type`, rejecting unknown fields. Return None if it is missing."""
-        return _read(form, self._left[name], self.path(name)) if self.has(name) else None
+        return _parse_record(form, self._unread[name], self.path(name)) if self.has(name) else None
 
-    def parts(self, name: str, form: type[R], *, max_length: int) -> tuple[R, ...]:
+    def records(self, name: str, form: type[R], *, max_length: int) -> tuple[R, ...]:
         """Parse a list of nested objects as `record_type`. Return an empty tuple if the list is missing."""
         entries = self.list(name, max_length=max_length) if self.has(name) else ()
         path = self.path(name)
-        return tuple(_read(form, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
+        return tuple(_parse_record(form, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
 
-    def document(self, name: str) -> dict[str, Any] | None:
+    def optional_dict(self, name: str) -> dict[str, Any] | None:
         """Return a nested object as a dict for a separate parser, or None if the field is missing."""
-        child = self.child(name)
+        child = self.optional_object(name)
         return None if child is None else child.fields()
 
     def fields(self) -> dict[str, Any]:
         """Return all fields that were sent, as a dict."""
-        return dict(self._left)
+        return dict(self._unread)
 
 
-def _read(form: type[R], value: Json, path: str) -> R:
+def _parse_record(form: type[R], value: Json, path: str) -> R:
     with as_api_errors():
-        return form.from_fields(GivenFields(value, path))
+        return form.from_fields(ClientFields(value, path))

@@ -21,15 +21,15 @@ def record(api_key: ApiKey, request: ASGIRequest, error: ServiceError) -> None:
     """Record in the audit log that a request with this API key was denied."""
     raw_path: bytes = request.scope.get("raw_path") or request.path.encode()
     endpoint = f"{request.method} {raw_path.decode('ascii', 'backslashreplace')}"
-    write(Actor.of_api_key(api_key), endpoint, error)
+    record_for_actor(Actor.of_api_key(api_key), endpoint, error)
 
 
-def write(actor: Actor, endpoint: str, error: ServiceError) -> None:
+def record_for_actor(actor: Actor, endpoint: str, error: ServiceError) -> None:
     """Record a denial for any actor, even one without an API key. `endpoint` is the method and the path."""
     detail = {"error_code": int(error.code), "status": error.status, "reason": error.message}
     organisation = actor.organisation
     with transaction.atomic():
-        actor.did("api.denied", endpoint, detail, organisation.pk if organisation else None)
+        actor.record_audit_event("api.denied", endpoint, detail, organisation.pk if organisation else None)
 
 
 def record_unauthenticated(
@@ -40,5 +40,5 @@ def record_unauthenticated(
     These events are throttled. Anybody can send invalid signatures for a public key, and can replay a
     captured request for ever after it has expired.
     """
-    if throttle.due((api_key.id, error.code, verified)):
+    if throttle.should_record((api_key.id, error.code, verified)):
         record(api_key, request, error)

@@ -15,7 +15,7 @@ from django.views import defaults
 from rest_framework import exceptions
 
 from vaults.api.converters import is_id
-from vaults.errors import ErrorCode, ServiceError, TooMany
+from vaults.errors import ErrorCode, RateLimitError, ServiceError
 from vaults.responses import Error
 from wire.canonical_json import CanonicalError
 
@@ -25,17 +25,17 @@ API_PREFIXES = ("/v2", "/node/v1")
 
 
 @dataclass(frozen=True)
-class Answer:
+class SerializedResponse:
     """An HTTP status and a JSON body in bytes, as they are sent and as they are stored for replays."""
 
     status: int
     body: bytes
 
     @classmethod
-    def of(cls, status: int, value: Any) -> "Answer":
+    def from_json(cls, status: int, value: Any) -> "SerializedResponse":
         return cls(status, json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode())
 
-    def response(self) -> HttpResponse:
+    def to_http_response(self) -> HttpResponse:
         return HttpResponse(self.body, status=self.status, content_type="application/json")
 
 
@@ -44,7 +44,9 @@ def is_api_path(path: str) -> bool:
     return any(path == prefix or path.startswith(f"{prefix}/") for prefix in API_PREFIXES)
 
 
-def error_answer(error: ServiceError, *, where: str, cause: BaseException | None = None) -> Answer:
+def serialize_error(
+    error: ServiceError, *, where: str, cause: BaseException | None = None
+) -> SerializedResponse:
     """Log the error under a new error_id, and return the response that carries the same id.
 
     `where` is the HTTP method and the path, for the log. The traceback of `cause` is logged for server
@@ -58,7 +60,7 @@ def error_answer(error: ServiceError, *, where: str, cause: BaseException | None
     body: Error = {"error_code": int(error.code), "error_message": error.message, "error_id": error_id}
     if error.field:
         body["field"] = error.field
-    return Answer.of(error.status, body)
+    return SerializedResponse.from_json(error.status, body)
 
 
 def as_service_error(error: Exception) -> ServiceError:
@@ -81,7 +83,7 @@ def as_service_error(error: Exception) -> ServiceError:
             return ServiceError(ErrorCode.INTERNAL, message)
 
 
-def where(request: HttpRequest) -> str:
+def describe_request(request: HttpRequest) -> str:
     """Return the request's method and path for the log, with unprintable characters escaped."""
     return f"{request.method} {ascii(request.path)[1:-1]}"
 
@@ -93,15 +95,17 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 
 def error_response(error: Exception, request: HttpRequest, *, allowed: Collection[str]) -> HttpResponse:
     """Return the response for an exception from a view. `allowed` lists the methods for the Allow header."""
-    response = error_answer(as_service_error(error), where=where(request), cause=error).response()
+    response = serialize_error(
+        as_service_error(error), where=describe_request(request), cause=error
+    ).to_http_response()
     if isinstance(error, exceptions.MethodNotAllowed):
         response["Allow"] = ", ".join(allowed)
-    if isinstance(error, TooMany):
+    if isinstance(error, RateLimitError):
         response["Retry-After"] = str(error.retry_after)
     return response
 
 
-def _has_odd_id(request: HttpRequest) -> bool:
+def _has_malformed_id(request: HttpRequest) -> bool:
     """Return whether the path would match an endpoint if its ids were well-formed, as with /vaults/a%2Fb."""
     raw_path = (request.scope.get("raw_path") or b"") if isinstance(request, ASGIRequest) else b""
     segments = raw_path.split(b"?", 1)[0].decode("latin-1").split("/")
@@ -119,25 +123,27 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponseBase:
     if not is_api_path(request.path):
         return defaults.bad_request(request, exception)
     error = ServiceError(ErrorCode.INVALID, "the request is malformed")
-    return error_answer(error, where=where(request)).response()
+    return serialize_error(error, where=describe_request(request)).to_http_response()
 
 
 def permission_denied(request: HttpRequest, exception: Exception) -> HttpResponseBase:
     if not is_api_path(request.path):
         return defaults.permission_denied(request, exception)
-    return error_answer(ServiceError(ErrorCode.FORBIDDEN, "not allowed"), where=where(request)).response()
+    return serialize_error(
+        ServiceError(ErrorCode.FORBIDDEN, "not allowed"), where=describe_request(request)
+    ).to_http_response()
 
 
 def page_not_found(request: HttpRequest, exception: Exception) -> HttpResponseBase:
     if not is_api_path(request.path):
         return defaults.page_not_found(request, exception)
     error = ServiceError(ErrorCode.NO_ENDPOINT, "there is nothing at this path")
-    if _has_odd_id(request):
+    if _has_malformed_id(request):
         error = ServiceError(ErrorCode.NOT_FOUND, "not found")
-    return error_answer(error, where=where(request)).response()
+    return serialize_error(error, where=describe_request(request)).to_http_response()
 
 
 def server_error(request: HttpRequest) -> HttpResponseBase:
     if not is_api_path(request.path):
         return defaults.server_error(request)
-    return error_answer(as_service_error(Exception()), where=where(request)).response()
+    return serialize_error(as_service_error(Exception()), where=describe_request(request)).to_http_response()

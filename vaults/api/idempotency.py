@@ -21,8 +21,8 @@ from django.utils import timezone
 from mpc.encoding import tagged_hash
 from quorate.db import BoundQuery, execute_batch, insert_sql, preload, update_sql
 from vaults.api import denial_audit
-from vaults.api.authentication import Credential
-from vaults.api.errors import Answer, as_service_error, error_answer, where
+from vaults.api.authentication import ApiCredential
+from vaults.api.errors import SerializedResponse, as_service_error, describe_request, serialize_error
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
 
@@ -37,12 +37,12 @@ _REPLAY_WINDOWS = 3
 _MAX_TRIES = 6
 
 
-class _Repeated(Exception):
+class _DuplicateRequest(Exception):
     """Another request with the same signature or Idempotency-Key has already been recorded."""
 
 
 @dataclass(frozen=True)
-class _Claim:
+class _RequestClaim:
     """The unique key that identifies a request of an API key, and the time until which it is stored."""
 
     api_key: ApiKey
@@ -51,12 +51,12 @@ class _Claim:
     keep_until: datetime
 
     @classmethod
-    def signed(cls, credential: Credential) -> "_Claim":
+    def for_signature(cls, credential: ApiCredential) -> "_RequestClaim":
         retention = timedelta(milliseconds=_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
         return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
 
     @classmethod
-    def named(cls, request: ASGIRequest, credential: Credential) -> "_Claim | None":
+    def for_idempotency_key(cls, request: ASGIRequest, credential: ApiCredential) -> "_RequestClaim | None":
         """Return the claim for the request's Idempotency-Key, or None if the header is missing.
 
         Raises ServiceError 2006 unless the header has 1 to 255 printable ASCII characters.
@@ -80,13 +80,13 @@ class _Claim:
         )
 
 
-def once(
+def run_once(
     request: ASGIRequest,
-    credential: Credential,
-    handler: Callable[[], Answer],
+    credential: ApiCredential,
+    handler: Callable[[], SerializedResponse],
     check: Callable[[], None],
-    asking: Sequence[BoundQuery] = (),
-) -> Answer:
+    queries: Sequence[BoundQuery] = (),
+) -> SerializedResponse:
     """Run `handler` and store its response in the same transaction, or return the response stored earlier.
 
     `check` raises an exception if the client lacks permission, so that only a client that still has it gets a
@@ -99,32 +99,32 @@ def once(
     """
     for attempt in range(_MAX_TRIES):
         try:
-            return _once(request, credential, handler, check, asking, repeated=attempt > 0)
-        except _Repeated:  # an identical request came first, and its response is stored by now
+            return _try_run_once(request, credential, handler, check, queries, repeated=attempt > 0)
+        except _DuplicateRequest:  # an identical request came first, and its response is stored by now
             continue
     raise ServiceError(ErrorCode.INTERNAL, "the request is being repeated too fast")
 
 
-def _once(
+def _try_run_once(
     request: ASGIRequest,
-    credential: Credential,
-    handler: Callable[[], Answer],
+    credential: ApiCredential,
+    handler: Callable[[], SerializedResponse],
     check: Callable[[], None],
     queries: Sequence[BoundQuery],
     *,
     repeated: bool,
-) -> Answer:
-    """Make one attempt of `once`. Raises `_Repeated` if an identical request was recorded first.
+) -> SerializedResponse:
+    """Make one attempt of `run_once`. Raises `_DuplicateRequest` if an identical request was recorded first.
 
     Only with `repeated` is a stored response looked up first. Most requests are new, and inserting their
     claims detects the others.
     """
-    signature_claim = _Claim.signed(credential)
-    stored_response = _stored(signature_claim) if repeated else None
+    signature_claim = _RequestClaim.for_signature(credential)
+    stored_response = _load_stored_response(signature_claim) if repeated else None
     claims = [] if stored_response else [signature_claim]
     try:
-        if stored_response is None and (key_claim := _Claim.named(request, credential)):
-            stored_response = _stored(key_claim) if repeated else None
+        if stored_response is None and (key_claim := _RequestClaim.for_idempotency_key(request, credential)):
+            stored_response = _load_stored_response(key_claim) if repeated else None
             claims += [] if stored_response else [key_claim]
         # A stored error needs no permission check. It reveals nothing new, and the client gets the same error
         # again.
@@ -132,43 +132,46 @@ def _once(
             check()
         if stored_response and not claims:
             return stored_response
-        with transaction.atomic(), _taken(claims, stored_response or Answer(0, b""), queries) as rows:
+        with (
+            transaction.atomic(),
+            _insert_claims(claims, stored_response or SerializedResponse(0, b""), queries) as rows,
+        ):
             if stored_response is None:
                 response = handler()
                 columns = {"status": response.status, "body": response.body}
                 execute_batch(*(update_sql(SignedRequest, {"id": row}, columns) for row in rows))
         return stored_response or response
-    except _Repeated:
+    except _DuplicateRequest:
         raise
     except Exception as cause:
         error = as_service_error(cause)
         if error.status >= 500:
             raise
-        response = error_answer(error, where=where(request))
-        with transaction.atomic(), _taken(claims, response):
+        response = serialize_error(error, where=describe_request(request))
+        with transaction.atomic(), _insert_claims(claims, response):
             if denial_audit.is_denial(error):
                 denial_audit.record(credential.api_key, request, error)
         return response
 
 
 @contextmanager
-def _taken(
-    claims: Sequence[_Claim], response: Answer, queries: Sequence[BoundQuery] = ()
+def _insert_claims(
+    claims: Sequence[_RequestClaim], response: SerializedResponse, queries: Sequence[BoundQuery] = ()
 ) -> Iterator[list[int]]:
     """Insert a row for each claim, preload `queries`, and yield the row ids.
 
-    Raises `_Repeated` if one of the claims already exists.
+    Raises `_DuplicateRequest` if one of the claims already exists.
     """
     rows = [SignedRequest(**vars(claim), status=response.status, body=response.body) for claim in claims]
     inserts = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
     with preload(*queries, first=inserts) as results:
         row_ids = [row for result in results for (row,) in result]
         if len(row_ids) < len(rows):
-            raise _Repeated
+            raise _DuplicateRequest
         yield row_ids
 
 
-def _stored(claim: _Claim) -> Answer | None:
+def _load_stored_response(claim: _RequestClaim) -> SerializedResponse | None:
     """Return the response stored for the claim, or None. Raises ServiceError 12009 if the request differs."""
     row = SignedRequest.objects.filter(api_key=claim.api_key, once_key=claim.once_key).first()
     if row is None:
@@ -179,4 +182,4 @@ def _stored(claim: _Claim) -> Answer | None:
             f"this {IDEMPOTENCY_HEADER} came with another request before: its fingerprint differs",
             IDEMPOTENCY_HEADER,
         )
-    return Answer(row.status, bytes(row.body))
+    return SerializedResponse(row.status, bytes(row.body))

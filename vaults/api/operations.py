@@ -1,4 +1,4 @@
-"""The `Operation` decorator, which documents an API method, and helpers for the schemas of requests.
+"""The `ApiOperation` decorator, which documents an API method, and helpers for the schemas of requests.
 
 `config.views.openapi` builds the OpenAPI document from the operations. Tests validate every response and
 every query parameter that a view reads against that document.
@@ -17,7 +17,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True)
-class Parameter:
+class QueryParameter:
     """A query parameter."""
 
     name: str
@@ -27,7 +27,7 @@ class Parameter:
 
 
 @dataclass(frozen=True)
-class Operation:
+class ApiOperation:
     """Decorator that documents a view method and sets the scope that it requires.
 
     scope: the scope that the API key needs; None allows any key.
@@ -42,7 +42,7 @@ class Operation:
     scope: str | None
     summary: str
     tag: str = "Other"
-    query: tuple[Parameter, ...] = ()
+    query: tuple[QueryParameter, ...] = ()
     body: Schema | None = None
     body_required: bool = True
     response: Any = None
@@ -60,7 +60,7 @@ class Operation:
 class OperationsMixin:
     """View mixin that collects `operations` by HTTP method. A method without an Operation is not served."""
 
-    operations: ClassVar[dict[str, Operation]] = {}
+    operations: ClassVar[dict[str, ApiOperation]] = {}
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
@@ -68,7 +68,7 @@ class OperationsMixin:
         cls.operations = {
             name.removeprefix("handle_").upper(): operation
             for name, operation in decorated.items()
-            if isinstance(operation, Operation)
+            if isinstance(operation, ApiOperation)
         }
 
 

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from django.core import signing
 from django.db.models import Model, Q, QuerySet
 
-from vaults.api.base import Call
+from vaults.api.base import ApiRequest
 from vaults.errors import invalid
 from vaults.responses import Cursors, Page, PageWithoutTotal
 
@@ -23,48 +23,53 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class Order:
+class PageOrder:
     """The sort order of a list: by the column `time` and then by id, or only by id if `time` is ""."""
 
     time: str = "created_at"
     descending: bool = True
 
-    def names(self, *, descending: bool) -> tuple[str, ...]:
+    def order_by_fields(self, *, descending: bool) -> tuple[str, ...]:
         names = (self.time, "id") if self.time else ("id",)
         return tuple(f"-{name}" if descending else name for name in names)
 
 
-NEWEST_FIRST = Order()
-AS_MADE = Order(time="", descending=False)
+NEWEST_FIRST = PageOrder()
+CREATION_ORDER = PageOrder(time="", descending=False)
 
 
-def page(
-    rows: QuerySet[M], request: Call, *, total: int, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+def paginate(
+    rows: QuerySet[M],
+    request: ApiRequest,
+    *,
+    total: int,
+    shape: Callable[[M], T],
+    order: PageOrder = NEWEST_FIRST,
 ) -> Page[T]:
-    """Return `page_without_total` with the total count added, as in Cobo's API."""
-    result = page_without_total(rows, request, shape=shape, order=order)
+    """Return `paginate_without_total` with the total count added, as in Cobo's API."""
+    result = paginate_without_total(rows, request, shape=shape, order=order)
     return {"data": result["data"], "pagination": {**result["pagination"], "total_count": total}}
 
 
-def page_without_total(
-    rows: QuerySet[M], request: Call, *, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+def paginate_without_total(
+    rows: QuerySet[M], request: ApiRequest, *, shape: Callable[[M], T], order: PageOrder = NEWEST_FIRST
 ) -> PageWithoutTotal[T]:
     """Return the requested page of `rows`, each serialized by `shape`. Raises ServiceError 2006.
 
     The cost does not depend on the number of rows, because a page starts at its cursor.
     """
-    limit = request.number("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
-    after, before = request.query("after"), request.query("before")
+    limit = request.query_int("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
+    after, before = request.query_value("after"), request.query_value("before")
     if after and before:
         raise invalid("before", "only one of before and after may be given")
     backwards = bool(before)
-    cursors = _Cursors(rows.model._meta.label, order)
+    cursors = _CursorSigner(rows.model._meta.label, order)
     field, text = ("before", before) if backwards else ("after", after)
     # For the previous page, the rows before the cursor are read in reverse order.
     descending = order.descending != backwards
-    rows = rows.order_by(*order.names(descending=descending))
+    rows = rows.order_by(*order.order_by_fields(descending=descending))
     if text:
-        rows = rows.filter(cursors.beyond(cursors.parse(text, field), descending=descending))
+        rows = rows.filter(cursors.filter_beyond(cursors.parse(text, field), descending=descending))
     page_rows = list(rows[: limit + 1])
     has_more = len(page_rows) > limit
     page_rows = page_rows[:limit]
@@ -73,23 +78,23 @@ def page_without_total(
     # If the page was reached through a cursor, at least the row of that cursor lies on its other side.
     has_before, has_after = (has_more, True) if backwards else (bool(text), has_more)
     pagination: Cursors = {
-        "before": cursors.of(page_rows[0]) if page_rows and has_before else "",
-        "after": cursors.of(page_rows[-1]) if page_rows and has_after else "",
+        "before": cursors.for_row(page_rows[0]) if page_rows and has_before else "",
+        "after": cursors.for_row(page_rows[-1]) if page_rows and has_after else "",
     }
     return {"data": [shape(row) for row in page_rows], "pagination": pagination}
 
 
-class _Cursors:
+class _CursorSigner:
     """Signed cursors for one kind of list. A cursor that was modified, or is for another list or order,
     fails.
     """
 
-    def __init__(self, label: str, order: Order) -> None:
+    def __init__(self, label: str, order: PageOrder) -> None:
         direction = "descending" if order.descending else "ascending"
         self._signer = signing.Signer(salt=f"quorate.page.{label}.{order.time}.{direction}")
         self._time = order.time
 
-    def of(self, row: Any) -> str:
+    def for_row(self, row: Any) -> str:
         position = [str(row.pk)]
         if self._time:
             position.append(getattr(row, self._time).isoformat())
@@ -105,7 +110,7 @@ class _Cursors:
             raise invalid(field, "is not a cursor of this list in this order") from None
         return position
 
-    def beyond(self, position: list[str], *, descending: bool) -> Q:
+    def filter_beyond(self, position: list[str], *, descending: bool) -> Q:
         """Return the filter for the rows that follow `position` in the given direction."""
         direction = "lt" if descending else "gt"
         past_id = Q(**{f"id__{direction}": position[0]})

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 from rest_framework.permissions import BasePermission
 from rest_framework.request import Request
 
-from vaults.api.authentication import credential_of
-from vaults.scopes import allowed
+from vaults.api.authentication import get_credential
+from vaults.scopes import has_scope
 
 if TYPE_CHECKING:
     # A runtime import would be circular, because DRF's views load this module while they are being imported.
@@ -25,4 +25,4 @@ class HasScope(BasePermission):
             return False
         scope: str | None = operation.scope
         self.message = f"the API key does not have the scope {scope}, or its member's role does not allow it"
-        return scope is None or allowed(credential_of(request).api_key, scope)
+        return scope is None or has_scope(get_credential(request).api_key, scope)

@@ -3,17 +3,17 @@
 from django.conf import settings
 
 from quorate.runtime import rate_limiter
-from vaults.errors import TooMany
+from vaults.errors import RateLimitError
 from vaults.models import ApiKey
 
 
-def take(api_key: ApiKey) -> None:
-    """Count one request of the API key. Raises `TooMany` if it exceeds the limit. An API_RATE of 0 means no
-    limit.
+def check_rate_limit(api_key: ApiKey) -> None:
+    """Count one request of the API key. Raises `RateLimitError` if it exceeds the limit. An API_RATE of 0
+    means no limit.
     """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
-    if seconds := rate_limiter.take(str(api_key.id), per_second=per_second, burst=burst):
-        raise TooMany(
+    if seconds := rate_limiter.consume(str(api_key.id), per_second=per_second, burst=burst):
+        raise RateLimitError(
             f"the API key may make {per_second} calls a second, and {burst} at once; wait {seconds} s",
             seconds,
         )

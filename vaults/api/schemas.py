@@ -6,7 +6,7 @@ from vaults.api.operations import (
     NODE_ID,
     TEXT,
     UUID,
-    Parameter,
+    QueryParameter,
     Schema,
     array,
     body_object,
@@ -17,25 +17,25 @@ from vaults.api.operations import (
 from vaults.api.pagination import DEFAULT_LIMIT, MAX_LIMIT
 from vaults.models import GroupType, VaultType
 from vaults.policies import RULES
-from wire.intent import TYPES
+from wire.intent import REQUEST_TYPES
 from wire.manifest import MAX_PARTICIPANTS
-from wire.vault_policy import CREATORS, LEAST_APPROVALS, MAX_GRACE_MS
+from wire.vault_policy import CREATORS, MAX_GRACE_MS, MIN_APPROVALS
 
 _NAME = {"type": "string", "minLength": 1, "maxLength": 100}
 PARTICIPANTS: Schema = {"type": "integer", "minimum": 2, "maximum": MAX_PARTICIPANTS}
 VAULT_NAME: Schema = {"type": "string", "minLength": 1, "maxLength": 30}
 
 PAGE_PARAMETERS = (
-    Parameter(
+    QueryParameter(
         "limit",
         {"type": "integer", "minimum": 1, "maximum": MAX_LIMIT, "default": DEFAULT_LIMIT},
         "The maximum number of items",
     ),
-    Parameter("after", {"type": "string", "maxLength": 300}, "The `after` cursor of the previous page"),
-    Parameter("before", {"type": "string", "maxLength": 300}, "The `before` cursor of the next page"),
+    QueryParameter("after", {"type": "string", "maxLength": 300}, "The `after` cursor of the previous page"),
+    QueryParameter("before", {"type": "string", "maxLength": 300}, "The `before` cursor of the next page"),
 )
 
-_APPROVALS: Schema = {"type": "integer", "minimum": LEAST_APPROVALS, "maximum": MAX_PARTICIPANTS}
+_APPROVALS: Schema = {"type": "integer", "minimum": MIN_APPROVALS, "maximum": MAX_PARTICIPANTS}
 # Chains are named as the decoders name them.
 _CHAIN: Schema = {
     "type": "string",
@@ -54,7 +54,7 @@ _AMOUNT: Schema = {"type": "string", "description": "An exact decimal number, su
 _RULES: dict[str, Schema] = {
     "creators": {
         "type": "object",
-        "properties": {type: array(choice(*CREATORS)) for type in TYPES},
+        "properties": {type: array(choice(*CREATORS)) for type in REQUEST_TYPES},
         "additionalProperties": False,
     },
     "request_lifetime": {"type": "integer", "minimum": 60_000},

@@ -12,7 +12,7 @@ _EMPTY_OBJECT = b"{}"
 
 
 @dataclass(frozen=True)
-class SignedParts:
+class SignedRequestParts:
     """The parts of an HTTP request that its signature covers.
 
     `raw_path` is percent-encoded and includes /v2, and `path` is its decoded form. `query` is the query
@@ -36,12 +36,12 @@ class SignedParts:
                 parts = (self.method.encode(), path, self.nonce.encode(), self.query, body)
                 yield b"|".join(parts)
 
-    def ambiguous(self) -> bool:
+    def is_ambiguous(self) -> bool:
         """Return whether a "|" in the path or query could make one signature valid for two requests."""
         return b"|" in self.raw_path or b"|" in self.query or "|" in self.path
 
 
-def sign_answer(key: SigningKey, body: bytes, timestamp: str) -> str:
+def sign_response(key: SigningKey, body: bytes, timestamp: str) -> str:
     """Return the Ed25519 signature of double_sha256(body "|" timestamp) in hex.
 
     `timestamp` is in Unix milliseconds.
@@ -49,6 +49,6 @@ def sign_answer(key: SigningKey, body: bytes, timestamp: str) -> str:
     return key.sign(double_sha256(body + b"|" + timestamp.encode())).signature.hex()
 
 
-def signed_message(public_key: bytes, signature: bytes, parts: SignedParts) -> bytes:
+def find_signed_message(public_key: bytes, signature: bytes, parts: SignedRequestParts) -> bytes:
     """Return the bytes of the request that the key signed, or b"" if it signed none. Never raises."""
     return next((text for text in parts.candidates() if is_signed_by(public_key, signature, text)), b"")

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from django.conf import settings
 
-from vaults.errors import TooMany
+from vaults.errors import RateLimitError
 
 # A client whose stream was rejected or closed should reconnect after this many seconds.
 RETRY_S = 5
@@ -14,25 +14,25 @@ RETRY_S = 5
 class StreamSlot:
     """A reservation for one open event stream, counted per client and per process.
 
-    `name` identifies the client. The constructor raises `TooMany` if either limit is reached.
+    `name` identifies the client. The constructor raises `RateLimitError` if either limit is reached.
     """
 
-    _taken: ClassVar[Counter[str]] = Counter()
+    _open_streams: ClassVar[Counter[str]] = Counter()
 
     def __init__(self, name: str) -> None:
         per_caller, all_callers = settings.QUORATE["STREAMS_PER_KEY"], settings.QUORATE["STREAMS"]
-        if self._taken[name] >= per_caller:
-            raise TooMany(f"{per_caller} event streams of this caller are open here already", RETRY_S)
-        if self._taken.total() >= all_callers:
-            raise TooMany("this process has as many event streams open as it may", RETRY_S)
+        if self._open_streams[name] >= per_caller:
+            raise RateLimitError(f"{per_caller} event streams of this caller are open here already", RETRY_S)
+        if self._open_streams.total() >= all_callers:
+            raise RateLimitError("this process has as many event streams open as it may", RETRY_S)
         self._name = name
         self._held = True
-        self._taken[name] += 1
+        self._open_streams[name] += 1
 
     def release(self) -> None:
         """Free the slot. Further calls do nothing."""
         if self._held:
             self._held = False
-            self._taken[self._name] -= 1
-            if not self._taken[self._name]:
-                del self._taken[self._name]
+            self._open_streams[self._name] -= 1
+            if not self._open_streams[self._name]:
+                del self._open_streams[self._name]

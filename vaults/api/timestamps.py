@@ -7,16 +7,16 @@ from vaults.errors import invalid
 # This is 9999-12-31, the last day that a datetime can represent.
 MAX_TIMESTAMP = 253_402_214_400_000
 # A smaller value is probably in seconds. This number is the year 1973 in milliseconds, or 5138 in seconds.
-_LEAST = 100_000_000_000
+_MIN_PLAUSIBLE_MS = 100_000_000_000
 
 
-def moment(field: str, milliseconds: int) -> datetime:
+def parse_timestamp(field: str, milliseconds: int) -> datetime:
     """Convert the Unix milliseconds in the request's `field` to a datetime. 0 is allowed as the earliest
     time.
 
     Raises ServiceError 2006 if the value is out of range or seems to be in seconds.
     """
-    if 0 < milliseconds < _LEAST:
+    if 0 < milliseconds < _MIN_PLAUSIBLE_MS:
         raise invalid(field, "must be a time in Unix milliseconds: this one seems to be in seconds")
     if not 0 <= milliseconds <= MAX_TIMESTAMP:
         raise invalid(field, "must be a time in Unix milliseconds")

@@ -1,28 +1,28 @@
 """API views for projects, vaults, groups, holders and the client's own API key."""
 
 from vaults import representation, responses, row_counts, selectors, services
-from vaults.api.base import ApiView, Call
-from vaults.api.body import Body
-from vaults.api.operations import UUID, Operation, Parameter, body_object, choice, nullable, ref
-from vaults.api.pagination import AS_MADE, page
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.body import RequestBody
+from vaults.api.operations import UUID, ApiOperation, QueryParameter, body_object, choice, nullable, ref
+from vaults.api.pagination import CREATION_ORDER, paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupType, Project, Vault, VaultType
-from vaults.recovery_overlap import overlap_of
+from vaults.recovery_overlap import overlap_warning_for_group
 from wire.manifest import MAX_PARTICIPANTS
 
 _MAX_GROUP_IDS = 50
 
 
 class ProjectListView(ApiView):
-    @Operation("mpc_project.read", "List projects", "Projects", PAGE_PARAMETERS)
-    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.Project]:
-        total = row_counts.total(selectors.projects_scope(request.organisation.id))
+    @ApiOperation("mpc_project.read", "List projects", "Projects", PAGE_PARAMETERS)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Page[responses.Project]:
+        total = row_counts.get_total(selectors.projects_scope(request.organisation.id))
         rows = selectors.projects(organisation=request.organisation)
-        return page(rows, request, total=total, shape=representation.project)
+        return paginate(rows, request, total=total, shape=representation.project)
 
-    @Operation("mpc_project.create", "Create a project", "Projects", body=ref("NewProject"))
-    def handle_post(self, request: Call, **ids: str) -> responses.Project:
+    @ApiOperation("mpc_project.create", "Create a project", "Projects", body=ref("NewProject"))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.Project:
         body = request.body()
         project = services.create_project(
             actor=request.actor,
@@ -35,12 +35,12 @@ class ProjectListView(ApiView):
 
 
 class ProjectDetailView(ApiView):
-    @Operation("mpc_project.read", "Get a project", "Projects")
-    def handle_get(self, request: Call, **ids: str) -> responses.Project:
+    @ApiOperation("mpc_project.read", "Get a project", "Projects")
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Project:
         return representation.project(_get_project(request, ids["project_id"]))
 
-    @Operation("mpc_project.update", "Rename a project", "Projects", body=ref("ProjectName"))
-    def handle_put(self, request: Call, **ids: str) -> responses.Project:
+    @ApiOperation("mpc_project.update", "Rename a project", "Projects", body=ref("ProjectName"))
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.Project:
         project = _get_project(request, ids["project_id"])
         name = request.body().text("name")
         return representation.project(
@@ -49,29 +49,33 @@ class ProjectDetailView(ApiView):
 
 
 class VaultListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "mpc_vault.read",
         "List vaults",
         "Vaults",
         (
-            Parameter("vault_type", choice(*VaultType.values), "Filter by type", required=True),
-            Parameter("project_id", UUID, "Filter by project"),
+            QueryParameter("vault_type", choice(*VaultType.values), "Filter by type", required=True),
+            QueryParameter("project_id", UUID, "Filter by project"),
             *PAGE_PARAMETERS,
         ),
         references_objects=True,
     )
-    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.Vault]:
-        types = request.choices("vault_type", VaultType.values)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Page[responses.Vault]:
+        types = request.query_choices("vault_type", VaultType.values)
         if not types:
             raise missing("vault_type")
-        project = _optional_project(request, request.query("project_id"))
+        project = _optional_project(request, request.query_value("project_id"))
         rows = selectors.vaults(organisation=request.organisation, types=types, project=project)
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
-        return page(rows, request, total=sum(map(row_counts.total, scopes)), shape=representation.vault)
+        return paginate(
+            rows, request, total=sum(map(row_counts.get_total, scopes)), shape=representation.vault
+        )
 
-    @Operation("mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True)
-    def handle_post(self, request: Call, **ids: str) -> responses.Vault:
+    @ApiOperation(
+        "mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True
+    )
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.Vault:
         body = request.body()
         type = body.text("vault_type")
         user_controlled = type == VaultType.USER_CONTROLLED
@@ -86,12 +90,12 @@ class VaultListView(ApiView):
 
 
 class VaultDetailView(ApiView):
-    @Operation("mpc_vault.read", "Get a vault", "Vaults")
-    def handle_get(self, request: Call, **ids: str) -> responses.Vault:
+    @ApiOperation("mpc_vault.read", "Get a vault", "Vaults")
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Vault:
         return representation.vault(require_vault(request, ids["vault_id"]))
 
-    @Operation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
-    def handle_put(self, request: Call, **ids: str) -> responses.Vault:
+    @ApiOperation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.Vault:
         vault = require_vault(request, ids["vault_id"])
         name = request.body().text("name")
         return representation.vault(services.update_vault(actor=request.actor, vault=vault, name=name))
@@ -100,32 +104,32 @@ class VaultDetailView(ApiView):
 class ServiceSignerListView(ApiView):
     """The service signers. As in Cobo's API, the response is a plain array."""
 
-    @Operation(None, "List the service signers", "Groups")
-    def handle_get(self, request: Call, **ids: str) -> list[responses.KeyShareHolder]:
+    @ApiOperation(None, "List the service signers", "Groups")
+    def handle_get(self, request: ApiRequest, **ids: str) -> list[responses.KeyShareHolder]:
         nodes = selectors.service_nodes(organisation=request.organisation)
         return [representation.service_holder(node) for node in nodes]
 
 
 class GroupListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.read",
         "List a vault's groups",
         "Groups",
         (
-            Parameter("key_share_holder_group_type", choice(*GroupType.values), "Filter by type"),
+            QueryParameter("key_share_holder_group_type", choice(*GroupType.values), "Filter by type"),
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
         vault = require_vault(request, ids["vault_id"])
-        types = request.choices("key_share_holder_group_type", GroupType.values)
-        total = sum(row_counts.total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
-        return page(
+        types = request.query_choices("key_share_holder_group_type", GroupType.values)
+        total = sum(row_counts.get_total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
+        return paginate(
             selectors.groups(vault=vault, types=types), request, total=total, shape=representation.group
         )
 
-    @Operation("mpc_key_group.create", "Create a group", "Groups", body=ref("NewKeyShareHolderGroup"))
-    def handle_post(self, request: Call, **ids: str) -> responses.MadeKeyShareHolderGroup:
+    @ApiOperation("mpc_key_group.create", "Create a group", "Groups", body=ref("NewKeyShareHolderGroup"))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.MadeKeyShareHolderGroup:
         vault = require_vault(request, ids["vault_id"])
         body = request.body()
         group = services.create_group(
@@ -139,7 +143,7 @@ class GroupListView(ApiView):
                 for holder in body.objects("key_share_holders", max_length=MAX_PARTICIPANTS)
             ],
         )
-        warning = overlap_of(group)
+        warning = overlap_warning_for_group(group)
         created = representation.group(selectors.get_group(vault=vault, group_id=str(group.id)))
         return {**created, "warnings": [f"{warning} (R29)"] if warning else []}
 
@@ -147,13 +151,13 @@ class GroupListView(ApiView):
 class RefreshScheduleView(ApiView):
     """The interval at which a Refresh of the group is requested. Not part of Cobo's API."""
 
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.update",
         "Schedule key share refreshes",
         "Groups",
         body=body_object({"every_days": nullable({"type": "integer", "minimum": 1, "maximum": 365})}),
     )
-    def handle_put(self, request: Call, **ids: str) -> responses.KeyShareHolderGroup:
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.KeyShareHolderGroup:
         group = require_group(request, ids)
         body = request.body()
         # Here null means "never", so it is not treated as a missing field.
@@ -164,12 +168,12 @@ class RefreshScheduleView(ApiView):
 
 
 class HolderListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "mpc_key_group.read",
         "List the holders of a vault's groups",
         "Groups",
         (
-            Parameter(
+            QueryParameter(
                 "key_share_holder_group_ids",
                 {"type": "string"},
                 f"Filter by group: at most {_MAX_GROUP_IDS} ids, separated by commas",
@@ -177,44 +181,44 @@ class HolderListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolder]:
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Page[responses.KeyShareHolder]:
         vault = require_vault(request, ids["vault_id"])
-        text = ",".join(request.queries("key_share_holder_group_ids"))
+        text = ",".join(request.query_values("key_share_holder_group_ids"))
         groups = _parse_groups(vault, text) if text else None
         rows = selectors.holders(vault=vault, groups=groups)
-        total = selectors.number_of_holders(vault=vault, groups=groups)
-        return page(rows, request, total=total, shape=representation.holder, order=AS_MADE)
+        total = selectors.count_holders(vault=vault, groups=groups)
+        return paginate(rows, request, total=total, shape=representation.holder, order=CREATION_ORDER)
 
 
 class HolderDetailView(ApiView):
-    @Operation("mpc_key_group.read", "Get a holder by node id", "Groups")
-    def handle_get(self, request: Call, **ids: str) -> responses.KeyShareHolder:
+    @ApiOperation("mpc_key_group.read", "Get a holder by node id", "Groups")
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.KeyShareHolder:
         vault = require_vault(request, ids["vault_id"])
         return representation.holder(selectors.get_holder(vault=vault, tss_node_id=ids["tss_node_id"]))
 
 
 class ApiKeyInfoView(ApiView):
-    @Operation("api_key.read", "Get the client's own API key", "Own key")
-    def handle_get(self, request: Call, **ids: str) -> responses.ApiKey:
+    @ApiOperation("api_key.read", "Get the client's own API key", "Own key")
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.ApiKey:
         return representation.api_key(request.credential.api_key)
 
 
-def require_vault(request: Call, vault_id: str) -> Vault:
+def require_vault(request: ApiRequest, vault_id: str) -> Vault:
     """Return the vault if it belongs to the client's organisation. Raises ServiceError 2028."""
     return selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
 
 
-def require_group(request: Call, ids: dict[str, str]) -> Group:
+def require_group(request: ApiRequest, ids: dict[str, str]) -> Group:
     """Return the group in the URL if it belongs to the client's organisation. Raises ServiceError 2028."""
     vault = require_vault(request, ids["vault_id"])
     return selectors.get_group(vault=vault, group_id=ids["key_share_holder_group_id"])
 
 
-def _get_project(request: Call, project_id: str) -> Project:
+def _get_project(request: ApiRequest, project_id: str) -> Project:
     return selectors.get_project(organisation=request.organisation, project_id=project_id)
 
 
-def _optional_project(request: Call, project_id: str) -> Project | None:
+def _optional_project(request: ApiRequest, project_id: str) -> Project | None:
     if not project_id:
         return None
     if selectors.parse_id(project_id) is None:
@@ -230,13 +234,13 @@ def _parse_groups(vault: Vault, text: str) -> list[Group]:
     ids = {key for part in parts if (key := selectors.parse_id(part)) is not None}
     if len(ids) != len(parts):
         raise invalid(field, "must be distinct UUIDs with commas between them")
-    groups = list(selectors.known_groups(vault).filter(pk__in=ids))
+    groups = list(selectors.addressable_groups(vault).filter(pk__in=ids))
     if len(groups) != len(ids):
         raise not_found("key share holder group")
     return groups
 
 
-def _parse_holder(body: Body) -> services.HolderChoice:
+def _parse_holder(body: RequestBody) -> services.HolderChoice:
     return services.HolderChoice(
         tss_node_id=body.optional_text("tss_node_id"),
         name=body.optional_text("name"),

@@ -13,7 +13,7 @@ from django.core.management.base import CommandError, OutputWrapper
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Member, Organisation
-from wire.user_input import TypedError, read_id
+from wire.user_input import UserInputError, normalize_id
 
 
 def shell_actor() -> Actor:
@@ -25,7 +25,7 @@ def print_json(stdout: OutputWrapper, **values: Any) -> None:
     stdout.write(json.dumps(values, indent=2))
 
 
-def whole_number(low: int, high: int) -> Callable[[str], int]:
+def int_in_range(low: int, high: int) -> Callable[[str], int]:
     """Return an argparse type that accepts an integer from `low` to `high`."""
 
     def read(text: str) -> int:
@@ -42,7 +42,7 @@ def whole_number(low: int, high: int) -> Callable[[str], int]:
 
 
 @contextmanager
-def service_errors() -> Iterator[None]:
+def as_command_errors() -> Iterator[None]:
     """Convert a ServiceError to a CommandError."""
     try:
         yield
@@ -50,26 +50,26 @@ def service_errors() -> Iterator[None]:
         raise CommandError(error.message) from error
 
 
-def typed_id(text: str) -> str | None:
+def parse_typed_id(text: str) -> str | None:
     """Return the canonical form of an id that a user typed, ignoring case and dashes, or None if it is
     invalid.
     """
     try:
-        return read_id(text)
-    except TypedError:
+        return normalize_id(text)
+    except UserInputError:
         return None
 
 
 def find_organisation(text: str) -> Organisation:
     """Return the organisation with the id `text`. Raises CommandError if there is none."""
-    key = typed_id(text)
+    key = parse_typed_id(text)
     organisation = Organisation.objects.filter(pk=key).first() if key else None
     if organisation is None:
         raise CommandError(f"there is no organisation {text}")
     return organisation
 
 
-def the_organisation(text: str) -> Organisation:
+def resolve_organisation(text: str) -> Organisation:
     """Return the organisation with the id `text`, or the only organisation if `text` is "".
 
     Raises CommandError if there is none or the choice is ambiguous.

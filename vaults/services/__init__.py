@@ -43,12 +43,12 @@ from vaults.services.vaults import (
     announce_vault,
     create_project,
     create_vault,
-    hold_vault,
-    holding_vault,
+    lock_vault,
+    lock_vault_shared,
+    lock_vault_shared_sql,
+    lock_vault_sql,
     mark_exported,
     set_first_policy,
-    share_vault,
-    sharing_vault,
     update_project,
     update_vault,
 )
@@ -72,8 +72,10 @@ __all__ = [
     "create_vault",
     "enrol_node",
     "generate_api_key",
-    "hold_vault",
-    "holding_vault",
+    "lock_vault",
+    "lock_vault_shared",
+    "lock_vault_shared_sql",
+    "lock_vault_sql",
     "mark_exported",
     "promote_group",
     "publish_card",
@@ -90,9 +92,14 @@ __all__ = [
     "set_response_key",
     "set_service_signer",
     "set_site_administrator",
-    "share_vault",
-    "sharing_vault",
     "supersede_main",
     "update_project",
     "update_vault",
 ]
+
+# Aliases for the names in release 0.2.0.
+hold_vault = lock_vault
+holding_vault = lock_vault_sql
+share_vault = lock_vault_shared
+sharing_vault = lock_vault_shared_sql
+__all__ += ["hold_vault", "holding_vault", "share_vault", "sharing_vault"]

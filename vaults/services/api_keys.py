@@ -16,7 +16,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
 from vaults.scopes import ALL_SCOPES
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 
 _MAX_VALID_IPS = 100
 _HEX_DIGITS = {64: KeyCurve.ED25519, 66: KeyCurve.SECP256K1}
@@ -80,7 +80,7 @@ def register_api_key(
     addresses and CIDR ranges, and allows all if it is empty. Raises ServiceError 2006 with the invalid field,
     or 2040 if the key is already registered.
     """
-    name = read_name(name, field="name", max_length=30)
+    name = validate_name(name, field="name", max_length=30)
     curve, key = _parse_public_key(public_key)
     if unknown := sorted(set(scopes) - set(ALL_SCOPES)):
         raise invalid("scopes", f"unknown: {', '.join(unknown)}")
@@ -106,7 +106,7 @@ def register_api_key(
             raise ServiceError(
                 ErrorCode.DUPLICATE, "public_key: is registered already", "public_key"
             ) from None
-        _audit(actor, "api_key.granted", api_key, {"public_key": key, "scopes": api_key.scopes})
+        _record_audit_event(actor, "api_key.granted", api_key, {"public_key": key, "scopes": api_key.scopes})
     return api_key
 
 
@@ -117,7 +117,7 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
         revoked = ApiKey.objects.filter(pk=api_key.pk, revoked_at=None).update(revoked_at=now, updated_at=now)
         if revoked != 1:
             raise wrong_state("the API key is revoked already")
-        _audit(actor, "api_key.revoked", api_key, {"public_key": api_key.public_key})
+        _record_audit_event(actor, "api_key.revoked", api_key, {"public_key": api_key.public_key})
     api_key.revoked_at = api_key.updated_at = now
     return api_key
 
@@ -134,18 +134,18 @@ def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> Api
         raise invalid("response_key", "is no public key of this site: see /.well-known/quorate-response-key")
     with transaction.atomic():
         ApiKey.objects.filter(pk=api_key.pk).update(response_key=response_key, updated_at=timezone.now())
-        _audit(actor, "api_key.response_key_set", api_key, {"response_key": response_key})
+        _record_audit_event(actor, "api_key.response_key_set", api_key, {"response_key": response_key})
     api_key.response_key = response_key
     return api_key
 
 
-def key_text(text: str) -> str:
+def normalize_key_hex(text: str) -> str:
     """Normalize a pasted public key to its stored form: lower-case hex without spaces or "0x"."""
     return text.strip().lower().removeprefix("0x")
 
 
 def _parse_public_key(text: str) -> tuple[KeyCurve, str]:
-    text = key_text(text)
+    text = normalize_key_hex(text)
     curve = _HEX_DIGITS.get(len(text))
     try:
         data = bytes.fromhex(text)
@@ -180,5 +180,7 @@ def _parse_networks(values: Sequence[str]) -> list[str]:
     return networks
 
 
-def _audit(actor: Actor, action: str, api_key: ApiKey, detail: Mapping[str, object]) -> None:
-    actor.did(action, f"api_key:{api_key.id}", {"name": api_key.name, **detail}, api_key.organisation_id)
+def _record_audit_event(actor: Actor, action: str, api_key: ApiKey, detail: Mapping[str, object]) -> None:
+    actor.record_audit_event(
+        action, f"api_key:{api_key.id}", {"name": api_key.name, **detail}, api_key.organisation_id
+    )

@@ -16,11 +16,11 @@ from vaults import row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
-from vaults.services.groups import announce, count_group, taken_nodes, usable
-from vaults.services.vaults import hold_vault
+from vaults.services.groups import count_group, is_usable, record_group_change, unavailable_node_ids
+from vaults.services.vaults import lock_vault
 
 MAX_REFRESH_DAYS = 365
-_CHANGED_MEANWHILE = "the group was changed meanwhile; read it again"
+_CONFLICT_MESSAGE = "the group was changed meanwhile; read it again"
 
 
 def retire_group(*, actor: Actor, group: Group) -> Group:
@@ -33,7 +33,7 @@ def retire_group(*, actor: Actor, group: Group) -> Group:
         raise wrong_state("this is the vault's active MainGroup: promote another group first")
     with transaction.atomic():
         _retire(group, status=group.status)
-        announce(actor=actor, group=group, what="deleted", detail={"type": group.type})
+        record_group_change(actor=actor, group=group, what="deleted", detail={"type": group.type})
     return group
 
 
@@ -74,18 +74,20 @@ def replace_holder(
     """
     group = holder.group
     with transaction.atomic():
-        hold_vault(group.vault)
+        lock_vault(group.vault)
         _check_active(group)
-        replacement = None if new_tss_node_id == holder.node_id else _newcomer(holder, new_tss_node_id)
+        replacement = (
+            None if new_tss_node_id == holder.node_id else _validate_replacement(holder, new_tss_node_id)
+        )
         holder.replacement = replacement
         holder.status = HolderStatus.VALID if replacement is None else HolderStatus.CHANGED
         # The row may be gone, because a change of shares recreates the group's holder rows.
         if not Holder.objects.filter(pk=holder.pk).update(replacement=replacement, status=holder.status):
-            raise wrong_state(_CHANGED_MEANWHILE)
+            raise wrong_state(_CONFLICT_MESSAGE)
         if rows is not None:
             rows()
         detail = {"tss_node_id": holder.node_id, "new_tss_node_id": new_tss_node_id}
-        announce(actor=actor, group=group, what="holder_changed", detail=detail)
+        record_group_change(actor=actor, group=group, what="holder_changed", detail=detail)
     return holder
 
 
@@ -100,23 +102,27 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
     group.refresh_every = None if every_days is None else timedelta(days=every_days)
     group.next_refresh_at = None if group.refresh_every is None else timezone.now() + group.refresh_every
     with transaction.atomic():
-        _swap(_active(group), refresh_every=group.refresh_every, next_refresh_at=group.next_refresh_at)
-        announce(actor=actor, group=group, what="refresh_scheduled", detail={"every_days": every_days})
+        _compare_and_swap(
+            _active_row(group), refresh_every=group.refresh_every, next_refresh_at=group.next_refresh_at
+        )
+        record_group_change(
+            actor=actor, group=group, what="refresh_scheduled", detail={"every_days": every_days}
+        )
     return group
 
 
-def _newcomer(holder: Holder, tss_node_id: str) -> Node:
+def _validate_replacement(holder: Holder, tss_node_id: str) -> Node:
     """Return the node `tss_node_id` if it may replace `holder`. Raises ServiceError 2006 otherwise."""
     group = holder.group
     others = Holder.objects.filter(group=group).exclude(pk=holder.pk).select_related("node", "replacement")
     node = Node.objects.filter(pk=tss_node_id).first()
-    if node is None or not usable(node, group.vault):
+    if node is None or not is_usable(node, group.vault):
         raise invalid("new_tss_node_id", "no such node")
     if any(node in (other.node, other.replacement) for other in others):
         raise invalid("new_tss_node_id", "has another place in the group")
     if node.kind == NodeKind.SERVICE and any(other.node.kind == NodeKind.SERVICE for other in others):
         raise invalid("new_tss_node_id", "a holder of type Cobo is in the group already")
-    if node.pk in taken_nodes(group.vault, group.type):
+    if node.pk in unavailable_node_ids(group.vault, group.type):
         raise invalid(
             "new_tss_node_id",
             "is in another group of the vault, and the vault's policy lets no node be in two",
@@ -124,12 +130,12 @@ def _newcomer(holder: Holder, tss_node_id: str) -> Node:
     return node
 
 
-def _active(group: Group) -> "QuerySet[Group]":
+def _active_row(group: Group) -> "QuerySet[Group]":
     return Group.objects.filter(pk=group.pk, status=GroupStatus.VALID, retired_at=None)
 
 
 def _check_active(group: Group) -> None:
-    if not _active(group).exists():
+    if not _active_row(group).exists():
         raise wrong_state("the group has no shares in use")
 
 
@@ -144,20 +150,20 @@ def _retire(group: Group, *, status: str) -> None:
         participants=group.participants,
         retired_at=None,
     )
-    _swap(unchanged, status=status, retired_at=now, refresh_every=None, next_refresh_at=None)
+    _compare_and_swap(unchanged, status=status, retired_at=now, refresh_every=None, next_refresh_at=None)
     count_group(group, -1)
     group.status, group.retired_at = status, now
     group.refresh_every = group.next_refresh_at = None
 
 
 def _change_type(group: Group, type: GroupType) -> None:
-    _swap(_active(group).filter(type=group.type), type=type)
-    row_counts.count(selectors.groups_scope(group.vault_id, group.type), -1)
-    row_counts.count(selectors.groups_scope(group.vault_id, type))
+    _compare_and_swap(_active_row(group).filter(type=group.type), type=type)
+    row_counts.increment(selectors.groups_scope(group.vault_id, group.type), -1)
+    row_counts.increment(selectors.groups_scope(group.vault_id, type))
     group.type = type
 
 
-def _swap(unchanged: "QuerySet[Group]", **changes: object) -> None:
+def _compare_and_swap(unchanged: "QuerySet[Group]", **changes: object) -> None:
     """Update the group if it still matches the filter `unchanged`. Raises ServiceError 2029 otherwise."""
     if unchanged.update(**changes) != 1:
-        raise wrong_state(_CHANGED_MEANWHILE)
+        raise wrong_state(_CONFLICT_MESSAGE)

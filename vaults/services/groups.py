@@ -12,8 +12,8 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import holder_type
-from vaults.services.holder_names import holder_names
-from vaults.services.vaults import check_scheme, hold_vault
+from vaults.services.holder_names import unique_holder_names
+from vaults.services.vaults import check_threshold, lock_vault
 from wire.canonical_json import Json
 from wire.holder_card import HolderCard
 from wire.manifest import Manifest
@@ -48,17 +48,17 @@ def create_group(
     """
     if type not in GroupType.values:
         raise invalid("key_share_holder_group_type", f"must be one of {', '.join(GroupType.values)}")
-    check_scheme(participants, threshold)
+    check_threshold(participants, threshold)
     if not holders:
         raise missing("key_share_holders")
     if len(holders) > participants:
         raise invalid("participants", f"is {participants}, but {len(holders)} key_share_holders are named")
     with transaction.atomic():
-        hold_vault(vault)
-        unavailable = taken_nodes(vault, type)
-        members = _resolve(vault, holders, unavailable)
+        lock_vault(vault)
+        unavailable = unavailable_node_ids(vault, type)
+        members = _resolve_holders(vault, holders, unavailable)
         if len(members) == participants - 1:
-            members.append(_service_holder(vault, type, members, participants, unavailable))
+            members.append(_choose_service_holder(vault, type, members, participants, unavailable))
         if len(members) != participants:
             raise invalid(
                 "participants", f"is {participants}, but {len(members)} key_share_holders are named"
@@ -75,8 +75,8 @@ def create_group(
             threshold=threshold,
             holders=tuple(HolderCard.from_json(node.holder_card) for node, _ in members),
         )
-        group = _make(vault, type, manifest, members)
-        announce(actor=actor, group=group, what="created", detail=_detail(group))
+        group = _create_rows(vault, type, manifest, members)
+        record_group_change(actor=actor, group=group, what="created", detail=_event_detail(group))
     return group
 
 
@@ -88,12 +88,14 @@ def restore_group(*, vault: Vault, type: str, manifest: Manifest) -> Group:
     """
     nodes = Node.objects.in_bulk(manifest.node_ids)
     members = [(nodes[node_id], HolderChoice(node_id)) for node_id in manifest.node_ids]
-    group = _make(vault, type, manifest, members)
-    _emit(group, "created", _detail(group))
+    group = _create_rows(vault, type, manifest, members)
+    _emit_event(group, "created", _event_detail(group))
     return group
 
 
-def _make(vault: Vault, type: str, manifest: Manifest, members: Sequence[tuple[Node, HolderChoice]]) -> Group:
+def _create_rows(
+    vault: Vault, type: str, manifest: Manifest, members: Sequence[tuple[Node, HolderChoice]]
+) -> Group:
     """Insert the group and its holders, and update the list totals."""
     group = Group.objects.create(
         id=uuid.UUID(manifest.group_id),
@@ -105,7 +107,7 @@ def _make(vault: Vault, type: str, manifest: Manifest, members: Sequence[tuple[N
         manifest=manifest.encode().decode(),
         manifest_hash=manifest.hash().hex(),
     )
-    names = holder_names([(choice.name, node.name) for node, choice in members], "key_share_holders")
+    names = unique_holder_names([(choice.name, node.name) for node, choice in members], "key_share_holders")
     Holder.objects.bulk_create(
         Holder(group=group, index=index, node=node, name=name, signer=choice.signer)
         for index, (name, (node, choice)) in enumerate(zip(names, members, strict=True), start=1)
@@ -114,7 +116,7 @@ def _make(vault: Vault, type: str, manifest: Manifest, members: Sequence[tuple[N
     return group
 
 
-def _detail(group: Group) -> dict[str, Json]:
+def _event_detail(group: Group) -> dict[str, Json]:
     return {
         "type": group.type,
         "threshold": group.threshold,
@@ -123,12 +125,12 @@ def _detail(group: Group) -> dict[str, Json]:
     }
 
 
-def taken_nodes(vault: Vault, type: str) -> frozenset[str]:
+def unavailable_node_ids(vault: Vault, type: str) -> frozenset[str]:
     """Return the ids of the nodes that may not join a new group of `type`, because they are in another group.
 
     The set is empty if the vault's policy allows groups to share nodes.
     """
-    if policies.current(vault).shared_nodes:
+    if policies.current_policy(vault).shared_nodes:
         return frozenset()
     holders = selectors.holders(vault=vault).filter(group__status=GroupStatus.VALID)
     if type == GroupType.MAIN:  # in a Recovery, a new Main group replaces the old one
@@ -136,7 +138,7 @@ def taken_nodes(vault: Vault, type: str) -> frozenset[str]:
     return frozenset(holders.values_list("node_id", flat=True))
 
 
-def usable(node: Node, vault: Vault) -> bool:
+def is_usable(node: Node, vault: Vault) -> bool:
     """Return whether the node may be a holder in a group of this vault."""
     if node.kind == NodeKind.SERVICE:
         return vault.organisation.service_signer_enabled
@@ -145,19 +147,19 @@ def usable(node: Node, vault: Vault) -> bool:
 
 def count_group(group: Group, by: int = 1) -> None:
     """Add the group and its holders to the list totals, or subtract them if `by` is -1."""
-    row_counts.count(selectors.groups_scope(group.vault_id), by)
-    row_counts.count(selectors.groups_scope(group.vault_id, group.type), by)
-    row_counts.count(selectors.holders_scope(group.vault_id), by * group.participants)
+    row_counts.increment(selectors.groups_scope(group.vault_id), by)
+    row_counts.increment(selectors.groups_scope(group.vault_id, group.type), by)
+    row_counts.increment(selectors.holders_scope(group.vault_id), by * group.participants)
 
 
-def announce(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json]) -> None:
+def record_group_change(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json]) -> None:
     """Emit the webhook event and write the audit event for a change of a group.
 
     `action` is the last part of both event names. Call this last in the transaction (see
     `quorate.audit.services.record`).
     """
-    _emit(group, what, detail)
-    actor.did(
+    _emit_event(group, what, detail)
+    actor.record_audit_event(
         f"group.{what}",
         f"group:{group.id}",
         {"vault_id": str(group.vault_id), **detail},
@@ -165,7 +167,7 @@ def announce(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json
     )
 
 
-def _emit(group: Group, action: str, detail: Mapping[str, Json]) -> None:
+def _emit_event(group: Group, action: str, detail: Mapping[str, Json]) -> None:
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
         type=f"quorate.group.{action}",
@@ -178,7 +180,7 @@ def _emit(group: Group, action: str, detail: Mapping[str, Json]) -> None:
     )
 
 
-def _resolve(
+def _resolve_holders(
     vault: Vault, holders: Sequence[HolderChoice], unavailable: Collection[str]
 ) -> list[tuple[Node, HolderChoice]]:
     """Validate the requested holders and pair each with its node. Raises ServiceError 2003 or 2006."""
@@ -192,7 +194,7 @@ def _resolve(
     for position, choice in enumerate(holders):
         field = f"key_share_holders[{position}]"
         node = nodes.get(choice.tss_node_id)
-        if node is None or not usable(node, vault):
+        if node is None or not is_usable(node, vault):
             raise invalid(f"{field}.tss_node_id", "no such node")
         if choice.tss_node_id in seen:
             first = seen[choice.tss_node_id]
@@ -218,7 +220,7 @@ def _check_choice(choice: HolderChoice, field: str) -> None:
         raise missing(f"{field}.tss_node_id")
 
 
-def _service_holder(
+def _choose_service_holder(
     vault: Vault,
     type: str,
     members: Sequence[tuple[Node, HolderChoice]],

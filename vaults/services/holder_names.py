@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 
 from vaults.errors import invalid
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 
 _MAX_NAME = 100
 
 
-def holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[str]:
+def unique_holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[str]:
     """Return a name for each holder, so that no two names are equal when case is ignored.
 
     `candidates` has a pair for each holder: the name that the client chose (or ""), and a default name. A
@@ -19,7 +19,7 @@ def holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[str]:
     chosen = []
     for position, (name, _) in enumerate(asked):
         path = f"{field}[{position}].name"
-        chosen.append(read_name(name, field=path, max_length=_MAX_NAME) if name else "")
+        chosen.append(validate_name(name, field=path, max_length=_MAX_NAME) if name else "")
         if name and (first := taken.setdefault(chosen[-1].casefold(), position)) != position:
             raise invalid(path, f"is the name of {field}[{first}] too")
     names = []

@@ -11,14 +11,14 @@ from quorate.webhooks import outbox
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 from wire.canonical_json import Json
 from wire.fields import WireError
 from wire.holder_card import HolderCard
 
 _CODE_LIFETIME_S = 7 * 24 * 3600
 # A node that `restore_node` recreated has a name with this prefix until it enrols again.
-_RESTORED = "Restored"
+_RESTORED_NAME_PREFIX = "Restored"
 _MAX_CODE = 100
 _MAX_SOFTWARE = 32
 _CARD_KIND = {NodeKind.API: "api", NodeKind.SERVICE: "service"}
@@ -38,7 +38,7 @@ def create_enrolment_code(
     `name` becomes the node's display name. With `service`, the code is for a service signer, which belongs to
     no organisation.
     """
-    name = read_name(name, field="name", max_length=100)
+    name = validate_name(name, field="name", max_length=100)
     if service == (organisation is not None):
         raise invalid("organisation", "a service signer belongs to none, any other node to one")
     if owner is not None and owner.organisation_id != (organisation.pk if organisation else None):
@@ -50,10 +50,10 @@ def create_enrolment_code(
             owner=owner,
             kind=NodeKind.SERVICE if service else NodeKind.API,
             name=name,
-            code_hash=_hash(code),
+            code_hash=_hash_code(code),
             expires_at=timezone.now() + timedelta(seconds=lifetime_s),
         )
-        actor.did(
+        actor.record_audit_event(
             "enrolment_code.created",
             f"enrolment_code:{row.pk}",
             {"name": name},
@@ -77,13 +77,17 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
         card = HolderCard.from_json(holder_card)
     except WireError as error:
         raise invalid(error.field, error.message) from None
-    row = EnrolmentCode.objects.filter(code_hash=_hash(code)).select_related("organisation", "node").first()
+    row = (
+        EnrolmentCode.objects.filter(code_hash=_hash_code(code))
+        .select_related("organisation", "node")
+        .first()
+    )
     if row is None:
-        raise _refused("is unknown")
+        raise _code_rejected("is unknown")
     if row.used_at is not None:
-        return _enrolled_before(row, card)
+        return _resolve_repeated_enrolment(row, card)
     if row.expires_at <= timezone.now():
-        raise _refused("has expired")
+        raise _code_rejected("has expired")
     kind = _CARD_KIND[NodeKind(row.kind)]
     if card.kind != kind:
         raise invalid("holder_card.card.kind", f"the code is for a node of kind {kind}")
@@ -92,10 +96,10 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
         if node is None:
             # Either the node sent two requests concurrently, or it has enrolled with another code.
             row.refresh_from_db()
-            return _enrolled_before(row, card)
+            return _resolve_repeated_enrolment(row, card)
         unused = EnrolmentCode.objects.filter(pk=row.pk, used_at=None)
         if unused.update(used_at=node.enrolled_at, node=node) != 1:
-            raise _refused("was used by another node")
+            raise _code_rejected("was used by another node")
         if row.organisation is not None:
             outbox.emit(
                 organisation_id=str(row.organisation.pk),
@@ -103,7 +107,9 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
                 data={"data_type": "Node", "tss_node_id": node.tss_node_id, "name": node.name},
             )
         detail = {"name": node.name, "code": row.pk}
-        Actor.of_node(node).did("node.enrolled", f"node:{node.tss_node_id}", detail, row.organisation_id)
+        Actor.of_node(node).record_audit_event(
+            "node.enrolled", f"node:{node.tss_node_id}", detail, row.organisation_id
+        )
     return node
 
 
@@ -120,7 +126,7 @@ def restore_node(*, organisation: Organisation, card: HolderCard) -> Node:
         defaults={
             "organisation": organisation,
             "kind": NodeKind.API,
-            "name": f"{_RESTORED} {card.node_id[:10]}",
+            "name": f"{_RESTORED_NAME_PREFIX} {card.node_id[:10]}",
             "signing_key": card.signing_key.hex(),
             "holder_card": card.to_json(),
             "card_version": card.version,
@@ -149,7 +155,9 @@ def publish_card(*, node: Node, card: HolderCard) -> None:
                 ErrorCode.WRONG_STATE, "there is a newer card of this node, or another one of this version"
             )
         detail = {"version": card.version, "method": card.method, "passkeys": len(card.credentials)}
-        Actor.of_node(node).did("node.card_changed", f"node:{node.tss_node_id}", detail, node.organisation_id)
+        Actor.of_node(node).record_audit_event(
+            "node.card_changed", f"node:{node.tss_node_id}", detail, node.organisation_id
+        )
 
 
 def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node:
@@ -170,7 +178,9 @@ def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node
                 },
             )
         detail = {"owner": str(owner.pk) if owner else ""}
-        actor.did("node.owner_assigned", f"node:{node.tss_node_id}", detail, node.organisation_id)
+        actor.record_audit_event(
+            "node.owner_assigned", f"node:{node.tss_node_id}", detail, node.organisation_id
+        )
     node.owner = owner
     return node
 
@@ -191,36 +201,38 @@ def _create_node(row: EnrolmentCode, card: HolderCard, software: str) -> Node | 
                 software=software,
             )
     except IntegrityError:
-        return _named_again(row, card)
+        return _adopt_restored_node(row, card)
 
 
-def _named_again(row: EnrolmentCode, card: HolderCard) -> Node | None:
+def _adopt_restored_node(row: EnrolmentCode, card: HolderCard) -> Node | None:
     """Give the code's name and owner to a node that `restore_node` created and that has not enrolled since.
 
     Returns the node, or None if there is no such node.
     """
     existing = Node.objects.filter(pk=card.node_id, organisation=row.organisation, kind=row.kind)
     never_enrolled = existing.exclude(pk__in=EnrolmentCode.objects.exclude(node=None).values("node"))
-    if not never_enrolled.filter(name__startswith=_RESTORED).update(name=row.name, owner=row.owner):
+    if not never_enrolled.filter(name__startswith=_RESTORED_NAME_PREFIX).update(
+        name=row.name, owner=row.owner
+    ):
         return None
     return existing.get()
 
 
-def _enrolled_before(row: EnrolmentCode, card: HolderCard) -> Node:
+def _resolve_repeated_enrolment(row: EnrolmentCode, card: HolderCard) -> Node:
     """Return the node if it has already enrolled with this code. Raises ServiceError 2025 otherwise."""
     if row.node is not None and row.node.tss_node_id == card.node_id:
         return row.node
     if row.used_at is not None:
-        raise _refused("was used by another node")
+        raise _code_rejected("was used by another node")
     raise ServiceError(
         ErrorCode.FORBIDDEN, "the node is enrolled already, with another code", "holder_card.card.node_id"
     )
 
 
-def _refused(reason: str) -> ServiceError:
+def _code_rejected(reason: str) -> ServiceError:
     return ServiceError(ErrorCode.FORBIDDEN, f"code: {reason}; ask for a new one", "code")
 
 
-def _hash(code: str) -> str:
+def _hash_code(code: str) -> str:
     # A code has 160 random bits, so an unsalted hash cannot be brute-forced.
     return sha256("".join(code.split()).lower().encode()).hexdigest()

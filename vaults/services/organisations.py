@@ -12,7 +12,7 @@ from django.db import IntegrityError, transaction
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Member, Organisation, Role
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 
 
 @dataclass(frozen=True)
@@ -25,10 +25,12 @@ class Administrator:
 
 def create_organisation(*, actor: Actor, name: str) -> Organisation:
     """Create an organisation (a tenant)."""
-    name = read_name(name, field="name", max_length=100)
+    name = validate_name(name, field="name", max_length=100)
     with transaction.atomic():
         organisation = Organisation.objects.create(name=name)
-        actor.did("organisation.created", f"organisation:{organisation.id}", {"name": name}, organisation.id)
+        actor.record_audit_event(
+            "organisation.created", f"organisation:{organisation.id}", {"name": name}, organisation.id
+        )
     return organisation
 
 
@@ -37,7 +39,9 @@ def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: boo
     with transaction.atomic():
         Organisation.objects.filter(pk=organisation.pk).update(service_signer_enabled=enabled)
         subject = f"organisation:{organisation.id}"
-        actor.did("organisation.service_signer_set", subject, {"enabled": enabled}, organisation.id)
+        actor.record_audit_event(
+            "organisation.service_signer_set", subject, {"enabled": enabled}, organisation.id
+        )
     organisation.service_signer_enabled = enabled
     return organisation
 
@@ -63,7 +67,7 @@ def create_user(
 
     Raises ServiceError 2040 if the username is taken.
     """
-    username = read_name(username, field="username", max_length=150)
+    username = validate_name(username, field="username", max_length=150)
     with transaction.atomic():
         try:
             with transaction.atomic():
@@ -73,7 +77,7 @@ def create_user(
         except IntegrityError:
             raise ServiceError(ErrorCode.DUPLICATE, f"username: {username} is taken", "username") from None
         detail = {"username": username, "site_admin": site_admin}
-        actor.did("user.created", f"user:{user.pk}", detail)
+        actor.record_audit_event("user.created", f"user:{user.pk}", detail)
 
     return user
 
@@ -87,7 +91,7 @@ def set_email(*, actor: Actor, user: User, email: str) -> User:
             raise invalid("email", "must be an e-mail address") from None
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(email=email)
-        actor.did("user.email_set", f"user:{user.pk}", {"set": bool(email)})
+        actor.record_audit_event("user.email_set", f"user:{user.pk}", {"set": bool(email)})
     user.email = email
     return user
 
@@ -100,7 +104,7 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
     """
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_active=enabled)
-        actor.did("user.enabled" if enabled else "user.disabled", f"user:{user.pk}", {})
+        actor.record_audit_event("user.enabled" if enabled else "user.disabled", f"user:{user.pk}", {})
     user.is_active = enabled
     return user
 
@@ -109,7 +113,7 @@ def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
     """Grant or revoke superuser access to all organisations' tables. Member roles are not affected."""
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_superuser=enabled)
-        actor.did("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
+        actor.record_audit_event("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
     user.is_superuser = enabled
     return user
 
@@ -118,7 +122,7 @@ def add_member(
     *, actor: Actor, organisation: Organisation, user: AbstractBaseUser, role: str, name: str
 ) -> Member:
     """Add a user to `organisation`. Raises ServiceError 2006, or 2040 if the user is already a member."""
-    name = read_name(name, field="name", max_length=100)
+    name = validate_name(name, field="name", max_length=100)
     _check_role(role)
     if not isinstance(user, get_user_model()):
         raise invalid("user", "must be a user of this site")
@@ -130,7 +134,9 @@ def add_member(
             raise ServiceError(
                 ErrorCode.DUPLICATE, "user: is a member of the organisation already", "user"
             ) from None
-        actor.did("member.added", f"member:{member.id}", {"name": name, "role": role}, organisation.id)
+        actor.record_audit_event(
+            "member.added", f"member:{member.id}", {"name": name, "role": role}, organisation.id
+        )
     return member
 
 
@@ -142,7 +148,7 @@ def change_role(*, actor: Actor, member: Member, role: str) -> Member:
         if swapped != 1:
             raise ServiceError(ErrorCode.WRONG_STATE, "somebody else changed the role meanwhile", "role")
         detail = {"from": member.role, "to": role}
-        actor.did("member.role_changed", f"member:{member.id}", detail, member.organisation_id)
+        actor.record_audit_event("member.role_changed", f"member:{member.id}", detail, member.organisation_id)
     member.role = role
     return member
 

@@ -13,7 +13,7 @@ from vaults import policies, representation, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 from wire.manifest import MAX_PARTICIPANTS
 
 _MAX_PROJECT_NAME = 100
@@ -24,23 +24,25 @@ def create_project(
     *, actor: Actor, organisation: Organisation, name: str, participants: int, threshold: int
 ) -> Project:
     """Create a project of user-controlled wallets. Raises ServiceError 2003 or 2006."""
-    name = read_name(name, field="name", max_length=_MAX_PROJECT_NAME)
-    check_scheme(participants, threshold)
+    name = validate_name(name, field="name", max_length=_MAX_PROJECT_NAME)
+    check_threshold(participants, threshold)
     with transaction.atomic():
         project = Project.objects.create(
             organisation=organisation, name=name, participants=participants, threshold=threshold
         )
-        row_counts.count(selectors.projects_scope(organisation.id))
-        actor.did("project.created", f"project:{project.id}", {"name": name}, organisation.id)
+        row_counts.increment(selectors.projects_scope(organisation.id))
+        actor.record_audit_event("project.created", f"project:{project.id}", {"name": name}, organisation.id)
     return project
 
 
 def update_project(*, actor: Actor, project: Project, name: str) -> Project:
     """Rename a project. Raises ServiceError 2003 or 2006."""
-    name = read_name(name, field="name", max_length=_MAX_PROJECT_NAME)
+    name = validate_name(name, field="name", max_length=_MAX_PROJECT_NAME)
     with transaction.atomic():
         Project.objects.filter(pk=project.pk).update(name=name)
-        actor.did("project.updated", f"project:{project.id}", {"name": name}, project.organisation_id)
+        actor.record_audit_event(
+            "project.updated", f"project:{project.id}", {"name": name}, project.organisation_id
+        )
     project.name = name
     return project
 
@@ -53,7 +55,7 @@ def create_vault(
     `project` is required for a User-Controlled vault and ignored otherwise. Raises ServiceError 2003, 2006 or
     2040.
     """
-    name = read_name(name, field="name", max_length=_MAX_VAULT_NAME)
+    name = validate_name(name, field="name", max_length=_MAX_VAULT_NAME)
     if type not in VaultType.values:
         raise invalid("vault_type", f"must be one of {', '.join(VaultType.values)}")
     if type == VaultType.ORG_CONTROLLED:
@@ -63,7 +65,7 @@ def create_vault(
             ErrorCode.MISSING, "project_id is required for a User-Controlled vault", "project_id"
         )
     vault_id = uuid.uuid4()
-    policy = policies.first(str(vault_id))
+    policy = policies.initial_policy(str(vault_id))
     with transaction.atomic():
         try:
             with transaction.atomic():
@@ -76,33 +78,33 @@ def create_vault(
                     policy=policy.encode().decode(),
                 )
         except IntegrityError:
-            raise _taken(name) from None
-        row_counts.count(selectors.vaults_scope(organisation.id, type))
+            raise _duplicate_name(name) from None
+        row_counts.increment(selectors.vaults_scope(organisation.id, type))
         if project is not None:
-            row_counts.count(selectors.vaults_scope(organisation.id, type, project.id))
+            row_counts.increment(selectors.vaults_scope(organisation.id, type, project.id))
         announce_vault(vault, "mpc_vaults.created")
         detail = {"name": name, "type": type, "policy_hash": policy.hash().hex()}
-        actor.did("vault.created", f"vault:{vault.id}", detail, organisation.id)
+        actor.record_audit_event("vault.created", f"vault:{vault.id}", detail, organisation.id)
     return vault
 
 
 def update_vault(*, actor: Actor, vault: Vault, name: str) -> Vault:
     """Rename a vault. Raises ServiceError 2003, 2006 or 2040."""
-    name = read_name(name, field="name", max_length=_MAX_VAULT_NAME)
+    name = validate_name(name, field="name", max_length=_MAX_VAULT_NAME)
     with transaction.atomic():
         try:
             with transaction.atomic():
                 Vault.objects.filter(pk=vault.pk).update(name=name)
         except IntegrityError:
-            raise _taken(name) from None
+            raise _duplicate_name(name) from None
         detail = {"from": vault.name, "to": name}
         vault.name = name
         announce_vault(vault, "mpc_vaults.updated")
-        actor.did("vault.updated", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_audit_event("vault.updated", f"vault:{vault.id}", detail, vault.organisation_id)
     return vault
 
 
-def hold_vault(vault: Vault) -> None:
+def lock_vault(vault: Vault) -> None:
     """Lock the vault exclusively until the current transaction ends, and reload its policy.
 
     Call this first in any transaction that reads the vault's groups, policy or requests and then changes one
@@ -112,26 +114,26 @@ def hold_vault(vault: Vault) -> None:
     vault.refresh_from_db(fields=["policy"])
 
 
-def holding_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
-    """Return the SQL that takes the lock of `hold_vault`. SQLite has one writer and needs none."""
+def lock_vault_sql(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
+    """Return the SQL that takes the lock of `lock_vault`. SQLite has one writer and needs none."""
     if connection.vendor != "postgresql":
         return ()
     return (RawSql("SELECT 1 FROM vaults_vault WHERE id = %s FOR NO KEY UPDATE", [vault_id]),)
 
 
-def share_vault(vault: Vault) -> None:
+def lock_vault_shared(vault: Vault) -> None:
     """Take a shared lock on the vault until the current transaction ends, and reload its policy.
 
-    Shared locks do not block each other. They conflict only with `hold_vault`.
+    Shared locks do not block each other. They conflict only with `lock_vault`.
     """
-    if not (sharing := sharing_vault(vault.pk)):
+    if not (sharing := lock_vault_shared_sql(vault.pk)):
         vault.refresh_from_db(fields=["policy"])
         return
     [[(vault.policy,)]] = execute_batch(*sharing)
 
 
-def sharing_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
-    """Return the SQL that takes the lock of `share_vault`. SQLite has one writer and needs none."""
+def lock_vault_shared_sql(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
+    """Return the SQL that takes the lock of `lock_vault_shared`. SQLite has one writer and needs none."""
     if connection.vendor != "postgresql":
         return ()
     return (RawSql("SELECT policy FROM vaults_vault WHERE id = %s FOR SHARE", [vault_id]),)
@@ -146,13 +148,13 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
     # `vault.root_keys` is not used, because it may have been prefetched before the vault was locked.
     if RootKey.objects.filter(vault=vault).exists():
         raise wrong_state("the vault has a key: make a PolicyChange request, which its Main group approves")
-    policy = policies.amended(policies.current(vault), changes, predecessor=b"", path="")
+    policy = policies.apply_changes(policies.current_policy(vault), changes, predecessor=b"", path="")
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])
         announce_policy(vault)
         detail = {"policy_hash": policy.hash().hex(), "policy": policy.to_json()}
-        actor.did("vault.policy_changed", f"vault:{vault.id}", detail, vault.organisation_id)
+        actor.record_audit_event("vault.policy_changed", f"vault:{vault.id}", detail, vault.organisation_id)
     return vault
 
 
@@ -165,7 +167,7 @@ def mark_exported(vault: Vault) -> None:
         announce_vault(Vault.objects.get(pk=vault.pk), "mpc_vaults.updated")
 
 
-def check_scheme(participants: int, threshold: int) -> None:
+def check_threshold(participants: int, threshold: int) -> None:
     """Raise ServiceError 2006 unless 2 <= threshold <= participants <= 100."""
     if not 2 <= participants <= MAX_PARTICIPANTS:
         raise invalid("participants", f"must be between 2 and {MAX_PARTICIPANTS}")
@@ -173,7 +175,7 @@ def check_scheme(participants: int, threshold: int) -> None:
         raise invalid("threshold", f"must be between 2 and participants ({participants})")
 
 
-def _taken(name: str) -> ServiceError:
+def _duplicate_name(name: str) -> ServiceError:
     return ServiceError(ErrorCode.DUPLICATE, f"name: the organisation has a vault called {name}", "name")
 
 
@@ -191,6 +193,6 @@ def announce_policy(vault: Vault) -> None:
         data={
             "data_type": "Policy",
             "vault_id": str(vault.id),
-            "policy_hash": policies.current(vault).hash().hex(),
+            "policy_hash": policies.current_policy(vault).hash().hex(),
         },
     )

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from wire.intent import (
     ERASE,
     EXPORT,
-    FIRST_TYPES,
     IMPORT,
+    KEY_CREATION_TYPES,
     KEY_GEN_FROM_KEY_GROUP,
     POLICY_CHANGE,
     RECOVERY,
@@ -17,7 +17,7 @@ from wire.intent import (
     SIGN,
     Intent,
 )
-from wire.summaries.documents import ROLE_NAMES, Change, ParsedDocuments, Quorum, short
+from wire.summaries.documents import ROLE_NAMES, ChangeRow, GroupQuorum, ParsedDocuments, short_id
 from wire.summaries.policy_changes import policy_changes
 
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
@@ -35,7 +35,7 @@ class MemberChange:
     fate: str
 
 
-def changes(documents: ParsedDocuments) -> Iterable[Change]:
+def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield everything that the request would change."""
     intent, manifest = documents.intent, documents.manifest
     if intent.type == POLICY_CHANGE:
@@ -45,7 +45,7 @@ def changes(documents: ParsedDocuments) -> Iterable[Change]:
         # here.
         if documents.context.lifts_freeze or not rules:
             before = "frozen" if documents.context.lifts_freeze else "may be frozen by another holder"
-            yield Change("Freeze of the vault", before, "lifted", alarm=True)
+            yield ChangeRow("Freeze of the vault", before, "lifted", alarm=True)
         return
     compared = _quorum_before(documents)
     after = f"{manifest.threshold} of {manifest.participants}"
@@ -54,23 +54,27 @@ def changes(documents: ParsedDocuments) -> Iterable[Change]:
         before = f"{compared.threshold} of {compared.participants}"
         if intent.type == KEY_GEN_FROM_KEY_GROUP:
             after = f"{before} of Main, or {after} of the {ROLE_NAMES[manifest.role]} group"
-        yield Change("Holders needed to use the key", before, after, lower)
-    elif intent.type in FIRST_TYPES:
-        yield Change("Holders needed to use the key", "no key yet", after)
+        yield ChangeRow("Holders needed to use the key", before, after, lower)
+    elif intent.type in KEY_CREATION_TYPES:
+        yield ChangeRow("Holders needed to use the key", "no key yet", after)
     elif _replaces_main(documents):
-        yield Change("Holders needed to use the key", "unknown here, and may be more", after, alarm=True)
+        yield ChangeRow("Holders needed to use the key", "unknown here, and may be more", after, alarm=True)
     if intent.makes_shares:
         epoch = intent.target.epoch
-        yield Change("Epoch of the shares", str(epoch - 1) if epoch > 1 else "none", str(epoch))
+        yield ChangeRow("Epoch of the shares", str(epoch - 1) if epoch > 1 else "none", str(epoch))
     if intent.type == EXPORT:
-        yield Change("Who can use the key", documents.quorum, "also the recipient, alone", alarm=True)
+        yield ChangeRow(
+            "Who can use the key", documents.quorum_phrase, "also the recipient, alone", alarm=True
+        )
     if intent.type == ROLE_CHANGE:
-        yield Change("Role of the group", "Signing", "Main")
+        yield ChangeRow("Role of the group", "Signing", "Main")
     if erases_last_recovery(intent):
-        yield Change("Recovery group", "can restore a lost Main group", "none is left", alarm=True)
+        yield ChangeRow("Recovery group", "can restore a lost Main group", "none is left", alarm=True)
     for retired in intent.retires:
-        what = f"Shares of group {short(retired.group_id)}"
-        yield Change(what, f"in use, up to epoch {retired.epoch}", "retired, erased after the time of grace")
+        what = f"Shares of group {short_id(retired.group_id)}"
+        yield ChangeRow(
+            what, f"in use, up to epoch {retired.epoch}", "retired, erased after the time of grace"
+        )
 
 
 def _replaces_main(documents: ParsedDocuments) -> bool:
@@ -81,13 +85,13 @@ def _replaces_main(documents: ParsedDocuments) -> bool:
     return intent.type == ROLE_CHANGE and intent.source is not None and intent.source.role == "recovery"
 
 
-def _quorum_before(documents: ParsedDocuments) -> Quorum | None:
+def _quorum_before(documents: ParsedDocuments) -> GroupQuorum | None:
     """Return the quorum with which the target group's quorum is compared, or None if there is none."""
     if _replaces_main(documents):
         return documents.context.old_main
     source = documents.source
     if source is not None and documents.intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP):
-        return Quorum(source.threshold, source.participants)
+        return GroupQuorum(source.threshold, source.participants)
     return None
 
 
@@ -102,8 +106,8 @@ def member_changes(documents: ParsedDocuments) -> tuple[MemberChange, ...]:
         return tuple(MemberChange(each.node_id, each.kind == "service", LEAVES) for each in manifest.holders)
     if intent.type in (POLICY_CHANGE, ROLE_CHANGE, REFRESH, SIGN, EXPORT):
         old = set(manifest.node_ids)
-    elif documents.before is not None:
-        old = set(documents.before.node_ids)
+    elif documents.current_roster is not None:
+        old = set(documents.current_roster.node_ids)
     elif intent.replaces:
         old = (set(manifest.node_ids) | {each.old for each in intent.replaces}) - {
             each.new for each in intent.replaces

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from wire.address_book import EMPTY, Book
+from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook
 from wire.fields import WireError
 from wire.intent import REFRESH, RESHARE, Intent
 from wire.manifest import Manifest
@@ -11,7 +11,7 @@ from wire.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)
-class Change:
+class ChangeRow:
     """One row of the list of changes that approvers see.
 
     `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
@@ -25,20 +25,20 @@ class Change:
     in_book: bool = False
 
 
-class Quorum(NamedTuple):
+class GroupQuorum(NamedTuple):
     threshold: int
     participants: int
 
 
 @dataclass(frozen=True)
-class Context:
+class VaultContext:
     """Facts about the vault that the request's documents do not contain.
 
     `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
     unknown. `lifts_freeze` means that a freeze is in force that is older than the request.
     """
 
-    old_main: Quorum | None = None
+    old_main: GroupQuorum | None = None
     lifts_freeze: bool = False
 
 
@@ -54,7 +54,7 @@ class ParsedDocuments:
     source: Manifest | None
     policy: VaultPolicy
     new_policy: VaultPolicy | None
-    context: Context = Context()
+    context: VaultContext = VaultContext()
 
     def check_hashes(self) -> None:
         """Check that the intent names exactly these documents. Raises WireError."""
@@ -71,36 +71,36 @@ class ParsedDocuments:
                 raise WireError(f"intent.{name}", "is not the hash of the document that came with the intent")
 
     @property
-    def book(self) -> Book:
+    def book(self) -> AddressBook:
         """Return the policy's address book, or an empty one if the intent names another policy.
 
         An unverified address book could give a thief's address a trusted name.
         """
-        return self.policy.book if self.policy.hash() == self.intent.policy_hash else EMPTY
+        return self.policy.book if self.policy.hash() == self.intent.policy_hash else EMPTY_ADDRESS_BOOK
 
     @property
-    def before(self) -> Manifest | None:
+    def current_roster(self) -> Manifest | None:
         """Return the target group's current manifest, if it has shares and the documents include it."""
         return self.source if self.intent.type in (REFRESH, RESHARE) else None
 
     @property
-    def vault(self) -> str:
-        return f"vault {short(self.intent.vault_id)}"
+    def vault_phrase(self) -> str:
+        return f"vault {short_id(self.intent.vault_id)}"
 
     @property
-    def target(self) -> str:
-        return f"{ROLE_NAMES[self.manifest.role]} group {short(self.intent.target.group_id)}"
+    def target_phrase(self) -> str:
+        return f"{ROLE_NAMES[self.manifest.role]} group {short_id(self.intent.target.group_id)}"
 
     @property
-    def quorum(self) -> str:
+    def quorum_phrase(self) -> str:
         return f"any {self.manifest.threshold} of its {self.manifest.participants} holders"
 
     @property
-    def curves(self) -> str:
+    def curves_phrase(self) -> str:
         return " and ".join(self.intent.curves)
 
 
-def short(identifier: str) -> str:
+def short_id(identifier: str) -> str:
     """Return the first part of a UUID, which is enough for people to tell a coordinator's objects apart."""
     return identifier.split("-")[0]
 

@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 
 from wire.intent import Intent
-from wire.summaries.changes import MemberChange, changes, guarantees, member_changes
-from wire.summaries.documents import Change, ParsedDocuments
-from wire.summaries.headlines import sentence
+from wire.summaries.changes import MemberChange, guarantees, list_changes, member_changes
+from wire.summaries.documents import ChangeRow, ParsedDocuments
+from wire.summaries.headlines import describe_intent
 from wire.summaries.warnings import request_warnings
 
 
 @dataclass(frozen=True)
-class Meaning:
+class IntentSummary:
     """The summary of an intent that approvers see.
 
     `digest` is recomputed from the intent, in hex. `beside_service` is the number of holders that are needed
@@ -21,7 +21,7 @@ class Meaning:
     intent: Intent
     digest: str
     sentence: str
-    changes: tuple[Change, ...]
+    changes: tuple[ChangeRow, ...]
     members: tuple[MemberChange, ...]
     stays: tuple[str, ...]
     cautions: tuple[str, ...]
@@ -29,17 +29,17 @@ class Meaning:
     operators_needed: int
 
 
-def meaning(documents: ParsedDocuments) -> Meaning:
+def summarize_intent(documents: ParsedDocuments) -> IntentSummary:
     """Build the complete summary of a request: headline, changes, holders, guarantees and warnings."""
     intent, manifest = documents.intent, documents.manifest
-    return Meaning(
+    return IntentSummary(
         intent=intent,
         digest=intent.digest().hex(),
-        sentence=sentence(documents),
-        changes=tuple(changes(documents)),
+        sentence=describe_intent(documents),
+        changes=tuple(list_changes(documents)),
         members=member_changes(documents),
         stays=tuple(guarantees(documents)),
         cautions=tuple(request_warnings(documents)),
-        beside_service=max(0, manifest.threshold - manifest.service_members()),
+        beside_service=max(0, manifest.threshold - manifest.count_service_signers()),
         operators_needed=intent.operators_needed,
     )

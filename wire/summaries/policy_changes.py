@@ -3,25 +3,25 @@
 from collections.abc import Iterable, Sequence
 
 from chains import evm_networks
-from chains.amounts import spoken, within
-from wire.address_book import Book, Payee
+from chains.amounts import format_amounts, is_within
+from wire.address_book import AddressBook, NamedRecipient
 from wire.canonical_json import Json
 from wire.intent import POLICY_CHANGE
-from wire.summaries.documents import Change, ParsedDocuments
-from wire.vault_policy import Spending, VaultPolicy
+from wire.summaries.documents import ChangeRow, ParsedDocuments
+from wire.vault_policy import SpendingTier, VaultPolicy
 
 # This text marks a recipient whose address resembles a known address.
 LOOKALIKE = "MIND: this looks like"
 
 
-def policy_changes(documents: ParsedDocuments) -> Iterable[Change]:
+def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences between the current policy and the new policy."""
     policy, new_policy = documents.policy, documents.new_policy or documents.policy
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
         before, after = old.get(name), new.get(name)
         if name not in ("predecessor", "v", "creators", "book", "spending") and before != after:
-            yield Change(
+            yield ChangeRow(
                 _SETTING_LABELS.get(name, name),
                 _format_value(before),
                 _format_value(after),
@@ -33,17 +33,17 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[Change]:
         )
         if old_creators != new_creators or (type in policy.creators) != (type in new_policy.creators):
             is_wider = any(creator not in old_creators for creator in new_creators)
-            yield Change(
+            yield ChangeRow(
                 f"Who may ask for {type}", _format_value(old_creators), _format_value(new_creators), is_wider
             )
     # Export approvals and spending tiers also protect the policy itself (VaultPolicy.approvals).
     holders = documents.manifest.participants
-    needed, needed_after = (each.approvals(POLICY_CHANGE, holders) for each in (policy, new_policy))
+    needed, needed_after = (each.approvals_for(POLICY_CHANGE, holders) for each in (policy, new_policy))
     if needed_after < needed and needed > policy.required_approvals:
-        yield Change("Approvals of a PolicyChange, at least", str(needed), str(needed_after), alarm=True)
+        yield ChangeRow("Approvals of a PolicyChange, at least", str(needed), str(needed_after), alarm=True)
     yield from _address_book_changes(policy.book, new_policy.book)
     if policy.spending != new_policy.spending:
-        yield Change(
+        yield ChangeRow(
             "Approvals of a payment",
             _describe_tiers(policy),
             _describe_tiers(new_policy),
@@ -51,7 +51,7 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[Change]:
         )
 
 
-def _address_book_changes(old: Book, new: Book) -> Iterable[Change]:
+def _address_book_changes(old: AddressBook, new: AddressBook) -> Iterable[ChangeRow]:
     """Yield a change for each recipient and token that differs between two address books.
 
     A new or changed entry is an alarm, because nodes may then pay a new address or count amounts differently.
@@ -68,34 +68,34 @@ def _address_book_changes(old: Book, new: Book) -> Iterable[Change]:
         for name in dict.fromkeys((*before, *after)):
             if before.get(name) != after.get(name):
                 values = before.get(name, "none"), after.get(name, "none")
-                yield Change(f"{label} {name}", *values, alarm=name in after, in_book=True)
+                yield ChangeRow(f"{label} {name}", *values, alarm=name in after, in_book=True)
 
 
-def _describe_recipient(recipient: Payee, old: Book) -> str:
+def _describe_recipient(recipient: NamedRecipient, old: AddressBook) -> str:
     """Describe a recipient, with a warning if its address resembles one in the `old` address book."""
-    lookalike = old.alike(recipient.address)
+    lookalike = old.find_lookalike(recipient.address)
     warning = f" ({LOOKALIKE} {lookalike.name}, which is {lookalike.address})" if lookalike else ""
-    return f"{recipient.address} on {evm_networks.spoken(recipient.chain)}{warning}"
+    return f"{recipient.address} on {evm_networks.display_name(recipient.chain)}{warning}"
 
 
-def _describe_tokens(book: Book) -> dict[str, str]:
+def _describe_tokens(book: AddressBook) -> dict[str, str]:
     descriptions = {}
     for token in book.tokens:
         description = f"{token.contract or 'its own coin'}, {token.decimals} decimals"
-        descriptions[f"{token.symbol} on {evm_networks.spoken(token.chain)}"] = description
+        descriptions[f"{token.symbol} on {evm_networks.display_name(token.chain)}"] = description
     return descriptions
 
 
 def _describe_tiers(policy: VaultPolicy) -> str:
-    tiers = (f"{tier.approvals} above {spoken(tier.above, 'or')}" for tier in policy.spending)
+    tiers = (f"{tier.approvals} above {format_amounts(tier.above, 'or')}" for tier in policy.spending)
     return "; ".join(tiers) or "as every signature"
 
 
-def _is_as_strict(new: Sequence[Spending], old: Sequence[Spending]) -> bool:
+def _is_as_strict(new: Sequence[SpendingTier], old: Sequence[SpendingTier]) -> bool:
     """Return whether no payment needs fewer approvals under the `new` spending tiers than under the `old`."""
     return all(
         any(
-            new_tier.approvals >= old_tier.approvals and within(new_tier.above, old_tier.above)
+            new_tier.approvals >= old_tier.approvals and is_within(new_tier.above, old_tier.above)
             for new_tier in new
         )
         for old_tier in old

@@ -7,7 +7,7 @@ from wire.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN
 from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
 from wire.summaries.documents import ParsedDocuments
-from wire.summaries.effects import cautions
+from wire.summaries.effects import effect_warnings
 
 
 def _erase_warnings(documents: ParsedDocuments) -> Iterable[str]:
@@ -36,18 +36,18 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
         yield "This lifts every freeze that is older than this request, even one that is not known here."
     if intent.type == IMPORT:
         yield "Whoever had the whole private key before still has it. New shares do not change that."
-    yield from cautions(chain.from_iterable(each.effects for each in intent.readings))
+    yield from effect_warnings(chain.from_iterable(each.effects for each in intent.decoded_payloads))
     if intent.sign:
-        yield from transaction_expiry.notes(intent.sign)
+        yield from transaction_expiry.expiry_notes(intent.sign)
     if intent.type not in (POLICY_CHANGE, SIGN, EXPORT) and intent.operators_needed < 2:
         yield "ONE operator alone could use the key afterwards (R29)."
-    if manifest.service_members() > 0 and manifest.threshold - manifest.service_members() < 2:
+    if manifest.count_service_signers() > 0 and manifest.threshold - manifest.count_service_signers() < 2:
         yield "With the service's own signers one single holder could use the key afterwards (R1)."
     if intent.overlap_accepted:
         yield "The Recovery holders are nearly those of Main; the requester says that this is meant (R29)."
     if intent.replaces:
         yield "A replaced node never comes back. Its other shares stay of use until changed too (R28)."
     if intent.retires:
-        old = documents.before or (manifest if intent.replaces else None)
+        old = documents.current_roster or (manifest if intent.replaces else None)
         enough = f"{old.participants - old.threshold + 1}" if old else "n - t + 1"
         yield f"An old share is worthless only once {enough} of the old holders have erased theirs (R28)."

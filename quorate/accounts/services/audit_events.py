@@ -7,12 +7,12 @@ from django.contrib.auth.models import User
 from quorate.audit import services as audit
 
 
-def record(user: User, act: str, **detail: Any) -> None:
+def record_account_event(user: User, act: str, **detail: Any) -> None:
     """Append an event about the user's account to the audit log. Call this last in the transaction."""
     audit.record(actor=f"user:{user.pk}", act=act, subject=f"user:{user.pk}", detail=detail)
 
 
-def denied(subject: str, reason: str) -> None:
+def record_denied_login(subject: str, reason: str) -> None:
     """Append a refused login to the audit log.
 
     `subject` identifies what was tried, such as a username, and must never contain a secret.

@@ -12,7 +12,7 @@ from quorate.accounts.models import PendingChallenge
 LIFETIME = timedelta(minutes=5)
 
 
-def give(user: User | None) -> bytes:
+def issue_challenge(user: User | None) -> bytes:
     """Create and return a 32-byte challenge that only `user` may use. Pass None for a login."""
     now, challenge = timezone.now(), secrets.token_bytes(32)
     PendingChallenge.objects.filter(expires_at__lte=now).delete()
@@ -20,7 +20,7 @@ def give(user: User | None) -> bytes:
     return challenge
 
 
-def use_up(challenge: bytes, user: User | None) -> None:
+def consume_challenge(challenge: bytes, user: User | None) -> None:
     """Delete a challenge so that it cannot be used again.
 
     Raises AccountError if the challenge was not issued to `user`, was already used or has expired.

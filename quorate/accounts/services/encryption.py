@@ -7,6 +7,6 @@ from nacl.secret import SecretBox
 from mpc.encoding import tagged_hash
 
 
-def box(tag: str) -> SecretBox:
+def secret_box(tag: str) -> SecretBox:
     """Return the cipher for one kind of secret. Each `tag` derives a separate key."""
     return SecretBox(tagged_hash(tag, force_bytes(settings.SECRET_KEY)))

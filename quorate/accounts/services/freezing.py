@@ -13,80 +13,82 @@ from quorate.accounts.models import Passkey
 from quorate.accounts.services import passkeys, webauthn
 from tss import freezes, services
 from vaults.actors import Actor
-from vaults.errors import STATUS, ServiceError
+from vaults.errors import HTTP_STATUS, ServiceError
 from vaults.models import Member, Node, Vault
 from vaults.scopes import VOTING_ROLES
 from wire.approval import APPROVE
 from wire.canonical_json import Json
-from wire.freeze import Freeze
+from wire.freeze import SignedFreeze
 from wire.holder_card import HolderCard
-from wire.passkey_approval import PasskeyApproval, challenge
+from wire.passkey_approval import PasskeyApproval, build_challenge
 from wire.vote_checks import verify_passkey
 from wire.webauthn_assertion import PasskeyError
 
 
-def options(*, user: User, vault_id: str) -> dict[str, Any]:
+def assertion_options(*, user: User, vault_id: str) -> dict[str, Any]:
     """Return the `navigator.credentials.get` options with which the user's passkey signs a freeze.
 
     Raises AccountError.
     """
-    _, node, passkey = _holder(user, vault_id)
+    _, node, passkey = _find_holder(user, vault_id)
     now = time.time_ns() // 1_000_000
-    fields = _said(vault_id, node, passkey, now)
+    fields = _challenge_fields(vault_id, node, passkey, now)
     return {
-        **webauthn.asking(challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]),
+        **webauthn.get_options(
+            build_challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]
+        ),
         "time": now,
         "node_id": node.tss_node_id,
     }
 
 
-def freeze(*, user: User, vault_id: str, time_ms: int, node_id: str, answer: Json) -> str:
+def freeze(*, user: User, vault_id: str, time_ms: int, node_id: str, credential_json: Json) -> str:
     """Verify the passkey's signature, freeze the vault and return a confirmation message for the user.
 
-    `time_ms` and `node_id` are the values that `options` returned. Raises AccountError.
+    `time_ms` and `node_id` are the values that `assertion_options` returned. Raises AccountError.
     """
-    member, node, _ = _holder(user, vault_id, node_id)
-    credential_id, client_data, authenticator_data, signature = webauthn.response(
-        answer, "clientDataJSON", "authenticatorData", "signature"
+    member, node, _ = _find_holder(user, vault_id, node_id)
+    credential_id, client_data, authenticator_data, signature = webauthn.parse_credential(
+        credential_json, "clientDataJSON", "authenticatorData", "signature"
     )
     passkey = Passkey.objects.filter(user=user, credential_id=credential_id.hex()).first()
     if passkey is None:
         raise AccountError(403, "this passkey is not one of your account", "credential")
     vote = PasskeyApproval(
-        **_said(vault_id, node, passkey, time_ms),
+        **_challenge_fields(vault_id, node, passkey, time_ms),
         authenticator_data=authenticator_data,
         client_data=client_data,
         signature=signature,
     )
-    statement = replace(_word(vault_id, node, time_ms), passkey=vote)
+    statement = replace(_freeze_statement(vault_id, node, time_ms), passkey=vote)
     try:
         counter = verify_passkey(vote, statement.digest(), {node.tss_node_id: statement.card})
-        services.freeze(actor=Actor.of_member(member), node=node, word=statement)
+        services.freeze_vault(actor=Actor.of_member(member), node=node, word=statement)
     except PasskeyError as error:
         raise AccountError(403, f"the passkey does not count: {error.message}") from None
     except ServiceError as error:
-        raise AccountError(STATUS[error.code], error.message) from None
-    passkeys.used(passkey, counter)
+        raise AccountError(HTTP_STATUS[error.code], error.message) from None
+    passkeys.record_use(passkey, counter)
     return "The vault is frozen: nothing is signed until its MainGroup has voted."
 
 
-def _holder(user: User, vault_id: str, node_id: str = "") -> tuple[Member, Node, Passkey]:
+def _find_holder(user: User, vault_id: str, node_id: str = "") -> tuple[Member, Node, Passkey]:
     """Find a holder of the vault that the user owns and whose card lists one of the user's passkeys.
 
     Return the user's membership, the node and the most recently used of those passkeys. Raises AccountError
     404.
     """
-    nodes = freezes.holders(_vaults(vault_id)).filter(owner__role__in=VOTING_ROLES)
+    nodes = freezes.select_freezing_nodes(_vault_queryset(vault_id)).filter(owner__role__in=VOTING_ROLES)
     for member in Member.objects.filter(user=user):
         for node in nodes.filter(owner=member, pk=node_id) if node_id else nodes.filter(owner=member):
             card_credential_ids = [credential["id"] for credential in node.holder_card["card"]["credentials"]]
             matching = list(Passkey.objects.filter(user=user, credential_id__in=card_credential_ids))
             if matching:
-                return member, node, passkeys.newest(matching)
+                return member, node, passkeys.most_recently_used(matching)
     raise AccountError(404, "you own no holder of this vault whose card has one of your passkeys")
 
 
-def _vaults(vault_id: str) -> "QuerySet[Vault]":
+def _vault_queryset(vault_id: str) -> "QuerySet[Vault]":
     """Return a queryset with the one vault, or an empty queryset if `vault_id` is not a UUID."""
     try:
         return Vault.objects.filter(pk=UUID(vault_id))
@@ -94,15 +96,15 @@ def _vaults(vault_id: str) -> "QuerySet[Vault]":
         return Vault.objects.none()
 
 
-def _word(vault_id: str, node: Node, time_ms: int) -> Freeze:
+def _freeze_statement(vault_id: str, node: Node, time_ms: int) -> SignedFreeze:
     """Return the unsigned freeze statement of a node."""
-    return Freeze(vault_id, HolderCard.from_json(node.holder_card), time_ms, "")
+    return SignedFreeze(vault_id, HolderCard.from_json(node.holder_card), time_ms, "")
 
 
-def _said(vault_id: str, node: Node, passkey: Passkey, time_ms: int) -> dict[str, Any]:
+def _challenge_fields(vault_id: str, node: Node, passkey: Passkey, time_ms: int) -> dict[str, Any]:
     """Return the fields from which the WebAuthn challenge of a freeze is computed."""
     return {
-        "digest": _word(vault_id, node, time_ms).digest(),
+        "digest": _freeze_statement(vault_id, node, time_ms).digest(),
         "decision": APPROVE,
         "node_id": node.tss_node_id,
         "credential_id": bytes.fromhex(passkey.credential_id),

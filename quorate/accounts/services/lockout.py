@@ -8,45 +8,45 @@ from django.utils import timezone
 
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import LoginTries
-from quorate.accounts.services.audit_events import denied
+from quorate.accounts.services.audit_events import record_denied_login
 from quorate.audit import throttle
 
 WINDOW = timedelta(minutes=15)
-TRIES_BY_NAME, TRIES_BY_ADDRESS = 5, 30
+MAX_ATTEMPTS_PER_USERNAME, MAX_ATTEMPTS_PER_IP = 5, 30
 # The kinds of attempt that are counted separately for a username: logins and password changes.
 LOGIN, PASSWORD = "name", "password"
 
 
-def take_try(*, username: str | None, address: str, kind: str = LOGIN) -> None:
+def count_attempt(*, username: str | None, address: str, kind: str = LOGIN) -> None:
     """Count an attempt before its credentials are checked.
 
     `address` is the client's IP address. `username` is None for a credential that cannot be guessed, such as
     a passkey. Each `kind` of attempt has its own counter for the username. Raises AccountError 429 while the
     username or the IP address is locked out.
     """
-    subjects = {f"address:{address}": TRIES_BY_ADDRESS}
+    subjects = {f"address:{address}": MAX_ATTEMPTS_PER_IP}
     if username is not None:
-        subjects[_name(username, kind)] = TRIES_BY_NAME
+        subjects[_username_subject(username, kind)] = MAX_ATTEMPTS_PER_USERNAME
     for subject, limit in subjects.items():
-        if not _take(subject, limit):
-            if throttle.due(("locked", subject)):
-                denied(subject, "locked after repeated failures")
+        if not _increment_counter(subject, limit):
+            if throttle.should_record(("locked", subject)):
+                record_denied_login(subject, "locked after repeated failures")
             minutes = int(WINDOW.total_seconds() // 60)
             # A locked IP address cannot use passkeys either, so suggest them only for a locked username.
             hint = ", or use a passkey" if subject.startswith(f"{LOGIN}:") else ""
             raise AccountError(429, f"too many tries: wait up to {minutes} minutes{hint}")
 
 
-def give_back(*, username: str | None, address: str, kind: str = LOGIN) -> None:
+def record_success(*, username: str | None, address: str, kind: str = LOGIN) -> None:
     """Reset the username's counter after a success, and subtract the attempt from the IP's counter."""
     with transaction.atomic():
         if username is not None:
-            LoginTries.objects.filter(subject=_name(username, kind)).delete()
+            LoginTries.objects.filter(subject=_username_subject(username, kind)).delete()
         ip_counter = LoginTries.objects.filter(subject=f"address:{address}", tries__gt=0)
         ip_counter.update(tries=F("tries") - 1)
 
 
-def _take(subject: str, limit: int) -> bool:
+def _increment_counter(subject: str, limit: int) -> bool:
     """Add an attempt to the counter of `subject`. Return False if the counter has already reached `limit`."""
     now = timezone.now()
     counter = LoginTries.objects.filter(subject=subject)
@@ -67,6 +67,6 @@ def _take(subject: str, limit: int) -> bool:
     return True
 
 
-def _name(username: str, kind: str) -> str:
+def _username_subject(username: str, kind: str) -> str:
     """Return the key of a username's counter for one kind of attempt."""
     return f"{kind}:{username.casefold()[:150]}"

@@ -25,21 +25,21 @@ from requests import RequestException
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services import encryption
-from quorate.accounts.services.audit_events import denied, record
+from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from quorate.audit import throttle
 
 logger = logging.getLogger(__name__)
 
 CHECK_EVERY = timedelta(minutes=5)
 # A session stays valid for this long after its last successful check while the provider is unreachable.
-_PATIENCE = 3 * CHECK_EVERY
+_OUTAGE_GRACE_PERIOD = 3 * CHECK_EVERY
 _TIMEOUT_S = 5
 _SCOPE = "openid email offline_access"
-_LOGOUT = "http://schemas.openid.net/event/backchannel-logout"
-_AWAY = "the provider of your organisation does not answer: try again, or log in another way"
+_LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout"
+_UNAVAILABLE_MESSAGE = "the provider of your organisation does not answer: try again, or log in another way"
 
 
-def begin(request: HttpRequest, redirect_uri: str) -> HttpResponse:
+def begin_login(request: HttpRequest, redirect_uri: str) -> HttpResponse:
     """Redirect the user to the identity provider, which will send them back to `redirect_uri`.
 
     Raises AccountError 503 if the provider is unreachable.
@@ -47,11 +47,11 @@ def begin(request: HttpRequest, redirect_uri: str) -> HttpResponse:
     try:
         response: HttpResponse = _client().authorize_redirect(request, redirect_uri)
     except (RequestException, ValueError):
-        raise AccountError(503, _AWAY) from None
+        raise AccountError(503, _UNAVAILABLE_MESSAGE) from None
     return response
 
 
-def came_back(request: HttpRequest, address: str) -> ProviderSession:
+def complete_login(request: HttpRequest, address: str) -> ProviderSession:
     """Handle the provider's redirect after a login, and return the new SSO session.
 
     `address` is the client's IP address. Raises AccountError 403 or 503.
@@ -63,13 +63,13 @@ def came_back(request: HttpRequest, address: str) -> ProviderSession:
             # Many providers omit the claim from the ID token and return it from UserInfo (Core, section 5.4).
             claims = dict(_client().userinfo(token=token)) | claims
     except (RequestException, ValueError):
-        raise AccountError(503, _AWAY) from None
+        raise AccountError(503, _UNAVAILABLE_MESSAGE) from None
     except (OAuthError, JoseError, KeyError) as error:
         raise AccountError(403, f"the provider did not let you in ({type(error).__name__})") from None
-    account = _account(claims)
+    account = _find_or_link_account(claims)
     if account is None or not account.user.is_active:
-        if throttle.due(("login", "provider", claims["sub"])):
-            denied(f"provider:{str(claims['sub'])[:100]}", "no account here has this address")
+        if throttle.should_record(("login", "provider", claims["sub"])):
+            record_denied_login(f"provider:{str(claims['sub'])[:100]}", "no account here has this address")
         raise AccountError(403, "nobody here has your address: ask an administrator to invite you")
     with transaction.atomic():
         # Delete stale rows. No session lasts as long as 30 days.
@@ -77,13 +77,13 @@ def came_back(request: HttpRequest, address: str) -> ProviderSession:
         row = ProviderSession.objects.create(
             account=account,
             sid=str(claims.get("sid", ""))[:255],
-            refresh_token=_sealed(token.get("refresh_token", "")),
+            refresh_token=_encrypt_token(token.get("refresh_token", "")),
         )
-        record(account.user, "login.provider", address=address)
+        record_account_event(account.user, "login.provider", address=address)
     return row
 
 
-def holds(session_id: int, user: User) -> bool:
+def is_session_valid(session_id: int, user: User) -> bool:
     """Return whether an SSO session is still valid, checking with the provider once every `CHECK_EVERY`."""
     row = ProviderSession.objects.filter(pk=session_id, account__user=user).select_related("account").first()
     now = timezone.now()
@@ -95,17 +95,17 @@ def holds(session_id: int, user: User) -> bool:
     if not ProviderSession.objects.filter(pk=row.pk, checked_at=row.checked_at).update(checked_at=now):
         return True
     try:
-        allowed = _ask_again(row)
+        allowed = _revalidate(row)
     except (RequestException, ValueError):
         logger.warning("the identity provider does not answer")
         ProviderSession.objects.filter(pk=row.pk).update(checked_at=row.checked_at)
-        allowed = now - row.checked_at < _PATIENCE
+        allowed = now - row.checked_at < _OUTAGE_GRACE_PERIOD
     if not allowed:
         ProviderSession.objects.filter(pk=row.pk).delete()
     return allowed
 
 
-def logged_out(token: str) -> None:
+def handle_backchannel_logout(token: str) -> None:
     """Verify a logout token and delete the SSO sessions that it names (Back-Channel Logout, section 2.6).
 
     Raises AccountError 400 if the token is invalid.
@@ -125,7 +125,7 @@ def logged_out(token: str) -> None:
     except (JoseError, ValueError, RequestException) as error:
         raise AccountError(400, f"this is no logout token ({type(error).__name__})") from None
     identifiers = {name: str(claims[name]) for name in ("sub", "sid") if claims.get(name)}
-    if _LOGOUT not in (claims.get("events") or {}) or "nonce" in claims or not identifiers:
+    if _LOGOUT_EVENT not in (claims.get("events") or {}) or "nonce" in claims or not identifiers:
         raise AccountError(400, "this is no logout token")
     rows = ProviderSession.objects.filter(account__issuer=settings.OIDC["ISSUER"])
     if "sub" in identifiers:
@@ -135,7 +135,7 @@ def logged_out(token: str) -> None:
     rows.delete()
 
 
-def _account(claims: Any) -> ProviderAccount | None:
+def _find_or_link_account(claims: Any) -> ProviderAccount | None:
     """Return the account for the token's subject, or None if there is no such account.
 
     On the first login, link the subject to the only active user who has its e-mail address, provided that the
@@ -151,13 +151,13 @@ def _account(claims: Any) -> ProviderAccount | None:
         return None
     with transaction.atomic():
         account = ProviderAccount.objects.create(user=users[0], issuer=issuer, subject=subject)
-        record(users[0], "provider.linked", subject=subject)
+        record_account_event(users[0], "provider.linked", subject=subject)
     return account
 
 
-def _ask_again(row: ProviderSession) -> bool:
+def _revalidate(row: ProviderSession) -> bool:
     """Return whether the provider still accepts the session's refresh token, and store a rotated token."""
-    refresh_token = _box().decrypt(bytes(row.refresh_token)).decode() if row.refresh_token else ""
+    refresh_token = _secret_box().decrypt(bytes(row.refresh_token)).decode() if row.refresh_token else ""
     client = _client()
     if not refresh_token:
         # Without a refresh token, only a back-channel logout can report that the user was disabled.
@@ -167,25 +167,25 @@ def _ask_again(row: ProviderSession) -> bool:
     except OAuthError:
         return False
     if new_token := token.get("refresh_token"):
-        ProviderSession.objects.filter(pk=row.pk).update(refresh_token=_sealed(new_token))
+        ProviderSession.objects.filter(pk=row.pk).update(refresh_token=_encrypt_token(new_token))
     return True
 
 
-def _sealed(token: str) -> bytes:
-    return bytes(_box().encrypt(token.encode())) if token else b""
+def _encrypt_token(token: str) -> bytes:
+    return bytes(_secret_box().encrypt(token.encode())) if token else b""
 
 
-def _box() -> Any:
-    return encryption.box("quorate/refresh-token/v1")
+def _secret_box() -> Any:
+    return encryption.secret_box("quorate/refresh-token/v1")
 
 
 def _client() -> Any:
     """Return the cached Authlib client for the configured identity provider."""
-    return _registered(*(settings.OIDC[name] for name in ("ISSUER", "CLIENT_ID", "CLIENT_SECRET")))
+    return _build_client(*(settings.OIDC[name] for name in ("ISSUER", "CLIENT_ID", "CLIENT_SECRET")))
 
 
 @lru_cache(maxsize=1)
-def _registered(issuer: str, client_id: str, client_secret: str) -> Any:
+def _build_client(issuer: str, client_id: str, client_secret: str) -> Any:
     return OAuth().register(
         "provider",
         client_id=client_id,

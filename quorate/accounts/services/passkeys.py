@@ -8,10 +8,10 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from mpc.encoding import tagged_hash
-from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import challenges, webauthn
-from quorate.accounts.services.audit_events import record
+from quorate.accounts.services.audit_events import record_account_event
 from wire.canonical_json import Json
 
 MAX_PASSKEYS = 10
@@ -20,14 +20,16 @@ _TIMEOUT_MS = 300_000
 
 def creation_options(*, user: User) -> dict[str, Any]:
     """Return the `navigator.credentials.create` options for a new passkey, with bytes in base64url."""
-    rp_id, _ = webauthn.site()
-    existing_ids = [webauthn.encode(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()]
+    rp_id, _ = webauthn.relying_party()
+    existing_ids = [
+        webauthn.encode_base64url(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()
+    ]
     return {
         "publicKey": {
-            "challenge": webauthn.encode(challenges.give(user)),
+            "challenge": webauthn.encode_base64url(challenges.issue_challenge(user)),
             "rp": {"id": rp_id, "name": "Quorate"},
             "user": {
-                "id": webauthn.encode(user_handle(user)),
+                "id": webauthn.encode_base64url(user_handle(user)),
                 "name": user.get_username(),
                 "displayName": user.get_username(),
             },
@@ -40,14 +42,14 @@ def creation_options(*, user: User) -> dict[str, Any]:
     }
 
 
-def register(*, user: User, label: str, answer: Json) -> Passkey:
+def register(*, user: User, label: str, credential_json: Json) -> Passkey:
     """Verify the browser's registration response and store the new passkey. Raises AccountError."""
     if not label.strip():
-        raise invalid("label", "say how you call this passkey")
-    _, client_data = webauthn.response(answer, "clientDataJSON")
-    challenge = webauthn.challenge_in(client_data)
-    challenges.use_up(challenge, user)
-    credential = webauthn.registered(answer, challenge, label.strip())
+        raise field_error("label", "say how you call this passkey")
+    _, client_data = webauthn.parse_credential(credential_json, "clientDataJSON")
+    challenge = webauthn.extract_challenge(client_data)
+    challenges.consume_challenge(challenge, user)
+    credential = webauthn.verify_registration(credential_json, challenge, label.strip())
     if user.passkeys.count() >= MAX_PASSKEYS:
         raise AccountError(409, f"an account has at most {MAX_PASSKEYS} passkeys: remove one first")
     with transaction.atomic():
@@ -58,7 +60,9 @@ def register(*, user: User, label: str, answer: Json) -> Passkey:
                 )
         except IntegrityError:
             raise AccountError(409, "this passkey is registered already") from None
-        record(user, "passkey.added", credential_id=passkey.credential_id, label=credential.label)
+        record_account_event(
+            user, "passkey.added", credential_id=passkey.credential_id, label=credential.label
+        )
     return passkey
 
 
@@ -72,15 +76,15 @@ def remove(*, user: User, passkey_id: int) -> None:
         if passkey is None:
             raise AccountError(404, "you have no such passkey")
         passkey.delete()
-        record(user, "passkey.removed", credential_id=passkey.credential_id)
+        record_account_event(user, "passkey.removed", credential_id=passkey.credential_id)
 
 
-def newest(passkeys: Iterable[Passkey]) -> Passkey:
+def most_recently_used(passkeys: Iterable[Passkey]) -> Passkey:
     """Return the passkey that was used last. A passkey that was never used counts from its creation."""
     return max(passkeys, key=lambda each: (each.used_at or each.created_at, each.pk))
 
 
-def used(passkey: Passkey, counter: int) -> None:
+def record_use(passkey: Passkey, counter: int) -> None:
     """Store the signature counter of a verified signature, and record an alarm if it decreased (R9).
 
     Call this inside the caller's transaction, after all its other changes.
@@ -90,7 +94,7 @@ def used(passkey: Passkey, counter: int) -> None:
     # An authenticator without a counter always reports 0, and a resubmitted signature repeats its counter.
     # Neither case is an alarm.
     if not increased and counter < passkey.counter:
-        record(
+        record_account_event(
             passkey.user,
             "passkey.alarm",
             credential_id=passkey.credential_id,

@@ -5,35 +5,35 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import transaction
 
-from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import lockout
-from quorate.accounts.services.audit_events import record
+from quorate.accounts.services.audit_events import record_account_event
 from quorate.audit import throttle
 
 
-def check_new(user: User, password: str) -> None:
+def validate_new_password(user: User, password: str) -> None:
     """Raise AccountError if the password fails Django's password validators."""
     try:
         validate_password(password, user)
     except ValidationError as error:
-        raise invalid("password", " ".join(error.messages)) from None
+        raise field_error("password", " ".join(error.messages)) from None
 
 
-def change(*, user: User, present: str, password: str, address: str) -> None:
+def change(*, user: User, current_password: str, password: str, address: str) -> None:
     """Check the user's current password and set a new one, which ends all of the user's sessions.
 
     `address` is the client's IP address. Raises AccountError 400 or 403, or 429 after too many attempts.
     """
     # These attempts are counted separately from logins. Otherwise an attacker who locks the username could
     # stop its owner from changing the password.
-    lockout.take_try(username=user.username, address=address, kind=lockout.PASSWORD)
-    if not user.check_password(present):
-        if throttle.due(("password", user.pk)):
-            record(user, "password.denied", address=address)
+    lockout.count_attempt(username=user.username, address=address, kind=lockout.PASSWORD)
+    if not user.check_password(current_password):
+        if throttle.should_record(("password", user.pk)):
+            record_account_event(user, "password.denied", address=address)
         raise AccountError(403, "the present password is not right", "present")
-    lockout.give_back(username=user.username, address=address, kind=lockout.PASSWORD)
-    check_new(user, password)
+    lockout.record_success(username=user.username, address=address, kind=lockout.PASSWORD)
+    validate_new_password(user, password)
     with transaction.atomic():
         user.set_password(password)
         user.save(update_fields=["password"])
-        record(user, "password.changed", address=address)
+        record_account_event(user, "password.changed", address=address)

@@ -14,14 +14,14 @@ from django.utils import timezone
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import OneTimeCodes, Passkey, RecoveryCode
 from quorate.accounts.services import lockout, passwords
-from quorate.accounts.services.audit_events import denied, record
+from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from quorate.audit import throttle
 from vaults.actors import Actor
 
 LIFETIME = timedelta(hours=1)
 
 
-def make_code(*, actor: Actor, user: User) -> str:
+def create_recovery_code(*, actor: Actor, user: User) -> str:
     """Create a recovery code that is valid for one hour, and invalidate the user's earlier codes.
 
     Only its hash is stored, so the code cannot be retrieved again.
@@ -31,11 +31,11 @@ def make_code(*, actor: Actor, user: User) -> str:
     with transaction.atomic():
         RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=now)
         RecoveryCode.objects.create(user=user, code_hash=_hash(code), expires_at=now + LIFETIME)
-        actor.did("recovery.begun", f"user:{user.pk}", {})
+        actor.record_audit_event("recovery.begun", f"user:{user.pk}", {})
     return code
 
 
-def link(base_url: str, code: str) -> str:
+def recovery_link(base_url: str, code: str) -> str:
     """Return the URL of the recovery page with the code filled in.
 
     The code is in the URL fragment, which browsers do not send, so it appears in no server log.
@@ -49,16 +49,16 @@ def recover(*, code: str, password: str, address: str) -> User:
     The user's passkeys and TOTP secret are deleted because they may be compromised. `address` is the client's
     IP address. Raises AccountError.
     """
-    lockout.take_try(username=None, address=address)
+    lockout.count_attempt(username=None, address=address)
     rows = RecoveryCode.objects.select_related("user")
     row = rows.filter(code_hash=_hash(code), used_at=None, expires_at__gt=timezone.now()).first()
     if row is None or not row.user.is_active:
-        if throttle.due(("recovery", address)):
-            denied(f"address:{address}", "wrong recovery code")
+        if throttle.should_record(("recovery", address)):
+            record_denied_login(f"address:{address}", "wrong recovery code")
         raise AccountError(403, "this link or code is unknown, used or too old: ask for a new one", "code")
     user = row.user
-    passwords.check_new(user, password)
-    lockout.give_back(username=None, address=address)
+    passwords.validate_new_password(user, password)
+    lockout.record_success(username=None, address=address)
     with transaction.atomic():
         if RecoveryCode.objects.filter(pk=row.pk, used_at=None).update(used_at=timezone.now()) != 1:
             raise AccountError(403, "the recovery code is used", "code")
@@ -66,7 +66,7 @@ def recover(*, code: str, password: str, address: str) -> User:
         user.save(update_fields=["password"])
         Passkey.objects.filter(user=user).delete()
         OneTimeCodes.objects.filter(user=user).delete()
-        record(user, "recovery.done", address=address)
+        record_account_event(user, "recovery.done", address=address)
     return user
 
 

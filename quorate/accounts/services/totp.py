@@ -12,53 +12,56 @@ from django.utils import timezone
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
-from quorate.accounts.errors import invalid
+from quorate.accounts.errors import field_error
 from quorate.accounts.models import OneTimeCodes
 from quorate.accounts.services import encryption
-from quorate.accounts.services.audit_events import record
+from quorate.accounts.services.audit_events import record_account_event
 
 _STEP_S = 30
-_BETWEEN_DIGITS = re.compile(r"[\W_]+")
+_SEPARATORS = re.compile(r"[\W_]+")
 
 
 @dataclass(frozen=True)
-class Begun:
+class PendingTotp:
     """A new TOTP secret that becomes active once the user has entered its first code.
 
-    `sealed` is the encrypted secret, which the caller stores in the session. `address` is the otpauth:// URI
-    for the authenticator app.
+    `sealed` is the encrypted secret, which the caller stores in the session. `provisioning_uri` is the
+    otpauth:// URI for the authenticator app.
     """
 
     sealed: str
-    address: str = field(repr=False)
+    provisioning_uri: str = field(repr=False)
 
 
-def begin(*, user: User) -> Begun:
-    """Generate a new TOTP secret. An existing authenticator app stays valid until `confirm` is called."""
+def begin_setup(*, user: User) -> PendingTotp:
+    """Generate a new TOTP secret.
+
+    An existing authenticator app stays valid until `confirm_setup` is called.
+    """
     secret = pyotp.random_base32()
-    record(user, "one_time_codes.begun")
+    record_account_event(user, "one_time_codes.begun")
     uri = pyotp.TOTP(secret).provisioning_uri(name=user.get_username(), issuer_name="Quorate")
-    return Begun(b64encode(_box().encrypt(secret.encode())).decode(), uri)
+    return PendingTotp(b64encode(_secret_box().encrypt(secret.encode())).decode(), uri)
 
 
-def confirm(*, user: User, sealed: str, code: str) -> OneTimeCodes:
+def confirm_setup(*, user: User, sealed: str, code: str) -> OneTimeCodes:
     """Activate the encrypted secret `sealed` if `code` is its current code, replacing any previous secret.
 
     Raises AccountError.
     """
     secret = b64decode(sealed)
-    step = _step(secret, code)
+    step = _matching_time_step(secret, code)
     if step is None:
-        raise invalid("code", "is not the app's present code")
+        raise field_error("code", "is not the app's present code")
     try:
         with transaction.atomic():
             # Create a new row instead of updating, so that sessions opened with the previous app end.
             OneTimeCodes.objects.filter(user=user).delete()
             now = timezone.now()
             row = OneTimeCodes.objects.create(user=user, sealed=secret, last_step=step, confirmed_at=now)
-            record(user, "one_time_codes.added")
+            record_account_event(user, "one_time_codes.added")
     except IntegrityError:  # The form was submitted twice.
-        raise invalid("code", "is used already") from None
+        raise field_error("code", "is used already") from None
     return row
 
 
@@ -67,28 +70,28 @@ def remove(*, user: User) -> None:
     with transaction.atomic():
         deleted, _ = OneTimeCodes.objects.filter(user=user).delete()
         if deleted:
-            record(user, "one_time_codes.removed")
+            record_account_event(user, "one_time_codes.removed")
 
 
-def use(*, user: User, code: str) -> OneTimeCodes | None:
+def consume_code(*, user: User, code: str) -> OneTimeCodes | None:
     """Mark a valid, unused TOTP code as used and return the user's TOTP row. Return None otherwise."""
     row = OneTimeCodes.objects.select_related("user").filter(user=user, confirmed_at__isnull=False).first()
-    step = _step(bytes(row.sealed), code) if row else None
+    step = _matching_time_step(bytes(row.sealed), code) if row else None
     if row is None or step is None:
         return None
     unused = OneTimeCodes.objects.filter(pk=row.pk, last_step__lt=step)
     return row if unused.update(last_step=step) == 1 else None
 
 
-def _step(sealed: bytes, code: str) -> int | None:
+def _matching_time_step(sealed: bytes, code: str) -> int | None:
     """Return the time step that `code` belongs to, allowing one step of clock drift, or None if wrong."""
     try:
-        generator = pyotp.TOTP(_box().decrypt(sealed).decode())
+        generator = pyotp.TOTP(_secret_box().decrypt(sealed).decode())
     except CryptoError:
         # The secret was encrypted under an earlier SECRET_KEY, so the user needs a recovery code.
         return None
     # Apps show the code in groups of three digits, and users often type it that way.
-    code = _BETWEEN_DIGITS.sub("", code)
+    code = _SEPARATORS.sub("", code)
     now = int(time.time()) // _STEP_S
     for step in (now, now - 1, now + 1):
         if pyotp.utils.strings_equal(generator.at(step * _STEP_S), code):
@@ -96,5 +99,5 @@ def _step(sealed: bytes, code: str) -> int | None:
     return None
 
 
-def _box() -> SecretBox:
-    return encryption.box("quorate/one-time-codes/v1")
+def _secret_box() -> SecretBox:
+    return encryption.secret_box("quorate/one-time-codes/v1")

@@ -9,11 +9,11 @@ from django.contrib.auth.models import User
 from nacl.signing import SigningKey
 
 from mpc.encoding import tagged_hash
-from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import passkeys, webauthn
 from quorate.audit import throttle
-from tss.documents import cards_of, intent_of
+from tss.documents import get_holder_cards, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Approval, Decision, SignedBy, TssRequest
 from tss.nodes import confirmation_codes
@@ -25,14 +25,14 @@ from vaults.scopes import VOTING_ROLES
 from wire.canonical_json import CanonicalError, Json, canonical_bytes, check_value
 from wire.fields import WireError
 from wire.holder_card import HolderCard
-from wire.passkey_approval import MAX_REASON, PasskeyApproval, challenge
-from wire.vote_checks import check_passkey
+from wire.passkey_approval import MAX_REASON, PasskeyApproval, build_challenge
+from wire.vote_checks import verify_passkey_for_intent
 from wire.webauthn_assertion import PasskeyError
 
 # The length of the confirmation code that a node sends to its holder (R33).
 CODE_DIGITS = 6
 _RECEIPT_TAG = "quorate/receipt/v1"
-_STATUS = {
+_HTTP_STATUS = {
     "own_request": 403,
     "no_vote": 403,
     "unknown_digest": 404,
@@ -41,16 +41,16 @@ _STATUS = {
     "passkey_out_of_time": 409,
     "bad_time": 409,
 }
-_SAID = {
+_DECISION_MESSAGES = {
     "approve": "Your passkey's approval is in. It counts once your node has approved as well.",
     "reject": "You have rejected this request. It has ended, and your node will never take part.",
     "withdraw": "Your approval is taken back.",
 }
-_WITH_THE_NODE = "Your node has it. What it says stands here in a moment."
+_RELAYED_MESSAGE = "Your node has it. What it says stands here in a moment."
 
 
 @dataclass(frozen=True)
-class Seat:
+class VotingHolder:
     """A holder node for which a member may vote on a request."""
 
     request: TssRequest
@@ -58,7 +58,7 @@ class Seat:
     node: Node
 
 
-def options(
+def assertion_options(
     *,
     user: User,
     request_id: str,
@@ -66,7 +66,7 @@ def options(
     reason: str,
     node_id: str,
     credential_id: str,
-    opened_by: str,
+    session_credential_id: str,
 ) -> dict[str, Any]:
     """Return the `navigator.credentials.get` options with which the user's passkey signs a vote.
 
@@ -75,8 +75,10 @@ def options(
     used passkey. Raises AccountError.
     """
     _check_reason(reason)
-    holder = _seat(user, request_id, node_id, decision)
-    passkey = _passkey_for(holder, user, credential_id or opened_by, chosen=bool(credential_id))
+    holder = _next_voting_holder(user, request_id, node_id, decision)
+    passkey = _choose_passkey(
+        holder, user, credential_id or session_credential_id, required=bool(credential_id)
+    )
     now = time.time_ns() // 1_000_000
     fields: dict[str, Any] = {
         "digest": bytes.fromhex(holder.request.digest),
@@ -87,7 +89,9 @@ def options(
         "reason": reason,
     }
     return {
-        **webauthn.asking(challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]),
+        **webauthn.get_options(
+            build_challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]
+        ),
         "digest": holder.request.digest,
         "time": now,
         "node_id": holder.node.tss_node_id,
@@ -102,26 +106,28 @@ def vote(
     reason: str,
     time_ms: int,
     node_id: str,
-    answer: Json,
+    credential_json: Json,
     code: str = "",
 ) -> dict[str, str]:
     """Verify and record a passkey vote. Return the request's new state, a message and the node's id.
 
-    `time_ms` and `node_id` are the values that `options` returned. `code` is the confirmation code that the
-    holder's node sent to the user, if any (R33). The code is relayed to the node and is not stored. Raises
-    AccountError.
+    `time_ms` and `node_id` are the values that `assertion_options` returned. `code` is the confirmation code
+    that the holder's node sent to the user, if any (R33). The code is relayed to the node and is not stored.
+    Raises AccountError.
     """
     _check_reason(reason)
-    holder = _seat(user, request_id, node_id, decision)
-    code = _read_code(code) if code else ""
-    credential_id, client_data, authenticator_data, signature = webauthn.response(
-        answer, "clientDataJSON", "authenticatorData", "signature"
+    holder = _next_voting_holder(user, request_id, node_id, decision)
+    code = _parse_code(code) if code else ""
+    credential_id, client_data, authenticator_data, signature = webauthn.parse_credential(
+        credential_json, "clientDataJSON", "authenticatorData", "signature"
     )
     passkey = Passkey.objects.filter(user=user, credential_id=credential_id.hex()).first()
     if passkey is None:
-        raise _denied(holder, AccountError(403, "this passkey is not one of your account", "credential"))
+        raise _audit_denial(
+            holder, AccountError(403, "this passkey is not one of your account", "credential")
+        )
     if not abs(time.time_ns() // 1_000_000 - time_ms) <= webauthn.MAX_AGE_MS:
-        raise _denied(holder, AccountError(403, "this is too old: press the button again", "time"))
+        raise _audit_denial(holder, AccountError(403, "this is too old: press the button again", "time"))
     try:
         approval = PasskeyApproval.from_json(
             {
@@ -138,87 +144,97 @@ def vote(
             },
             "vote",
         )
-        if _card(holder).credential(credential_id) is None:
-            return _vote_on_the_node(holder, passkey, approval, code)
-        passkey_votes.vote(
+        if _roster_card(holder).find_credential(credential_id) is None:
+            return _relay_vote_to_node(holder, passkey, approval, code)
+        passkey_votes.accept_passkey_vote(
             actor=Actor.of_member(holder.member),
             node=holder.node,
             value=approval.to_json(),
-            then=lambda counter: passkeys.used(passkey, counter),
+            on_counted=lambda counter: passkeys.record_use(passkey, counter),
         )
     except ItemRefused as error:
-        raise AccountError(_STATUS.get(error.code, 400), error.message) from None
+        raise AccountError(_HTTP_STATUS.get(error.code, 400), error.message) from None
     except WireError as error:
-        raise invalid(error.field.removeprefix("vote."), error.message) from None
+        raise field_error(error.field.removeprefix("vote."), error.message) from None
     if code:
-        _hand_over(holder, code)
+        _send_code_to_node(holder, code)
     holder.request.refresh_from_db()
-    return {"state": holder.request.state, "message": _SAID[decision], "node_id": holder.node.tss_node_id}
+    return {
+        "state": holder.request.state,
+        "message": _DECISION_MESSAGES[decision],
+        "node_id": holder.node.tss_node_id,
+    }
 
 
-def _vote_on_the_node(holder: Seat, passkey: Passkey, approval: PasskeyApproval, code: str) -> dict[str, str]:
+def _relay_vote_to_node(
+    holder: VotingHolder, passkey: Passkey, approval: PasskeyApproval, code: str
+) -> dict[str, str]:
     """Verify a vote by a passkey that is newer than the request's roster, and relay it to the holder's node.
 
     Only the holder's own node accepts such a vote. It acts on a rejection immediately, and on an approval
     only together with its confirmation code (R13, R33).
     """
     if approval.decision == Decision.APPROVE and not code:
-        raise invalid("code", "this passkey is newer than the group's shares: type the code from your node")
+        raise field_error(
+            "code", "this passkey is newer than the group's shares: type the code from your node"
+        )
     cards = {approval.node_id: HolderCard.from_json(holder.node.holder_card)}
     try:
-        counter = check_passkey(approval, intent_of(holder.request.intent), approval.digest, cards)
+        counter = verify_passkey_for_intent(
+            approval, parse_intent(holder.request.intent), approval.digest, cards
+        )
     except PasskeyError as error:
-        raise _denied(
+        raise _audit_denial(
             holder, AccountError(403, f"the passkey's vote does not count: {error.message}")
         ) from None
-    passkeys.used(passkey, counter)
-    _hand_over(holder, code, approval)
-    return {"state": holder.request.state, "message": _WITH_THE_NODE, "node_id": holder.node.tss_node_id}
+    passkeys.record_use(passkey, counter)
+    _send_code_to_node(holder, code, approval)
+    return {"state": holder.request.state, "message": _RELAYED_MESSAGE, "node_id": holder.node.tss_node_id}
 
 
-def _card(holder: Seat) -> HolderCard:
+def _roster_card(holder: VotingHolder) -> HolderCard:
     """Return the holder's card as it appears in the request's roster."""
-    return cards_of(holder.request)[holder.node.tss_node_id]
+    return get_holder_cards(holder.request)[holder.node.tss_node_id]
 
 
-def _read_code(code: str) -> str:
+def _parse_code(code: str) -> str:
     """Return the digits of a confirmation code without whitespace. Raises AccountError."""
     digits = "".join(code.split())
     if not (digits.isascii() and digits.isdigit() and len(digits) == CODE_DIGITS):
-        raise invalid("code", f"the code has {CODE_DIGITS} digits")
+        raise field_error("code", f"the code has {CODE_DIGITS} digits")
     return digits
 
 
-def _hand_over(holder: Seat, code: str, vote: PasskeyApproval | None = None) -> None:
+def _send_code_to_node(holder: VotingHolder, code: str, vote: PasskeyApproval | None = None) -> None:
     """Relay a confirmation code and an optional vote to the holder's node. Raises AccountError 503."""
     try:
-        confirmation_codes.hand_over(holder.node, holder.request.digest, code, vote)
+        confirmation_codes.relay_code(holder.node, holder.request.digest, code, vote)
     except ServiceError as error:
         raise AccountError(503, error.message) from None
 
 
-def pass_on(*, user: User, request_id: str, code: str, node_id: str) -> str:
+def submit_confirmation_code(*, user: User, request_id: str, code: str, node_id: str) -> str:
     """Relay a confirmation code for an earlier passkey approval to the node, and return a message.
 
     Raises AccountError.
     """
-    holders = _seats(user, request_id, node_id)
-    code = _read_code(code)
+    holders = _voting_holders(user, request_id, node_id)
+    code = _parse_code(code)
     approval_filter = {"request": holders[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
     nodes = set(Approval.objects.filter(**approval_filter).values_list("node", flat=True))
     holder = next((each for each in holders if each.node.pk in nodes), None)
     if holder is None:
         raise AccountError(409, "approve with your passkey first: the code counts together with it")
-    _hand_over(holder, code)
-    return _WITH_THE_NODE
+    _send_code_to_node(holder, code)
+    return _RELAYED_MESSAGE
 
 
-def receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
+def signed_vote_receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
     """Return a receipt for the user's latest passkey vote, signed with the API response signing key.
 
     Raises AccountError.
     """
-    holders = _seats(user, request_id, node_id)
+    holders = _voting_holders(user, request_id, node_id)
     rows = Approval.objects.filter(
         request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[each.node for each in holders]
     )
@@ -238,7 +254,7 @@ def receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
     return {**body, "signature": signature.hex()}
 
 
-def _seats(user: User, request_id: str, node_id: str) -> list[Seat]:
+def _voting_holders(user: User, request_id: str, node_id: str) -> list[VotingHolder]:
     """Return the user's holders that vote on the request, or only `node_id` if it is given.
 
     Raises AccountError 403 if there are none. Raises 404 if the user has no voting role in the request's
@@ -252,18 +268,18 @@ def _seats(user: User, request_id: str, node_id: str) -> list[Seat]:
     nodes = Node.objects.filter(owner=member, votes__request=request).order_by("votes__pk")
     if node_id:
         nodes = nodes.filter(pk=node_id)
-    holders = [Seat(request, member, node) for node in nodes]
+    holders = [VotingHolder(request, member, node) for node in nodes]
     if not holders:
         raise AccountError(403, "you own no holder that votes in this request", "node_id" if node_id else "")
     return holders
 
 
-def _seat(user: User, request_id: str, node_id: str, decision: str) -> Seat:
+def _next_voting_holder(user: User, request_id: str, node_id: str, decision: str) -> VotingHolder:
     """Choose which of the user's holders casts the next vote.
 
     This is the first holder without a passkey vote or, for a withdrawal, the first holder with one.
     """
-    holders = _seats(user, request_id, node_id)
+    holders = _voting_holders(user, request_id, node_id)
     voted = set(
         Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY).values_list(
             "node", flat=True
@@ -273,15 +289,17 @@ def _seat(user: User, request_id: str, node_id: str, decision: str) -> Seat:
     return next((each for each in holders if (each.node.pk in voted) == is_withdrawal), holders[0])
 
 
-def _passkey_for(holder: Seat, user: User, preferred: str, *, chosen: bool) -> Passkey:
+def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, required: bool) -> Passkey:
     """Return the user's passkey `preferred` if it is on the holder's card, or else the most recently used
     one.
 
     If the user picked the passkey explicitly (`required`), there is no fallback. Raises AccountError.
     """
     # The card in the roster may be as old as the group's shares, so fall back to the current card.
-    cards = (_card(holder), HolderCard.from_json(holder.node.holder_card))
-    passkeys_by_card = [Passkey.objects.filter(user=user, credential_id__in=_ids(card)) for card in cards]
+    cards = (_roster_card(holder), HolderCard.from_json(holder.node.holder_card))
+    passkeys_by_card = [
+        Passkey.objects.filter(user=user, credential_id__in=_credential_ids(card)) for card in cards
+    ]
     usable = list(passkeys_by_card[0]) or list(passkeys_by_card[1])
     if not usable:
         raise AccountError(
@@ -289,28 +307,28 @@ def _passkey_for(holder: Seat, user: User, preferred: str, *, chosen: bool) -> P
             "none of your passkeys is on your holder's card: add one on the node (card add-passkey)",
         )
     match = next((each for each in usable if each.credential_id == preferred), None)
-    if match is None and chosen:
+    if match is None and required:
         raise AccountError(403, "this passkey is not on the holder's card", "credential_id")
-    return match or passkeys.newest(usable)
+    return match or passkeys.most_recently_used(usable)
 
 
-def _ids(card: HolderCard) -> list[str]:
+def _credential_ids(card: HolderCard) -> list[str]:
     return [each.id.hex() for each in card.credentials]
 
 
 def _check_reason(reason: str) -> None:
     if len(reason) > MAX_REASON or not reason.isprintable():
-        raise invalid("reason", f"must be at most {MAX_REASON} printable characters")
+        raise field_error("reason", f"must be at most {MAX_REASON} printable characters")
     try:
         check_value(reason, "reason")
     except CanonicalError as error:
-        raise invalid("reason", error.message) from None
+        raise field_error("reason", error.message) from None
 
 
-def _denied(holder: Seat, error: AccountError) -> AccountError:
+def _audit_denial(holder: VotingHolder, error: AccountError) -> AccountError:
     """Record a refused vote in the audit log, with throttling, and return `error` for the caller to raise."""
-    if throttle.due((holder.member.pk, holder.request.pk, error.message)):
-        Actor.of_member(holder.member).did(
+    if throttle.should_record((holder.member.pk, holder.request.pk, error.message)):
+        Actor.of_member(holder.member).record_audit_event(
             "denied",
             f"tss_request:{holder.request.id}",
             {"reason": error.message},

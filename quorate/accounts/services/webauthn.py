@@ -11,10 +11,10 @@ from fido2.cose import EdDSA as EdDsaKey
 from fido2.server import Fido2Server
 from fido2.webauthn import PublicKeyCredentialRpEntity, RegistrationResponse
 
-from quorate.accounts.errors import invalid
+from quorate.accounts.errors import field_error
 from wire.canonical_json import CanonicalError, Json, parse_json
 from wire.fields import WireError
-from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, Credential
+from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, PasskeyCredential
 
 # The COSE identifiers of ES256, EdDSA and RS256, in order of preference.
 ALGORITHMS = (-7, -8, -257)
@@ -23,37 +23,38 @@ _MAX_TEXT = 16_384
 MAX_AGE_MS = 5 * 60 * 1000
 
 
-def site() -> tuple[str, tuple[str, ...]]:
+def relying_party() -> tuple[str, tuple[str, ...]]:
     """Return the configured WebAuthn relying party id and its exact allowed origins."""
     return settings.WEBAUTHN_RP_ID, tuple(sorted(settings.WEBAUTHN_ORIGINS))
 
 
-def encode(data: bytes) -> str:
+def encode_base64url(data: bytes) -> str:
     """Encode bytes as base64url without padding, which is how WebAuthn represents them in JSON."""
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def decode(text: Json, field: str) -> bytes:
+def decode_base64url(text: Json, field: str) -> bytes:
     """Decode unpadded base64url text. Raises AccountError for `field` if the text is invalid."""
     if not isinstance(text, str) or len(text) > _MAX_TEXT:
-        raise invalid(field, "must be base64url text")
+        raise field_error(field, "must be base64url text")
     try:
         return base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except ValueError:
-        raise invalid(field, "must be base64url text") from None
+        raise field_error(field, "must be base64url text") from None
 
 
-def asking(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[str, Any]:
+def get_options(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[str, Any]:
     """Return the options for `navigator.credentials.get`.
 
     Without `credential_ids`, the user may choose any passkey.
     """
     return {
         "publicKey": {
-            "challenge": encode(challenge),
+            "challenge": encode_base64url(challenge),
             "rpId": rp_id,
             "allowCredentials": [
-                {"type": "public-key", "id": encode(credential_id)} for credential_id in credential_ids
+                {"type": "public-key", "id": encode_base64url(credential_id)}
+                for credential_id in credential_ids
             ],
             "userVerification": "required",
             "timeout": MAX_AGE_MS,
@@ -61,49 +62,52 @@ def asking(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[str, An
     }
 
 
-def response(credential_json: Json, *names: str) -> tuple[bytes, ...]:
+def parse_credential(credential_json: Json, *names: str) -> tuple[bytes, ...]:
     """Return the credential id and the named response fields of a PublicKeyCredential in JSON form.
 
     Raises AccountError.
     """
     if not isinstance(credential_json, dict) or not isinstance(credential_json.get("response"), dict):
-        raise invalid("credential", "must be the browser's answer")
-    parts = (decode(credential_json["response"].get(name), f"credential.response.{name}") for name in names)
-    return decode(credential_json.get("rawId"), "credential.rawId"), *parts
+        raise field_error("credential", "must be the browser's answer")
+    parts = (
+        decode_base64url(credential_json["response"].get(name), f"credential.response.{name}")
+        for name in names
+    )
+    return decode_base64url(credential_json.get("rawId"), "credential.rawId"), *parts
 
 
-def challenge_in(client_data: bytes) -> bytes:
+def extract_challenge(client_data: bytes) -> bytes:
     """Return the challenge from clientDataJSON. The other fields are verified later."""
     try:
         parsed = parse_json(client_data, max_bytes=_MAX_TEXT)
     except CanonicalError:
         parsed = None
     if not isinstance(parsed, dict):
-        raise invalid("credential.response.clientDataJSON", "must be an object")
-    return decode(parsed.get("challenge"), "credential.response.clientDataJSON.challenge")
+        raise field_error("credential.response.clientDataJSON", "must be an object")
+    return decode_base64url(parsed.get("challenge"), "credential.response.clientDataJSON.challenge")
 
 
-def registered(credential_json: Json, challenge: bytes, label: str) -> Credential:
+def verify_registration(credential_json: Json, challenge: bytes, label: str) -> PasskeyCredential:
     """Verify a registration response against this relying party, and return the new credential.
 
     Raises AccountError.
     """
-    rp_id, origins = site()
-    response(credential_json, "clientDataJSON", "attestationObject")
+    rp_id, origins = relying_party()
+    parse_credential(credential_json, "clientDataJSON", "attestationObject")
     server = Fido2Server(
         PublicKeyCredentialRpEntity(id=rp_id, name="Quorate"), verify_origin=lambda origin: origin in origins
     )
-    state = {"challenge": encode(challenge), "user_verification": "required"}
+    state = {"challenge": encode_base64url(challenge), "user_verification": "required"}
     try:
         parsed = cast(RegistrationResponse, RegistrationResponse.from_dict(credential_json))
         data = server.register_complete(state, parsed).credential_data
     except (ValueError, TypeError, KeyError, AttributeError, AssertionError, IndexError) as error:
         # The parsers of fido2 raise many different exception types for malformed input.
-        raise invalid("credential", f"the registration does not hold: {error}") from None
+        raise field_error("credential", f"the registration does not hold: {error}") from None
     if data is None or parsed.raw_id != data.credential_id:
-        raise invalid("credential", "the registration has no key")
+        raise field_error("credential", "the registration has no key")
     if parsed.response.client_data.cross_origin:
-        raise invalid("credential", "it was made inside another site's page")
+        raise field_error("credential", "it was made inside another site's page")
     algorithm, public_key = _public_key(data.public_key)
     fields = {
         "id": data.credential_id.hex(),
@@ -115,9 +119,9 @@ def registered(credential_json: Json, challenge: bytes, label: str) -> Credentia
         "label": label,
     }
     try:
-        return Credential.from_json(fields)
+        return PasskeyCredential.from_json(fields)
     except WireError as error:
-        raise invalid(error.field.removeprefix("credential."), error.message) from None
+        raise field_error(error.field.removeprefix("credential."), error.message) from None
 
 
 def _public_key(key: CoseKey) -> tuple[str, bytes]:
@@ -133,4 +137,4 @@ def _public_key(key: CoseKey) -> tuple[str, bytes]:
         return EDDSA, bytes(key[-2])
     if isinstance(key, Rs256Key) and key.get(-2) == RSA_EXPONENT.to_bytes(3, "big"):
         return RS256, bytes(key[-1])
-    raise invalid("credential", "only ES256, EdDSA and RS256 keys are taken")
+    raise field_error("credential", "only ES256, EdDSA and RS256 keys are taken")

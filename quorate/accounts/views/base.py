@@ -15,13 +15,13 @@ from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
 from quorate.accounts.services import lockout
 from wire.canonical_json import CanonicalError, parse_json
-from wire.fields import Fields, WireError
+from wire.fields import FieldReader, WireError
 
 View = Callable[..., HttpResponse]
 _MAX_BODY = 16_384
 
 
-def page(view: View) -> View:
+def html_view(view: View) -> View:
     """Decorate an HTML view so that its response is not cached and its URL is not sent to other origins.
 
     The coordinator's general Content Security Policy applies to the page.
@@ -29,14 +29,14 @@ def page(view: View) -> View:
 
     @wraps(view)
     def wrapped(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
-        response = _finished(view(request, *args, **kwargs))
+        response = _add_common_headers(view(request, *args, **kwargs))
         response["Referrer-Policy"] = "same-origin"
         return response
 
     return wrapped
 
 
-def call(view: View) -> View:
+def json_view(view: View) -> View:
     """Decorate a JSON view that the pages' scripts call. A refusal becomes an `{error, field}` response."""
 
     @wraps(view)
@@ -48,12 +48,12 @@ def call(view: View) -> View:
         except WireError as error:
             field = error.field.removeprefix("body.")
             response = JsonResponse({"error": f"{field}: {error.message}", "field": field}, status=400)
-        return _finished(response)
+        return _add_common_headers(response)
 
     return wrapped
 
 
-def _finished(response: HttpResponse) -> HttpResponse:
+def _add_common_headers(response: HttpResponse) -> HttpResponse:
     """Disable caching, and add a Retry-After header to a 429 response."""
     response["Cache-Control"] = "no-store"
     if response.status_code == HTTPStatus.TOO_MANY_REQUESTS:  # The lockout may end sooner than this.
@@ -61,12 +61,12 @@ def _finished(response: HttpResponse) -> HttpResponse:
     return response
 
 
-def logged_in(view: View) -> View:
+def login_required(view: View) -> View:
     """Decorate a view so that it redirects to the login page unless the user is logged in."""
 
     @wraps(view)
     def wrapped(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
-        if not sessions.is_open(request):
+        if not sessions.is_logged_in(request):
             return HttpResponseRedirect(f"/account/login?{urlencode({'next': request.path})}")
         return view(request, *args, **kwargs)
 
@@ -75,31 +75,31 @@ def logged_in(view: View) -> View:
 
 def require_login(request: HttpRequest) -> User:
     """Return the logged-in user. Raises AccountError 403 if there is none."""
-    if not sessions.is_open(request) or not isinstance(request.user, User):
+    if not sessions.is_logged_in(request) or not isinstance(request.user, User):
         raise AccountError(403, "log in first")
     return request.user
 
 
-def require_recent(request: HttpRequest) -> User:
+def require_recent_login(request: HttpRequest) -> User:
     """Return the user if they logged in recently enough to change their credentials (step-up authentication).
 
     Raises AccountError 403 otherwise.
     """
     user = require_login(request)
-    if not sessions.is_recent(request):
+    if not sessions.is_recent_login(request):
         raise AccountError(403, "log in once more first: this needs a login of the last ten minutes")
     return user
 
 
-def body(request: HttpRequest) -> Fields:
+def parse_json_body(request: HttpRequest) -> FieldReader:
     """Parse the request body as a strict JSON object. Raises AccountError or WireError."""
     try:
-        return Fields(parse_json(request.body, max_bytes=_MAX_BODY, compose=True), "body")
+        return FieldReader(parse_json(request.body, max_bytes=_MAX_BODY, compose=True), "body")
     except CanonicalError as error:
         raise AccountError(400, str(error), error.field or "body") from None
 
 
-def optional(fields: Fields, name: str) -> str:
+def optional_text(fields: FieldReader, name: str) -> str:
     """Return the text field `name`, or "" if it is missing."""
     try:
         return fields.text(name, empty=True)
@@ -109,17 +109,17 @@ def optional(fields: Fields, name: str) -> str:
         raise
 
 
-def address(request: HttpRequest) -> str:
+def client_ip(request: HttpRequest) -> str:
     return str(request.META.get("REMOTE_ADDR", ""))
 
 
-def next_page(request: HttpRequest) -> str:
+def safe_next_url(request: HttpRequest) -> str:
     """Return the `next` parameter if it points to this host, or else the account page."""
     url = request.POST.get("next") or request.GET.get("next", "")
     is_safe = url_has_allowed_host_and_scheme(url, {request.get_host()}, require_https=request.is_secure())
     return url if is_safe else "/account/"
 
 
-def show(request: HttpRequest, name: str, status: int = 200, **context: Any) -> HttpResponse:
+def render_page(request: HttpRequest, name: str, status: int = 200, **context: Any) -> HttpResponse:
     """Render the template quorate/accounts/`name`.html with the given context."""
     return render(request, f"accounts/{name}.html", context, status=status)

@@ -9,80 +9,90 @@ from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
 from quorate.accounts.services import login as logins
 from quorate.accounts.services import recovery
-from quorate.accounts.services.audit_events import record
-from quorate.accounts.views.base import address, body, call, logged_in, next_page, page, show
+from quorate.accounts.services.audit_events import record_account_event
+from quorate.accounts.views.base import (
+    client_ip,
+    html_view,
+    json_view,
+    login_required,
+    parse_json_body,
+    render_page,
+    safe_next_url,
+)
 
 
-@page
+@html_view
 @sensitive_post_parameters("password", "code")
 @require_http_methods(["GET", "POST"])
 def login(request: HttpRequest) -> HttpResponse:
     """Show the login page. A POST logs the user in with a password and a TOTP code."""
-    next_url = next_page(request)
+    next_url = safe_next_url(request)
     if request.method == "GET":
-        return show(request, "login", next=next_url)
+        return render_page(request, "login", next=next_url)
     try:
-        totp_device = logins.with_password(
+        totp_device = logins.authenticate_with_password(
             username=request.POST.get("username", ""),
             password=request.POST.get("password", ""),
             code=request.POST.get("code", ""),
-            address=address(request),
+            address=client_ip(request),
         )
     except AccountError as error:
-        return show(request, "login", error.status, error=error.message, next=next_url)
-    sessions.begin(request, totp_device.user, codes_id=totp_device.pk)
+        return render_page(request, "login", error.status, error=error.message, next=next_url)
+    sessions.start_session(request, totp_device.user, codes_id=totp_device.pk)
     return HttpResponseRedirect(next_url)
 
 
-@call
+@json_view
 @require_POST
 def options(request: HttpRequest) -> HttpResponse:
     """Return the WebAuthn options for a passkey login."""
     return JsonResponse(logins.request_options())
 
 
-@call
+@json_view
 @require_POST
 def passkey(request: HttpRequest) -> HttpResponse:
     """Log the user in with the passkey assertion in the request body."""
-    fields = body(request)
+    fields = parse_json_body(request)
     credential_json = fields.take("credential")
     fields.end()
-    verified_passkey = logins.with_passkey(answer=credential_json, address=address(request))
-    sessions.begin(request, verified_passkey.user, verified_passkey.credential_id)
-    return JsonResponse({"next": next_page(request)})
+    verified_passkey = logins.authenticate_with_passkey(
+        credential_json=credential_json, address=client_ip(request)
+    )
+    sessions.start_session(request, verified_passkey.user, verified_passkey.credential_id)
+    return JsonResponse({"next": safe_next_url(request)})
 
 
 @require_POST
 def logout(request: HttpRequest) -> HttpResponse:
     if isinstance(request.user, auth.get_user_model()):
-        record(request.user, "logout")
+        record_account_event(request.user, "logout")
     auth.logout(request)
     return HttpResponseRedirect("/account/login")
 
 
-@page
+@html_view
 @sensitive_post_parameters("password", "code")
 @require_http_methods(["GET", "POST"])
 def recover(request: HttpRequest) -> HttpResponse:
     """Show the recovery page. A POST redeems a recovery code, sets a new password and logs the user in."""
     if request.method == "GET":
-        return show(request, "recover")
+        return render_page(request, "recover")
     try:
         user = recovery.recover(
             code=request.POST.get("code", "").strip(),
             password=request.POST.get("password", ""),
-            address=address(request),
+            address=client_ip(request),
         )
     except AccountError as error:
-        return show(request, "recover", error.status, error=error.message)
-    sessions.begin(request, user)
+        return render_page(request, "recover", error.status, error=error.message)
+    sessions.start_session(request, user)
     return HttpResponseRedirect("/account/passkeys")
 
 
-@page
-@logged_in
+@html_view
+@login_required
 @require_http_methods(["GET"])
 def home(request: HttpRequest) -> HttpResponse:
     """Show the user's account page."""
-    return show(request, "home")
+    return render_page(request, "home")

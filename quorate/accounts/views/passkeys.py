@@ -11,49 +11,57 @@ from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import passkeys
-from quorate.accounts.views.base import body, call, logged_in, page, require_login, require_recent, show
+from quorate.accounts.views.base import (
+    html_view,
+    json_view,
+    login_required,
+    parse_json_body,
+    render_page,
+    require_login,
+    require_recent_login,
+)
 from vaults.models import Node
-from wire.passkey_credential import Credential
+from wire.passkey_credential import PasskeyCredential
 
 
-@page
-@logged_in
+@html_view
+@login_required
 @require_http_methods(["GET"])
-def listing(request: HttpRequest) -> HttpResponse:
-    return _show(request, require_login(request))
+def passkey_list(request: HttpRequest) -> HttpResponse:
+    return _render_list(request, require_login(request))
 
 
-@call
+@json_view
 @require_POST
 def options(request: HttpRequest) -> HttpResponse:
     """Return the WebAuthn options for registering a passkey."""
-    return JsonResponse(passkeys.creation_options(user=require_recent(request)))
+    return JsonResponse(passkeys.creation_options(user=require_recent_login(request)))
 
 
-@call
+@json_view
 @require_POST
 def register(request: HttpRequest) -> HttpResponse:
-    user = require_recent(request)
-    fields = body(request)
+    user = require_recent_login(request)
+    fields = parse_json_body(request)
     label, credential_json = fields.text("label", max_length=40), fields.take("credential")
     fields.end()
-    passkey = passkeys.register(user=user, label=label, answer=credential_json)
+    passkey = passkeys.register(user=user, label=label, credential_json=credential_json)
     return JsonResponse({"id": passkey.pk, "credential_id": passkey.credential_id})
 
 
-@page
-@logged_in
+@html_view
+@login_required
 @require_POST
 def remove(request: HttpRequest, passkey_id: int) -> HttpResponse:
     try:
-        passkeys.remove(user=require_recent(request), passkey_id=passkey_id)
+        passkeys.remove(user=require_recent_login(request), passkey_id=passkey_id)
     except AccountError as error:
-        return _show(request, require_login(request), error)
+        return _render_list(request, require_login(request), error)
     return HttpResponseRedirect("/account/passkeys")
 
 
-@page
-@logged_in
+@html_view
+@login_required
 @require_http_methods(["GET"])
 def download(request: HttpRequest, passkey_id: int) -> HttpResponse:
     """Return the passkey's public credential as a JSON file that can be added to a holder's node."""
@@ -66,23 +74,23 @@ def download(request: HttpRequest, passkey_id: int) -> HttpResponse:
     return HttpResponse(text, content_type="application/json", headers=headers)
 
 
-def _show(request: HttpRequest, user: User, error: AccountError | None = None) -> HttpResponse:
+def _render_list(request: HttpRequest, user: User, error: AccountError | None = None) -> HttpResponse:
     nodes = list(Node.objects.filter(owner__user=user).order_by("name"))
-    rows = [_row(each, nodes) for each in user.passkeys.order_by("created_at")]
-    return show(
+    rows = [_passkey_context(each, nodes) for each in user.passkeys.order_by("created_at")]
+    return render_page(
         request,
         "passkeys",
         error.status if error else 200,
         passkeys=rows,
         nodes=nodes,
-        recent=sessions.is_recent(request),
+        recent=sessions.is_recent_login(request),
         error=error.message if error else "",
     )
 
 
-def _row(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
+def _passkey_context(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
     """Return the template context for one passkey, including which of `nodes` have it on their cards."""
-    credential = Credential.from_json(passkey.credential)
+    credential = PasskeyCredential.from_json(passkey.credential)
     text = credential.fingerprint().hex()
     node_names = [
         node.name
@@ -93,7 +101,7 @@ def _row(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
         "row": passkey,
         "credential": json.dumps(passkey.credential, separators=(",", ":")),
         "label": credential.label,
-        "words": credential.words(),
+        "words": credential.fingerprint_words(),
         "fingerprint": " ".join(text[start : start + 4] for start in range(0, len(text), 4)),
         "cards": ", ".join(node_names),
     }

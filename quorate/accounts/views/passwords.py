@@ -6,28 +6,36 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 
 from quorate.accounts import sessions
-from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import passwords
-from quorate.accounts.views.base import address, logged_in, page, require_recent, show
+from quorate.accounts.views.base import (
+    client_ip,
+    html_view,
+    login_required,
+    render_page,
+    require_recent_login,
+)
 
 
-@page
-@logged_in
+@html_view
+@login_required
 @sensitive_post_parameters("present", "password", "again")
 @require_http_methods(["GET", "POST"])
 def password(request: HttpRequest) -> HttpResponse:
     """Show the form. A POST changes the password and ends all of the user's other sessions."""
-    recent = sessions.is_recent(request)
+    recent = sessions.is_recent_login(request)
     if request.method == "GET":
-        return show(request, "password", recent=recent)
+        return render_page(request, "password", recent=recent)
     try:
-        user, new_password = require_recent(request), request.POST.get("password", "")
+        user, new_password = require_recent_login(request), request.POST.get("password", "")
         if new_password != request.POST.get("again", ""):
-            raise invalid("again", "the new passwords differ")
+            raise field_error("again", "the new passwords differ")
         current_password = request.POST.get("present", "")
-        passwords.change(user=user, present=current_password, password=new_password, address=address(request))
+        passwords.change(
+            user=user, current_password=current_password, password=new_password, address=client_ip(request)
+        )
     except AccountError as error:
-        return show(request, "password", error.status, error=error.message, recent=recent)
+        return render_page(request, "password", error.status, error=error.message, recent=recent)
     # Django binds each session to the password hash. Updating only this session invalidates the others.
     auth.update_session_auth_hash(request, user)
-    return show(request, "password", changed=True)
+    return render_page(request, "password", changed=True)

@@ -7,17 +7,17 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 
 from chains import evm_networks
-from quorate.dashboard.forms.base import page
-from quorate.dashboard.forms.policy import change
-from quorate.dashboard.forms.request_actions import Note
-from quorate.dashboard.forms.vaults import vault_desk
+from quorate.dashboard.forms.base import form_view
+from quorate.dashboard.forms.policy import handle_policy_form
+from quorate.dashboard.forms.request_actions import RequestForm
+from quorate.dashboard.forms.vaults import require_vault_member
 from vaults import policies
 from wire.vault_policy import VaultPolicy
 
 _LINES = forms.Textarea(attrs={"rows": 6, "spellcheck": "false"})
 
 
-class Lines(forms.CharField):
+class CommaSeparatedLinesField(forms.CharField):
     """A text area with one record per line and `parts` comma-separated values each. Errors name the line."""
 
     def __init__(self, parts: int, **options: Any) -> None:
@@ -38,18 +38,18 @@ class Lines(forms.CharField):
         return rows
 
 
-class Book(Note):
+class AddressBookForm(RequestForm):
     """The form for the recipients (`payees`), the tokens and the approvals required above given amounts."""
 
-    payees = Lines(
+    payees = CommaSeparatedLinesField(
         3,
         label="Who is paid",
         help_text="Name, chain, address: payroll, Ethereum, 0x5290...9EE7. Approvers read the name then.",
     )
-    tokens = Lines(
+    tokens = CommaSeparatedLinesField(
         4, label="Tokens", help_text="Symbol, chain, contract, decimals: USDC, Ethereum, 0xA0b8...eB48, 6"
     )
-    spending = Lines(
+    spending = CommaSeparatedLinesField(
         3,
         label="More approvals for more money",
         help_text="Amount, symbol, approvals: 20000, USDC, 3. Lines with as many approvals belong "
@@ -63,20 +63,20 @@ class Book(Note):
         super().__init__(
             data,
             initial={
-                "payees": _text(
-                    (entry["name"], evm_networks.spoken(entry["chain"]), entry["address"])
+                "payees": _format_lines(
+                    (entry["name"], evm_networks.display_name(entry["chain"]), entry["address"])
                     for entry in book.get("payees", ())
                 ),
-                "tokens": _text(
+                "tokens": _format_lines(
                     (
                         entry["symbol"],
-                        evm_networks.spoken(entry["chain"]),
+                        evm_networks.display_name(entry["chain"]),
                         entry["contract"],
                         entry["decimals"],
                     )
                     for entry in book.get("tokens", ())
                 ),
-                "spending": _text(
+                "spending": _format_lines(
                     (amount, symbol, entry["approvals"])
                     for entry in limits
                     for symbol, amount in entry["above"].items()
@@ -85,7 +85,7 @@ class Book(Note):
         )
 
     @staticmethod
-    def changes(values: dict[str, Any]) -> dict[str, Any]:
+    def policy_changes(values: dict[str, Any]) -> dict[str, Any]:
         """Convert the cleaned data to policy changes in the API's format."""
         limits: dict[str, dict[str, str]] = {}
         for amount, symbol, approvals in values["spending"]:
@@ -93,36 +93,36 @@ class Book(Note):
         return {
             "book": {
                 "payees": [
-                    {"name": name, "chain": evm_networks.written(chain), "address": address}
+                    {"name": name, "chain": evm_networks.canonical_name(chain), "address": address}
                     for name, chain, address in values["payees"]
                 ],
                 "tokens": [
                     {
-                        "chain": evm_networks.written(chain),
+                        "chain": evm_networks.canonical_name(chain),
                         "contract": contract,
                         "symbol": symbol,
-                        "decimals": _number(decimals),
+                        "decimals": _parse_number(decimals),
                     }
                     for symbol, chain, contract, decimals in values["tokens"]
                 ],
             },
             "spending": [
-                {"above": above, "approvals": _number(approvals)} for approvals, above in limits.items()
+                {"above": above, "approvals": _parse_number(approvals)} for approvals, above in limits.items()
             ],
         }
 
 
-def _text(rows: Iterable[Iterable[Any]]) -> str:
+def _format_lines(rows: Iterable[Iterable[Any]]) -> str:
     return "\n".join(", ".join(map(str, row)) for row in rows)
 
 
-def _number(text: str) -> int | str:
+def _parse_number(text: str) -> int | str:
     # Text that is not a number is passed on, so that the policy's validation rejects it by field name.
     return int(text) if text.isdecimal() and len(text) < 5 else text
 
 
-@page
-def book(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = vault_desk(request, vault_id)
-    form = Book(ctx.posted, policies.current(vault))
-    return change(ctx, vault, form, form.changes, title=f"Address book of {vault.name}")
+@form_view
+def edit_address_book(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id)
+    form = AddressBookForm(ctx.post_data, policies.current_policy(vault))
+    return handle_policy_form(ctx, vault, form, form.policy_changes, title=f"Address book of {vault.name}")

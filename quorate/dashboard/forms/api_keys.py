@@ -7,22 +7,29 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import at_desk, check_recent, done, found, page, refuse
+from quorate.dashboard.forms.base import (
+    add_service_error,
+    check_recent_login,
+    form_view,
+    get_or_404,
+    redirect_after_post,
+    require_member,
+)
 from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import ApiKey, Member
 from vaults.scopes import ALL_SCOPES, READ_SCOPES
-from vaults.text_validation import read_list
+from vaults.text_validation import split_commas
 
 
-@page
+@form_view
 def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = at_desk(request, organisation_id)
+    ctx = require_member(request, organisation_id)
     keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
-    return ctx.show("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
+    return ctx.render("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
 
 
-class NewKey(forms.Form):
+class NewApiKeyForm(forms.Form):
     """The form for a new API key.
 
     `member` is "" for a service account, whose requests do not exclude any member's vote (R14).
@@ -58,15 +65,15 @@ class NewKey(forms.Form):
     )
 
 
-@page
+@form_view
 def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Register the API client's public key, or generate a key pair and show its secret once."""
-    ctx = at_desk(request, organisation_id)
+    ctx = require_member(request, organisation_id)
     members = {str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)}
-    form = NewKey(ctx.posted)
+    form = NewApiKeyForm(ctx.post_data)
     field: Any = form.fields["member"]
     field.choices = [("", "nobody's: a program"), *((key, member.name) for key, member in members.items())]
-    if form.is_valid() and check_recent(request, form):
+    if form.is_valid() and check_recent_login(request, form):
         values = form.cleaned_data
         arguments: dict[str, Any] = {
             "actor": ctx.actor,
@@ -74,18 +81,20 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "name": values["name"],
             "scopes": ALL_SCOPES if values["scopes"] == "all" else READ_SCOPES,
             "member": members.get(values["member"]),
-            "valid_ips": read_list(values["valid_ips"]),
+            "valid_ips": split_commas(values["valid_ips"]),
             "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),
         }
         try:
             if values["public_key"]:
                 services.register_api_key(public_key=values["public_key"], **arguments)
-                return done(reverse("desk:api_keys", args=[organisation_id]))
+                return redirect_after_post(reverse("desk:api_keys", args=[organisation_id]))
             generated = services.generate_api_key(**arguments)
-            return ctx.show("api_key_secret", title=f"The secret of {generated.api_key.name}", made=generated)
+            return ctx.render(
+                "api_key_secret", title=f"The secret of {generated.api_key.name}", made=generated
+            )
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form,
         title="New API key",
         button="Make the key",
@@ -94,16 +103,16 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
     )
 
 
-@page
+@form_view
 def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
-    api_key = found(ApiKey.objects.all(), key_id)
-    ctx = at_desk(request, api_key.organisation_id)
-    form, back = forms.Form(ctx.posted), reverse("desk:api_keys", args=[api_key.organisation_id])
+    api_key = get_or_404(ApiKey.objects.all(), key_id)
+    ctx = require_member(request, api_key.organisation_id)
+    form, back = forms.Form(ctx.post_data), reverse("desk:api_keys", args=[api_key.organisation_id])
     if form.is_valid():
         try:
             services.revoke_api_key(actor=ctx.actor, api_key=api_key)
-            return done(back)
+            return redirect_after_post(back)
         except ServiceError as error:
-            refuse(form, error)
+            add_service_error(form, error)
     lead = "Whatever uses it is shut out from now on. Nothing brings it back."
-    return ctx.ask(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke it", back=back)
+    return ctx.render_form(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke it", back=back)

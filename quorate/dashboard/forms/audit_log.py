@@ -11,32 +11,32 @@ from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.utils import timezone
 
 from quorate.audit import display_names, selectors, services
-from quorate.audit.hash_chain import BrokenChain
+from quorate.audit.hash_chain import BrokenChainError
 from quorate.audit.models import AuditRow
-from quorate.dashboard.forms.base import Desk, at_desk, page
-from quorate.dashboard.forms.csv_export import sheet
+from quorate.dashboard.forms.base import MemberContext, form_view, require_member
+from quorate.dashboard.forms.csv_export import csv_response
 
-_PAGE = 100
+_PAGE_SIZE = 100
 _REQUEST = "tss_request:"
 # Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
-_MAX_CHECKED = 200_000
+_MAX_VERIFIED_ROWS = 200_000
 
 
-@page
+@form_view
 def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Show a page of the newest rows, or of those before the sequence `before`. A POST verifies the log."""
-    ctx = at_desk(request, organisation_id, "api_key.read")
-    rows = _found(ctx, request)
+    ctx = require_member(request, organisation_id, "api_key.read")
+    rows = _search_rows(ctx, request)
     before = request.GET.get("before", "")
     if before.isdecimal() and len(before) < 19:
         rows = rows.filter(sequence__lt=int(before))
-    page_rows = list(rows.order_by("-sequence")[: _PAGE + 1])
-    form = forms.Form(ctx.posted)
-    return ctx.show(
+    page_rows = list(rows.order_by("-sequence")[: _PAGE_SIZE + 1])
+    form = forms.Form(ctx.post_data)
+    return ctx.render(
         "audit_log",
         title="Audit log",
-        lines=[_line(row, _names(page_rows)) for row in page_rows[:_PAGE]],
-        next=page_rows[_PAGE - 1].sequence if len(page_rows) > _PAGE else None,
+        lines=[_row_context(row, _display_names(page_rows)) for row in page_rows[:_PAGE_SIZE]],
+        next=page_rows[_PAGE_SIZE - 1].sequence if len(page_rows) > _PAGE_SIZE else None,
         text=request.GET.get("text", ""),
         head=selectors.head()[0],
         checkpoint=selectors.newest_checkpoint(),
@@ -45,51 +45,51 @@ def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
     )
 
 
-@page
+@form_view
 def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Export the organisation's rows that match the search, as CSV or as JSON lines with their hashes."""
-    ctx = at_desk(request, organisation_id, "api_key.read")
-    rows, today = _found(ctx, request).order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
+    ctx = require_member(request, organisation_id, "api_key.read")
+    rows, today = _search_rows(ctx, request).order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
     if request.GET.get("as") == "json":
         response = StreamingHttpResponse(
-            map(_as_json, rows.iterator(_PAGE)), content_type="application/jsonl"
+            map(_as_json, rows.iterator(_PAGE_SIZE)), content_type="application/jsonl"
         )
         response.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
         return response  # type: ignore[return-value]
     columns = ("number", "time", "who", "did", "to what", "details")
-    return sheet(f"audit-{today}", columns, _cells(rows))
+    return csv_response(f"audit-{today}", columns, _csv_rows(rows))
 
 
-def _cells(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
+def _csv_rows(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
     """Yield the CSV rows, looking up display names for one batch at a time."""
     batch: list[AuditRow] = []
-    for row in rows.iterator(_PAGE):
+    for row in rows.iterator(_PAGE_SIZE):
         batch.append(row)
-        if len(batch) == _PAGE:
-            yield from _said(batch)
+        if len(batch) == _PAGE_SIZE:
+            yield from _csv_rows_for_batch(batch)
             batch = []
-    yield from _said(batch)
+    yield from _csv_rows_for_batch(batch)
 
 
-def _said(batch: list[AuditRow]) -> Iterator[tuple[Any, ...]]:
-    names_by_label = _names(batch)
+def _csv_rows_for_batch(batch: list[AuditRow]) -> Iterator[tuple[Any, ...]]:
+    names_by_label = _display_names(batch)
     for row in batch:
-        line = _line(row, names_by_label)
+        line = _row_context(row, names_by_label)
         yield row.sequence, line["time"], line["who"], row.act, line["what"], row.detail
 
 
-def _found(ctx: Desk, request: HttpRequest) -> "QuerySet[AuditRow]":
+def _search_rows(ctx: MemberContext, request: HttpRequest) -> "QuerySet[AuditRow]":
     """Return the organisation's audit rows that match the `text` query parameter."""
     rows = AuditRow.objects.filter(organisation_id=str(ctx.organisation.pk))
     text = request.GET.get("text", "").strip()[:100].replace("\0", "")
     return rows.filter(act__icontains=text) | rows.filter(subject__icontains=text) if text else rows
 
 
-def _names(rows: list[AuditRow]) -> dict[str, str]:
-    return display_names.of(label for row in rows for label in (row.actor, row.subject))
+def _display_names(rows: list[AuditRow]) -> dict[str, str]:
+    return display_names.resolve_labels(label for row in rows for label in (row.actor, row.subject))
 
 
-def _line(row: AuditRow, names_by_label: dict[str, str]) -> dict[str, Any]:
+def _row_context(row: AuditRow, names_by_label: dict[str, str]) -> dict[str, Any]:
     return {
         "row": row,
         "act": row.act.replace("tss_request", "request").replace(".", ": ").replace("_", " "),
@@ -111,10 +111,10 @@ def _as_json(row: AuditRow) -> str:
 
 def _verify() -> str:
     """Verify the whole log of all organisations and its checkpoints, and return the result as text."""
-    if selectors.head()[0] > _MAX_CHECKED:
+    if selectors.head()[0] > _MAX_VERIFIED_ROWS:
         return "The log is too long to check while you wait: whoever runs the site has a command for it."
     try:
-        sequence, digest = selectors.checked(keys={bytes(services.signing_key().verify_key)})
-    except BrokenChain as error:
+        sequence, digest = selectors.verify_log(keys={bytes(services.signing_key().verify_key)})
+    except BrokenChainError as error:
         return f"THE LOG IS BROKEN at {error}."
     return f"All {sequence} rows are as they were written. The last one's hash is {digest}."

@@ -20,8 +20,8 @@ from django.views.decorators.http import require_http_methods
 
 from quorate.accounts import sessions
 from quorate.dashboard.account_urls import LOGIN
-from quorate.dashboard.labels import plain
-from quorate.dashboard.permissions import Viewer, viewer_of
+from quorate.dashboard.labels import humanize_sentence
+from quorate.dashboard.permissions import Viewer, get_viewer
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Organisation, Role
@@ -33,7 +33,7 @@ M = TypeVar("M", bound=Model)
 
 
 @dataclass(frozen=True)
-class Desk:
+class MemberContext:
     """The context of a form view: the HTTP request, and the user's membership in one organisation."""
 
     request: HttpRequest
@@ -48,51 +48,51 @@ class Desk:
     def actor(self) -> Actor:
         return Actor.of_member(self.member)
 
-    def may(self, scope: str) -> bool:
+    def has_scope(self, scope: str) -> bool:
         """Return whether the member's role allows the API scope."""
         return role_allows(self.member.role, scope)
 
     @property
-    def posted(self) -> Mapping[str, Any] | None:
+    def post_data(self) -> Mapping[str, Any] | None:
         """Return the data to bind a form to: the POST data, or None for a GET."""
         return self.request.POST if self.request.method == "POST" else None
 
-    def show(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
+    def render(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
         """Render one of the forms' templates with the admin site's context."""
         site_context = admin.site.each_context(self.request)
         return TemplateResponse(
             self.request, f"desk/{template}.html", {**site_context, "desk": self, **context}, status=status
         )
 
-    def ask(self, form: forms.Form, **context: Any) -> HttpResponse:
+    def render_form(self, form: forms.Form, **context: Any) -> HttpResponse:
         """Render the generic page for one form.
 
         In `context`, `title` and `lead` introduce the form and `button` labels its submit button.
         `needs_recent` marks a form that requires a recent login.
         """
-        recent = not context.get("needs_recent") or sessions.is_recent(self.request)
+        recent = not context.get("needs_recent") or sessions.is_recent_login(self.request)
         login = f"{LOGIN}?{urlencode({'next': self.request.path})}"
         status = 400 if form.errors else 200
-        return self.show("form", form=form, status=status, recent=recent, login_url=login, **context)
+        return self.render("form", form=form, status=status, recent=recent, login_url=login, **context)
 
 
-def at_desk(request: HttpRequest, organisation_id: Any, scope: str = "") -> Desk:
+def require_member(request: HttpRequest, organisation_id: Any, scope: str = "") -> MemberContext:
     """Check that the user is a member of the organisation with the given permission, and return the context.
 
     `scope` is the scope of the equivalent API endpoint, or "" to allow only administrators. Raises Http404 if
     the user cannot see the organisation, or PermissionDenied if their role is insufficient.
     """
-    viewer = viewer_of(request)
+    viewer = get_viewer(request)
     members = Member.objects.select_related("organisation", "user")
     member = members.filter(organisation=organisation_id, user=request.user.pk).first()
-    if viewer is None or (member is None and not viewer.everything):
+    if viewer is None or (member is None and not viewer.is_superuser):
         raise Http404("organisation")
     if member is None or not (role_allows(member.role, scope) if scope else member.role == Role.ADMIN):
         raise PermissionDenied
-    return Desk(request, viewer, member)
+    return MemberContext(request, viewer, member)
 
 
-def found(rows: "QuerySet[M]", text: str) -> M:
+def get_or_404(rows: "QuerySet[M]", text: str) -> M:
     """Return the row whose primary key is the UUID in `text`. Raises Http404."""
     key = parse_id(text)
     row = rows.filter(pk=key).first() if key else None
@@ -101,7 +101,7 @@ def found(rows: "QuerySet[M]", text: str) -> M:
     return row
 
 
-def page(view: View) -> View:
+def form_view(view: View) -> View:
     """Decorate a form view: require a login, allow only GET and POST, disable caching, and map not-found to
     404.
     """
@@ -119,25 +119,25 @@ def page(view: View) -> View:
     return admin.site.admin_view(show)
 
 
-def done(url: str) -> HttpResponse:
+def redirect_after_post(url: str) -> HttpResponse:
     """Redirect after a successful POST, so that reloading the page does not repeat the action."""
     return HttpResponseRedirect(url)
 
 
-def refuse(form: forms.Form, error: ServiceError) -> None:
+def add_service_error(form: forms.Form, error: ServiceError) -> None:
     """Add a service's error to the form, on the field that caused it if the form has that field."""
     names = (error.field, error.field.split("[")[0], error.field.rpartition(".")[2])
     field = next((name for name in names if name in form.fields), None)
-    message = plain(error.message)
+    message = humanize_sentence(error.message)
     form.add_error(field, f"{message[:1].upper()}{message[1:]}.")
 
 
-def check_recent(request: HttpRequest, form: forms.Form) -> bool:
+def check_recent_login(request: HttpRequest, form: forms.Form) -> bool:
     """Return whether the user logged in recently, and add an error to the form if not.
 
     Actions that grant access, such as creating a key, require a recent login.
     """
-    if sessions.is_recent(request):
+    if sessions.is_recent_login(request):
         return True
     form.add_error(None, "This needs a login of the last ten minutes: log in once more.")
     return False

@@ -7,19 +7,19 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from chains.bitcoin.psbt_input import read_saved
-from chains.decoders.effects import Unreadable
-from quorate.dashboard.forms.base import page
-from quorate.dashboard.forms.payments import Signed, sign
-from quorate.dashboard.forms.request_actions import ask
-from quorate.dashboard.forms.vaults import vault_desk
-from quorate.dashboard.views import found_request
-from tss.ceremonies.signatures import unfinished
+from chains.bitcoin.psbt_input import parse_psbt_input
+from chains.decoders.effects import DecodeError
+from quorate.dashboard.forms.base import form_view
+from quorate.dashboard.forms.payments import SignRequestForm, create_sign_request
+from quorate.dashboard.forms.request_actions import preview_or_submit
+from quorate.dashboard.forms.vaults import require_vault_member
+from quorate.dashboard.views import get_request_or_404
+from tss.ceremonies.signatures import find_incomplete_psbt
 from tss.models import TssRequest
-from wire.sign_batch import MAX_MESSAGE_BYTES, PSBT, Batch, Payload
+from wire.sign_batch import MAX_MESSAGE_BYTES, PSBT, SignBatch, SignPayload
 
 
-class Built(Signed):
+class PsbtForm(SignRequestForm):
     """The form for uploading or pasting a PSBT.
 
     An uploaded file is copied into `data` as text, because the submission after the preview sends no file.
@@ -45,28 +45,32 @@ class Built(Signed):
         if not self.cleaned_data["data"]:
             raise forms.ValidationError("Choose a file, or paste its text.")
         try:
-            return read_saved(self.cleaned_data["data"].encode(), MAX_MESSAGE_BYTES)
-        except Unreadable as error:
+            return parse_psbt_input(self.cleaned_data["data"].encode(), MAX_MESSAGE_BYTES)
+        except DecodeError as error:
             raise forms.ValidationError(f"This is {error}.") from None
 
 
-@page
-def bitcoins(request: HttpRequest, vault_id: str) -> HttpResponse:
+@form_view
+def pay_bitcoin(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Sign request from a PSBT.
 
     The `of` query parameter names an earlier request whose PSBT needs more of the vault's signatures.
     """
-    ctx, vault = vault_desk(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id)
     earlier_id = request.GET.get("of", "")
-    form = Built(
-        ctx.posted, request.FILES, unfinished(found_request(ctx.viewer, earlier_id)) if earlier_id else ""
+    form = PsbtForm(
+        ctx.post_data,
+        request.FILES,
+        find_incomplete_psbt(get_request_or_404(ctx.viewer, earlier_id)) if earlier_id else "",
     )
-    form.choose_group(vault)
+    form.add_group_field(vault)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return sign(ctx, vault, Batch("", "", (), (Payload(PSBT, values["data"]),)), values)
+        return create_sign_request(
+            ctx, vault, SignBatch("", "", (), (SignPayload(PSBT, values["data"]),)), values
+        )
 
-    return ask(
+    return preview_or_submit(
         ctx,
         form,
         create,

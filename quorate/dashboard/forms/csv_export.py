@@ -9,30 +9,30 @@ from typing import Any
 from django.http import HttpResponse, StreamingHttpResponse
 
 # A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.
-_FORMULA = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
+_FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
 
 
-def cell(value: Any) -> str:
+def format_cell(value: Any) -> str:
     """Format a value for CSV. Text that looks like a formula gets a leading apostrophe to mark it as text."""
     if isinstance(value, datetime):
         return f"{value:%Y-%m-%d %H:%M:%S}"
     text = str(value)
-    return f"'{text}" if isinstance(value, str) and text.lstrip(" ").startswith(_FORMULA) else text
+    return f"'{text}" if isinstance(value, str) and text.lstrip(" ").startswith(_FORMULA_PREFIXES) else text
 
 
-def sheet(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
+def csv_response(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
     """Stream the rows as the download `name`.csv, in UTF-8 with the byte order mark that Excel needs."""
 
     def lines() -> Iterator[str]:
-        yield "\ufeff" + _line(columns)
-        yield from map(_line, rows)
+        yield "\ufeff" + _format_row(columns)
+        yield from map(_format_row, rows)
 
     response = StreamingHttpResponse(lines(), content_type="text/csv; charset=utf-8")
     response.headers["Content-Disposition"] = f'attachment; filename="{name}.csv"'
     return response  # type: ignore[return-value]
 
 
-def _line(values: Sequence[Any]) -> str:
+def _format_row(values: Sequence[Any]) -> str:
     out = io.StringIO()
-    csv.writer(out).writerow([cell(value) for value in values])
+    csv.writer(out).writerow([format_cell(value) for value in values])
     return out.getvalue()

@@ -7,16 +7,16 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.dashboard import labels, summaries
-from quorate.dashboard.forms.base import at_desk, page
-from quorate.dashboard.forms.request_actions import SCOPE, Note, ask
-from quorate.dashboard.permissions import viewer_of
-from quorate.dashboard.views import found_request
+from quorate.dashboard.forms.base import form_view, require_member
+from quorate.dashboard.forms.request_actions import CREATE_REQUEST_SCOPE, RequestForm, preview_or_submit
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.views import get_request_or_404
 from tss.models import TssRequest
 from tss.services import replace_request
-from wire.fee_bump import LEAST_RISE, MAX_RISE, USUAL_RISE
+from wire.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
 
 
-class Replacement(Note):
+class FeeBumpForm(RequestForm):
     instead = forms.ChoiceField(
         label="What takes its place",
         choices=(("same", "The same, with higher fees"), ("nothing", "Nothing: it is called off")),
@@ -26,18 +26,18 @@ class Replacement(Note):
     rise = forms.IntegerField(
         label="Fees rise by, percent",
         help_text="Also to call it off: the network prefers what pays more.",
-        min_value=LEAST_RISE,
+        min_value=MIN_RISE,
         max_value=MAX_RISE,
-        initial=USUAL_RISE,
+        initial=DEFAULT_RISE,
     )
     field_order = ("instead", "rise", "description")
 
 
-@page
+@form_view
 def replace(request: HttpRequest, request_id: str) -> HttpResponse:
     """Create a Sign request that replaces a pending transaction with one that pays higher fees."""
-    row = found_request(viewer_of(request), request_id)  # type: ignore[arg-type]
-    ctx = at_desk(request, row.organisation_id, SCOPE)
+    row = get_request_or_404(get_viewer(request), request_id)  # type: ignore[arg-type]
+    ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
 
     def create(values: dict[str, Any]) -> TssRequest:
         return replace_request(
@@ -48,13 +48,13 @@ def replace(request: HttpRequest, request_id: str) -> HttpResponse:
             description=values["description"],
         )
 
-    return ask(
+    return preview_or_submit(
         ctx,
-        Replacement(ctx.posted),
+        FeeBumpForm(ctx.post_data),
         create,
         title="A payment that is stuck",
         lead="Once it is signed, send the new transaction as you did this one. The network takes one of "
         "the two.",
-        about=labels.named(summaries.sentence_of(row), row),
+        about=labels.replace_ids_with_names(summaries.summary_sentence(row), row),
         back=reverse("admin:request", args=[row.id]),
     )

@@ -7,13 +7,13 @@ from django import forms
 from django.db.models import Q
 
 from vaults.models import Group, Node, Organisation
-from vaults.representation import online
+from vaults.representation import is_online
 from vaults.selectors import service_nodes
 from vaults.services import HolderChoice
 from wire.manifest import MAX_PARTICIPANTS
 
 
-def nodes_of(organisation: Organisation) -> list[Node]:
+def eligible_nodes(organisation: Organisation) -> list[Node]:
     """Return the nodes that can be holders: the organisation's own nodes, then the service signers."""
     nodes = Node.objects.filter(
         Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
@@ -21,21 +21,21 @@ def nodes_of(organisation: Organisation) -> list[Node]:
     return sorted(nodes.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
 
 
-def choices(nodes: Iterable[Node]) -> list[tuple[str, str]]:
+def node_choices(nodes: Iterable[Node]) -> list[tuple[str, str]]:
     """Return the (id, label) choices for a node selection field."""
-    return [(node.pk, _label(node)) for node in nodes]
+    return [(node.pk, _node_label(node)) for node in nodes]
 
 
-def _label(node: Node) -> str:
+def _node_label(node: Node) -> str:
     notes = [] if node.organisation_id else ["run by the service"]
     if node.owner and node.owner.name.casefold() != node.name.casefold():
         notes.append(f"of {node.owner.name}")
-    notes += [] if online(node) else ["away now"]
+    notes += [] if is_online(node) else ["away now"]
     return f"{node.name} ({', '.join(notes)})" if notes else node.name
 
 
-class Holders(forms.Form):
-    """The base form for choosing a group's holders and threshold. `checked` lists preselected node ids."""
+class HoldersForm(forms.Form):
+    """The base form for choosing a group's holders and threshold. `verify_log` lists preselected node ids."""
 
     key_share_holders = forms.MultipleChoiceField(
         label="Holders",
@@ -54,9 +54,9 @@ class Holders(forms.Form):
         self, data: Any, organisation: Organisation, checked: Collection[str] = (), **options: Any
     ) -> None:
         super().__init__(data, **options)
-        self.nodes = nodes_of(organisation)
+        self.nodes = eligible_nodes(organisation)
         field: Any = self.fields["key_share_holders"]
-        field.choices = choices(self.nodes)
+        field.choices = node_choices(self.nodes)
         field.initial = list(checked)
 
     def clean(self) -> dict[str, Any]:
@@ -67,7 +67,7 @@ class Holders(forms.Form):
         return values
 
     @staticmethod
-    def chosen(values: dict[str, Any]) -> list[HolderChoice]:
+    def holder_choices(values: dict[str, Any]) -> list[HolderChoice]:
         """Return the selected holders in the form that the services expect."""
         return [HolderChoice(tss_node_id=node_id) for node_id in values["key_share_holders"]]
 

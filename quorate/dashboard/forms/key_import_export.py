@@ -7,12 +7,12 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import page
-from quorate.dashboard.forms.holder_fields import Holders
-from quorate.dashboard.forms.request_actions import Note, ask
-from quorate.dashboard.forms.vaults import vault_desk
+from quorate.dashboard.forms.base import form_view
+from quorate.dashboard.forms.holder_fields import HoldersForm
+from quorate.dashboard.forms.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.forms.vaults import require_vault_member
 from tss.api.key_import import KeyImportBody
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
 from tss.services import create_request
 from vaults import services
@@ -20,12 +20,12 @@ from vaults.errors import invalid
 from vaults.models import GroupType
 from wire.canonical_json import CanonicalError, parse_json
 from wire.fields import WireError
-from wire.key_import_export import Recipient
+from wire.key_import_export import ExportRecipient
 
 _MAX_BYTES = 16_384
 
 
-class Pasted(Note):
+class NodeOutputForm(RequestForm):
     """The base form with a field for the output of a node's command."""
 
     printed = forms.CharField(
@@ -34,7 +34,9 @@ class Pasted(Note):
     field_order: tuple[str, ...] = ("printed", "description")
 
 
-def _read(text: str, record_type: type[KeyImportBody] | type[Recipient], command: str) -> Any:
+def _parse_node_output(
+    text: str, record_type: type[KeyImportBody] | type[ExportRecipient], command: str
+) -> Any:
     """Parse the pasted output of `command` as a `record_type`. Raises ServiceError 2006."""
     try:
         return record_type.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
@@ -42,16 +44,16 @@ def _read(text: str, record_type: type[KeyImportBody] | type[Recipient], command
         raise invalid("printed", f"this is not what `{command}` prints: paste all of it") from None
 
 
-@page
-def export(request: HttpRequest, vault_id: str) -> HttpResponse:
+@form_view
+def export_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create an Export request for the recipient whose offer the user has pasted."""
-    ctx, vault = vault_desk(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id)
     command = f"{settings.QUORATE['SIGNER_COMMAND']} export offer {vault.id}"
 
     def create(values: dict[str, Any]) -> TssRequest:
-        recipient = _read(values["printed"], Recipient, command)
+        recipient = _parse_node_output(values["printed"], ExportRecipient, command)
         return create_request(
-            Wish(
+            RequestParams(
                 actor=ctx.actor,
                 vault=vault,
                 type=RequestType.EXPORT,
@@ -60,9 +62,9 @@ def export(request: HttpRequest, vault_id: str) -> HttpResponse:
             )
         )
 
-    return ask(
+    return preview_or_submit(
         ctx,
-        Pasted(ctx.posted),
+        NodeOutputForm(ctx.post_data),
         create,
         title=f"Give the private key of {vault.name} out",
         lead="Whoever gets it signs alone, for ever, with every address of the vault. Their node makes a "
@@ -72,21 +74,21 @@ def export(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-class Brought(Pasted, Holders):
+class ImportKeyForm(NodeOutputForm, HoldersForm):
     """The form for importing a key, with the holders and threshold of the new Main group."""
 
     field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "description")
 
 
-@page
-def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
+@form_view
+def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Main group and an Import request, which gives an empty vault an existing private key."""
-    ctx, vault = vault_desk(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id)
     command = f"{settings.QUORATE['SIGNER_COMMAND']} import bring {vault.id} --curve secp256k1"
 
     def create(values: dict[str, Any]) -> TssRequest:
-        imported_keys = _read(values["printed"], KeyImportBody, command).imported_keys()
-        holders = Holders.chosen(values)
+        imported_keys = _parse_node_output(values["printed"], KeyImportBody, command).imported_keys()
+        holders = HoldersForm.holder_choices(values)
         group = services.create_group(
             actor=ctx.actor,
             vault=vault,
@@ -96,7 +98,7 @@ def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
             holders=holders,
         )
         return create_request(
-            Wish(
+            RequestParams(
                 actor=ctx.actor,
                 vault=vault,
                 type=RequestType.IMPORT,
@@ -106,9 +108,9 @@ def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
             )
         )
 
-    return ask(
+    return preview_or_submit(
         ctx,
-        Brought(ctx.posted, ctx.organisation),
+        ImportKeyForm(ctx.post_data, ctx.organisation),
         create,
         title=f"Bring a private key into {vault.name}",
         lead="Whoever has it today can still use it. One of the holders reads it into their node, which "

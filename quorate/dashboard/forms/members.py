@@ -10,7 +10,15 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.accounts.services import recovery
-from quorate.dashboard.forms.base import Desk, at_desk, check_recent, done, found, page, refuse
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    check_recent_login,
+    form_view,
+    get_or_404,
+    redirect_after_post,
+    require_member,
+)
 from vaults import services
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Role
@@ -26,15 +34,15 @@ _ROLE = forms.ChoiceField(
 )
 
 
-@page
-def people(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = at_desk(request, organisation_id)
+@form_view
+def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    ctx = require_member(request, organisation_id)
     members = Member.objects.filter(organisation=ctx.organisation).select_related("user")
     members = members.prefetch_related("nodes", "user__passkeys").order_by("name")
-    return ctx.show("members", title="People", members=members, roles=dict(Role.choices))
+    return ctx.render("members", title="People", members=members, roles=dict(Role.choices))
 
 
-class Invitation(forms.Form):
+class InviteMemberForm(forms.Form):
     name = forms.CharField(label="Name", max_length=100)
     username = forms.CharField(
         label="User name", max_length=150, help_text="To log in with. Letters and digits do best."
@@ -45,12 +53,12 @@ class Invitation(forms.Form):
     role = _ROLE
 
 
-@page
+@form_view
 def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Create a user and a membership, and show the single-use link with which the user sets a password."""
-    ctx = at_desk(request, organisation_id)
-    form = Invitation(ctx.posted)
-    if form.is_valid() and check_recent(request, form):
+    ctx = require_member(request, organisation_id)
+    form = InviteMemberForm(ctx.post_data)
+    if form.is_valid() and check_recent_login(request, form):
         values = form.cleaned_data
         try:
             with transaction.atomic():
@@ -66,10 +74,12 @@ def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 )
                 if values["email"]:
                     services.set_email(actor=ctx.actor, user=user, email=values["email"])
-                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=user))
+                return _render_recovery_link(
+                    ctx, member, recovery.create_recovery_code(actor=ctx.actor, user=user)
+                )
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form,
         title="Invite a person",
         lead="They get a one-time link, by which they set a password and add a passkey.",
@@ -79,7 +89,7 @@ def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
     )
 
 
-class Changed(forms.Form):
+class EditMemberForm(forms.Form):
     role = _ROLE
     email = forms.EmailField(label="E-mail", required=False)
     enabled = forms.BooleanField(
@@ -89,22 +99,26 @@ class Changed(forms.Form):
     )
 
 
-@page
-def person(request: HttpRequest, member_id: str) -> HttpResponse:
+@form_view
+def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
-    ctx, member = _member(request, member_id)
+    ctx, member = _load_member(request, member_id)
     user = member.user
     initial = {"role": member.role, "email": user.email, "enabled": user.is_active}
-    form = Changed(ctx.posted, initial=initial)
-    if form.is_valid() and check_recent(request, form):
+    form = EditMemberForm(ctx.post_data, initial=initial)
+    if form.is_valid() and check_recent_login(request, form):
         try:
             if request.POST.get("act") == "code":
-                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=_own_user(ctx, user)))
-            _change(ctx, member, form.cleaned_data)
-            return done(reverse("desk:people", args=[member.organisation_id]))
+                return _render_recovery_link(
+                    ctx,
+                    member,
+                    recovery.create_recovery_code(actor=ctx.actor, user=_require_exclusive_user(ctx, user)),
+                )
+            _apply_member_changes(ctx, member, form.cleaned_data)
+            return redirect_after_post(reverse("desk:people", args=[member.organisation_id]))
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form,
         title=member.name,
         lead=f"Logs in as {user.username}.",
@@ -115,46 +129,50 @@ def person(request: HttpRequest, member_id: str) -> HttpResponse:
     )
 
 
-def _change(ctx: Desk, member: Member, values: dict[str, Any]) -> None:
+def _apply_member_changes(ctx: MemberContext, member: Member, values: dict[str, Any]) -> None:
     user = member.user
     with transaction.atomic():
         if values["role"] != member.role:
-            _keep_an_administrator(member)
+            _check_not_last_administrator(member)
             services.change_role(actor=ctx.actor, member=member, role=values["role"])
         if values["email"] != user.email:
-            services.set_email(actor=ctx.actor, user=_own_user(ctx, user), email=values["email"])
+            services.set_email(
+                actor=ctx.actor, user=_require_exclusive_user(ctx, user), email=values["email"]
+            )
         if values["enabled"] != user.is_active:
-            _keep_an_administrator(member)
-            services.set_enabled(actor=ctx.actor, user=_own_user(ctx, user), enabled=values["enabled"])
+            _check_not_last_administrator(member)
+            services.set_enabled(
+                actor=ctx.actor, user=_require_exclusive_user(ctx, user), enabled=values["enabled"]
+            )
 
 
-def _keep_an_administrator(member: Member) -> None:
+def _check_not_last_administrator(member: Member) -> None:
     """Raise ServiceError if the member is the organisation's last active administrator."""
     others = Member.objects.filter(organisation=member.organisation, role=Role.ADMIN, user__is_active=True)
     if member.role == Role.ADMIN and not others.exclude(pk=member.pk).exists():
         raise ServiceError(ErrorCode.WRONG_STATE, "this is the last administrator: appoint another one first")
 
 
-def _own_user(ctx: Desk, user: User) -> User:
+def _require_exclusive_user(ctx: MemberContext, user: User) -> User:
     """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
 
     Whoever can change an account's e-mail address or create its recovery code can take over the account.
     """
     elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
-    if elsewhere or (user.is_superuser and not ctx.viewer.everything):
+    if elsewhere or (user.is_superuser and not ctx.viewer.is_superuser):
         raise ServiceError(
             ErrorCode.FORBIDDEN, "the account has rights elsewhere too: whoever runs the site can change it"
         )
     return user
 
 
-def _way_in(ctx: Desk, member: Member, code: str) -> HttpResponse:
+def _render_recovery_link(ctx: MemberContext, member: Member, code: str) -> HttpResponse:
     """Show the recovery link. This response is the only place where the code appears."""
-    link = recovery.link(ctx.request.build_absolute_uri("/").rstrip("/"), code)
-    return ctx.show("recovery_link", title=f"The way in for {member.name}", member=member, link=link)
+    link = recovery.recovery_link(ctx.request.build_absolute_uri("/").rstrip("/"), code)
+    return ctx.render("recovery_link", title=f"The way in for {member.name}", member=member, link=link)
 
 
-def _member(request: HttpRequest, member_id: str) -> tuple[Desk, Member]:
+def _load_member(request: HttpRequest, member_id: str) -> tuple[MemberContext, Member]:
     """Return the context and the member, after checking that the user administers their organisation."""
-    member = found(Member.objects.select_related("user"), member_id)
-    return at_desk(request, member.organisation_id), member
+    member = get_or_404(Member.objects.select_related("user"), member_id)
+    return require_member(request, member.organisation_id), member

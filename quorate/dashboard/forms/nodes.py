@@ -6,20 +6,27 @@ from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import Desk, at_desk, check_recent, done, page, refuse
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    check_recent_login,
+    form_view,
+    redirect_after_post,
+    require_member,
+)
 from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import Member, Node
 
 
-class Owned(forms.Form):
+class NodeOwnerForm(forms.Form):
     """The form for choosing a node's owner. `owner` is a member's id, or "" for no owner."""
 
     owner = forms.ChoiceField(
         label="Whose it is", help_text="They decide for it, and requests come to their inbox.", required=False
     )
 
-    def __init__(self, data: Any, ctx: Desk, **options: Any) -> None:
+    def __init__(self, data: Any, ctx: MemberContext, **options: Any) -> None:
         super().__init__(data, **options)
         self.members = {
             str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)
@@ -28,17 +35,17 @@ class Owned(forms.Form):
         field.choices = [("", "nobody"), *((key, member.name) for key, member in self.members.items())]
 
 
-class NewNode(Owned):
+class NewNodeForm(NodeOwnerForm):
     name = forms.CharField(label="Name", max_length=100, help_text="People see it as the holder's name.")
     field_order: tuple[str, ...] = ("name", "owner")
 
 
-@page
+@form_view
 def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Create an enrolment code, and show the command with which the new node joins."""
-    ctx = at_desk(request, organisation_id)
-    form = NewNode(ctx.posted, ctx)
-    if form.is_valid() and check_recent(request, form):
+    ctx = require_member(request, organisation_id)
+    form = NewNodeForm(ctx.post_data, ctx)
+    if form.is_valid() and check_recent_login(request, form):
         try:
             code = services.create_enrolment_code(
                 actor=ctx.actor,
@@ -47,12 +54,12 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 owner=form.members.get(form.cleaned_data["owner"]),
             )
             base_url = request.build_absolute_uri("/").rstrip("/")
-            return ctx.show(
+            return ctx.render(
                 "enrolment_code", title=f"{form.cleaned_data['name']} joins", code=code, site=base_url
             )
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form,
         title="Add a node",
         lead="A node is a program on its holder's own machine, which keeps a share and decides for itself.",
@@ -62,20 +69,20 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     )
 
 
-@page
-def owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
+@form_view
+def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
     if node is None:
         raise Http404("node")
-    ctx = at_desk(request, node.organisation_id)
-    form = Owned(ctx.posted, ctx, initial={"owner": str(node.owner_id or "")})
-    if form.is_valid() and check_recent(request, form):
+    ctx = require_member(request, node.organisation_id)
+    form = NodeOwnerForm(ctx.post_data, ctx, initial={"owner": str(node.owner_id or "")})
+    if form.is_valid() and check_recent_login(request, form):
         try:
             member = form.members.get(form.cleaned_data["owner"])
             services.assign_node_owner(actor=ctx.actor, node=node, owner=member)
-            return done(reverse("admin:nodes"))
+            return redirect_after_post(reverse("admin:nodes"))
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form, title=f"Whose is {node.name}?", button="Save", back=reverse("admin:nodes"), needs_recent=True
     )

@@ -7,12 +7,12 @@ from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import page
+from quorate.dashboard.forms.base import form_view
 from vaults.models import Member, Role
 from vaults.scopes import role_allows
 
 
-class Link(NamedTuple):
+class AdminPageLink(NamedTuple):
     """A link to a management page.
 
     `scope` is the scope of the equivalent API endpoint, or "" if only administrators may open the page.
@@ -25,26 +25,28 @@ class Link(NamedTuple):
 
 
 _LINKS = (
-    Link("People", "who is in, with which role, and how they come in", "people"),
-    Link("API keys", "what programs call this site with", "api_keys"),
-    Link("Webhooks", "which programs are told of what happens", "webhooks", "webhook.read"),
-    Link("Payments for accounting", "a sheet of all that was to be signed", "payments", "mpc_key_group.read"),
-    Link("Audit log", "who did what, and whether the log is whole", "log", "api_key.read"),
+    AdminPageLink("People", "who is in, with which role, and how they come in", "people"),
+    AdminPageLink("API keys", "what programs call this site with", "api_keys"),
+    AdminPageLink("Webhooks", "which programs are told of what happens", "webhooks", "webhook.read"),
+    AdminPageLink(
+        "Payments for accounting", "a sheet of all that was to be signed", "payments", "mpc_key_group.read"
+    ),
+    AdminPageLink("Audit log", "who did what, and whether the log is whole", "log", "api_key.read"),
 )
 
 
-@page
+@form_view
 def home(request: HttpRequest) -> HttpResponse:
     """Show, for each of the user's organisations, links to the pages that their role allows."""
     members = Member.objects.filter(user=request.user.pk).select_related("organisation")
     organisations = [
-        (member.organisation, _links(member)) for member in members.order_by("organisation__name")
+        (member.organisation, _allowed_links(member)) for member in members.order_by("organisation__name")
     ]
     context = {**admin.site.each_context(request), "title": "Organisation", "organisations": organisations}
     return TemplateResponse(request, "desk/organisation.html", context)
 
 
-def _links(member: Member) -> list[dict[str, str]]:
+def _allowed_links(member: Member) -> list[dict[str, str]]:
     allowed = [
         link
         for link in _LINKS

@@ -13,53 +13,53 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from chains import evm_networks
-from chains.address_types import KINDS
-from chains.addresses import evm_address
-from chains.decoders.effects import Unreadable
-from chains.decoders.ethereum import Transaction
+from chains.address_types import ADDRESS_TYPES
+from chains.addresses import evm_checksum_address
+from chains.decoders.effects import DecodeError
+from chains.decoders.ethereum import EvmTransaction
 from chains.schemes import ECDSA, ED25519
-from chains.wallet_chains import evm_text
+from chains.wallet_chains import personal_sign_message
 from mpc.curves import SECP256K1
 from mpc.message_hash import hash_message
-from quorate.dashboard.forms.base import Desk, page
-from quorate.dashboard.forms.request_actions import Note, ask
-from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, vault_desk
-from tss.builders import Wish
-from tss.documents import intent_of
+from quorate.dashboard.forms.base import MemberContext, form_view
+from quorate.dashboard.forms.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, require_vault_member
+from tss.builders import RequestParams
+from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
 from tss.services import create_request
 from vaults import policies
 from vaults.models import GroupType, Vault
 from vaults.representation import addresses
-from wire.address_book import Book, Token
-from wire.address_list import Wanted
-from wire.sign_batch import Batch, BatchItem
+from wire.address_book import AddressBook, NamedToken
+from wire.address_list import AddressQuery
+from wire.sign_batch import BatchItem, SignBatch
 
-_EVM, _SOLANA = KINDS["eth"][ECDSA], KINDS["sol"][ED25519]
+_EVM, _SOLANA = ADDRESS_TYPES["eth"][ECDSA], ADDRESS_TYPES["sol"][ED25519]
 # The number of the vault's addresses that are offered as senders.
-_ACCOUNTS = 5
+_SENDER_ADDRESS_COUNT = 5
 _GWEI = 10**9
 # The transaction type of EIP-1559, and the gas limits for sending the native coin and a typical token.
-_TYPE, _COIN_GAS, _TOKEN_GAS = 2, 50_000, 150_000
+_EIP1559_TYPE, _COIN_GAS, _TOKEN_GAS = 2, 50_000, 150_000
 _COIN_DECIMALS = 18
-_TRANSFER = hash_message("keccak256", b"transfer(address,uint256)")[:4]
-_PREFIX = "chain "
+_TRANSFER_SELECTOR = hash_message("keccak256", b"transfer(address,uint256)")[:4]
+_EVM_CHAIN_PREFIX = "chain "
 # This many of the newest Sign requests are searched to find the next nonce.
-_LOOKED_AT = 200
+_NONCE_SCAN_LIMIT = 200
 _ENDED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE, State.FAILED)
 
 
-class Signed(Note):
+class SignRequestForm(RequestForm):
     """The base form for Sign requests."""
 
-    def choose_group(self, vault: Vault) -> None:
+    def add_group_field(self, vault: Vault) -> None:
         """Add a field for choosing the group that signs, if the vault has several Signing groups."""
         groups = groups_with_shares(vault, GroupType.SIGNING)
         if len(groups) > 1:
             self.fields["target_group_id"] = GroupField(groups, label="Who signs")
 
 
-class Payment(Signed):
+class EvmPaymentForm(SignRequestForm):
     """The form for a payment on an EVM chain.
 
     `payee` is a recipient from the address book, and `to` is for an address that is not listed there.
@@ -96,20 +96,22 @@ class Payment(Signed):
     # Most users keep the defaults of these fields, so the template collapses them.
     folded, folded_title = ("gas_price", "nonce"), "Fee, and number of the payment"
 
-    def __init__(self, data: Any, address_book: Book, accounts: list[str]) -> None:
+    def __init__(self, data: Any, address_book: AddressBook, accounts: list[str]) -> None:
         super().__init__(data)
-        self._payees = {entry.name: entry for entry in address_book.payees if entry.chain.startswith(_PREFIX)}
-        self._assets = {f"{entry.symbol} {entry.chain}": entry for entry in _assets(address_book)}
+        self._payees = {
+            entry.name: entry for entry in address_book.payees if entry.chain.startswith(_EVM_CHAIN_PREFIX)
+        }
+        self._assets = {f"{entry.symbol} {entry.chain}": entry for entry in _payable_assets(address_book)}
         choices: dict[str, list[tuple[Any, str]]] = {
             "payee": [
                 ("", "somebody else"),
                 *(
-                    (name, f"{name}: {entry.address}, {evm_networks.spoken(entry.chain)}")
+                    (name, f"{name}: {entry.address}, {evm_networks.display_name(entry.chain)}")
                     for name, entry in self._payees.items()
                 ),
             ],
             "asset": [
-                (key, f"{entry.symbol} on {evm_networks.spoken(entry.chain)}")
+                (key, f"{entry.symbol} on {evm_networks.display_name(entry.chain)}")
                 for key, entry in self._assets.items()
             ],
             "account": list(enumerate(accounts)),
@@ -130,63 +132,65 @@ class Payment(Signed):
         typed_address = values.get("to", "")
         if recipient and typed_address:
             self.add_error("to", "Choose a name or type an address, not both.")
-        elif not recipient and not _is_account(typed_address):
+        elif not recipient and not _is_checksummed_address(typed_address):
             self.add_error("to", "This is no address: copy it again, with its checksum.")
         elif recipient and asset and recipient.chain != asset.chain:
-            self.add_error("asset", f"{recipient.name} is paid on {evm_networks.spoken(recipient.chain)}.")
+            self.add_error(
+                "asset", f"{recipient.name} is paid on {evm_networks.display_name(recipient.chain)}."
+            )
         if asset and "amount" in values and values["amount"].scaleb(asset.decimals) % 1:
             self.add_error("amount", f"{asset.symbol} has {asset.decimals} decimals.")
         return values
 
-    def transaction(self, values: dict[str, Any]) -> Transaction:
+    def build_transaction(self, values: dict[str, Any]) -> EvmTransaction:
         """Build the unsigned transaction from the cleaned data of a valid form."""
         recipient, asset = self._payees.get(values["payee"]), self._assets[values["asset"]]
         to = bytes.fromhex((recipient.address if recipient else values["to"])[2:])
         amount, price = int(values["amount"].scaleb(asset.decimals)), int(values["gas_price"] * _GWEI)
         fields: dict[str, Any] = {"to": to, "value": amount, "data": b"", "gas": _COIN_GAS}
         if asset.contract:
-            data = _TRANSFER + to.rjust(32, b"\0") + amount.to_bytes(32)
+            data = _TRANSFER_SELECTOR + to.rjust(32, b"\0") + amount.to_bytes(32)
             fields = {"to": bytes.fromhex(asset.contract[2:]), "value": 0, "data": data, "gas": _TOKEN_GAS}
-        return Transaction(
-            _TYPE,
+        return EvmTransaction(
+            _EIP1559_TYPE,
             nonce=values["nonce"] or 0,
             gas_price=price,
             tip=min(price, _GWEI),
-            chain_id=int(asset.chain.removeprefix(_PREFIX)),
+            chain_id=int(asset.chain.removeprefix(_EVM_CHAIN_PREFIX)),
             **fields,
         )
 
 
-def _assets(address_book: Book) -> Iterator[Token]:
+def _payable_assets(address_book: AddressBook) -> Iterator[NamedToken]:
     """Yield the native coins of the known EVM chains, and then the address book's EVM tokens."""
-    for chain in evm_networks.KNOWN:
-        yield Token(chain, "", evm_networks.symbol(chain), _COIN_DECIMALS)
-    yield from (entry for entry in address_book.tokens if entry.chain.startswith(_PREFIX))
+    for chain in evm_networks.KNOWN_CHAINS:
+        yield NamedToken(chain, "", evm_networks.native_symbol(chain), _COIN_DECIMALS)
+    yield from (entry for entry in address_book.tokens if entry.chain.startswith(_EVM_CHAIN_PREFIX))
 
 
-def _is_account(text: str) -> bool:
+def _is_checksummed_address(text: str) -> bool:
     """Return whether `text` is an address with a valid EIP-55 checksum, since a typo would lose the money."""
     try:
-        return len(text) == 42 and text == evm_address(bytes.fromhex(text.removeprefix("0x")))
+        return len(text) == 42 and text == evm_checksum_address(bytes.fromhex(text.removeprefix("0x")))
     except ValueError:
         return False
 
 
-@page
+@form_view
 def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Sign request for a coin or token payment on an EVM chain."""
-    ctx, vault = vault_desk(request, vault_id)
-    form = Payment(ctx.posted, policies.current(vault).book, _accounts(vault))
-    form.choose_group(vault)
+    ctx, vault = require_vault_member(request, vault_id)
+    form = EvmPaymentForm(ctx.post_data, policies.current_policy(vault).book, _sender_addresses(vault))
+    form.add_group_field(vault)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        path, payment = (*_EVM.path, values["account"]), form.transaction(values)
+        path, payment = (*_EVM.path, values["account"]), form.build_transaction(values)
         if values["nonce"] is None:
-            payment = replace(payment, nonce=_sent(vault, path, payment.chain_id))
-        batch = Batch(ECDSA, "keccak256", (BatchItem(payment.encode(), path),))
-        return sign(ctx, vault, batch, values)
+            payment = replace(payment, nonce=_next_nonce(vault, path, payment.chain_id))
+        batch = SignBatch(ECDSA, "keccak256", (BatchItem(payment.encode(), path),))
+        return create_sign_request(ctx, vault, batch, values)
 
-    return ask(
+    return preview_or_submit(
         ctx,
         form,
         create,
@@ -197,29 +201,29 @@ def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def _accounts(vault: Vault) -> list[str]:
+def _sender_addresses(vault: Vault) -> list[str]:
     """Return the vault's first EVM addresses, or none if it has no secp256k1 key."""
     root = vault.root_keys.filter(curve=SECP256K1.name.upper()).first()
     if root is None:
         return []
-    address_query = Wanted(chain="eth", first=0, count=_ACCOUNTS)
+    address_query = AddressQuery(chain="eth", first=0, count=_SENDER_ADDRESS_COUNT)
     return [row["address"] for row in addresses(vault, address_query)["addresses"]]
 
 
-def _sent(vault: Vault, path: tuple[int, ...], chain_id: int | None) -> int:
+def _next_nonce(vault: Vault, path: tuple[int, ...], chain_id: int | None) -> int:
     """Return the next nonce for the key at `path` on a chain, based on the vault's recent Sign requests."""
     rows = TssRequest.objects.filter(vault=vault, type=RequestType.SIGN).exclude(state__in=_ENDED)
     nonces = [-1]
-    for text in rows.order_by("-created_at").values_list("intent", flat=True)[:_LOOKED_AT]:
-        batch = intent_of(text).sign
+    for text in rows.order_by("-created_at").values_list("intent", flat=True)[:_NONCE_SCAN_LIMIT]:
+        batch = parse_intent(text).sign
         for item in batch.items if batch and batch.hash == "keccak256" else ():
-            with suppress(Unreadable):
-                payment = Transaction.parse(item.message)
+            with suppress(DecodeError):
+                payment = EvmTransaction.parse(item.message)
                 nonces += [payment.nonce] if (item.path, payment.chain_id) == (path, chain_id) else []
     return max(nonces) + 1
 
 
-class Message(Signed):
+class SignMessageForm(SignRequestForm):
     """The form for signing a text message, which moves no funds."""
 
     text = forms.CharField(label="Text", max_length=4000, widget=forms.Textarea(attrs={"rows": 6}))
@@ -232,24 +236,24 @@ class Message(Signed):
     field_order = ("text", "chain", "description")
 
 
-@page
-def message(request: HttpRequest, vault_id: str) -> HttpResponse:
+@form_view
+def sign_message(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Sign request for a text message, signed by the vault's first EVM or Solana address."""
-    ctx, vault = vault_desk(request, vault_id)
-    form = Message(ctx.posted)
-    form.choose_group(vault)
+    ctx, vault = require_vault_member(request, vault_id)
+    form = SignMessageForm(ctx.post_data)
+    form.add_group_field(vault)
 
     def create(values: dict[str, Any]) -> TssRequest:
         # Browsers submit line breaks as CRLF.
         text = values["text"].replace("\r\n", "\n").encode()
         if values["chain"] == "eth":
-            text = evm_text(text)
-            batch = Batch(ECDSA, "keccak256", (BatchItem(text, (*_EVM.path, 0)),))
+            text = personal_sign_message(text)
+            batch = SignBatch(ECDSA, "keccak256", (BatchItem(text, (*_EVM.path, 0)),))
         else:
-            batch = Batch(ED25519, "none", (BatchItem(text, (*_SOLANA.path, 0)),))
-        return sign(ctx, vault, batch, values)
+            batch = SignBatch(ED25519, "none", (BatchItem(text, (*_SOLANA.path, 0)),))
+        return create_sign_request(ctx, vault, batch, values)
 
-    return ask(
+    return preview_or_submit(
         ctx,
         form,
         create,
@@ -259,10 +263,12 @@ def message(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-def sign(ctx: Desk, vault: Vault, batch: Batch, values: dict[str, Any]) -> TssRequest:
+def create_sign_request(
+    ctx: MemberContext, vault: Vault, batch: SignBatch, values: dict[str, Any]
+) -> TssRequest:
     """Create a Sign request for `batch`, taking the group and the note from the form's cleaned data."""
     return create_request(
-        Wish(
+        RequestParams(
             actor=ctx.actor,
             vault=vault,
             type=RequestType.SIGN,

@@ -7,26 +7,26 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import Desk, done, page, refuse
-from quorate.dashboard.forms.request_actions import Note, ask
-from quorate.dashboard.forms.vaults import vault_desk
-from quorate.dashboard.labels import name_of
-from tss.builders import Wish
+from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.forms.vaults import require_vault_member
+from quorate.dashboard.labels import label_for
+from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
 from tss.services import create_request
 from tss.services.group_changes import set_first_policy
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from wire.intent import EXPORT, TYPES
+from wire.intent import EXPORT, REQUEST_TYPES
 from wire.vault_policy import CREATORS, VaultPolicy
 
 _HOUR_MS = 3600 * 1000
 _CREATORS = {"admin": "administrators", "operator": "operators", "approver": "approvers", "robot": "programs"}
-_MAY = "may_"
+_CREATORS_FIELD_PREFIX = "may_"
 
 
-class Policy(Note):
+class VaultPolicyForm(RequestForm):
     """The policy form. Durations are in hours, and each request type has a field for who may create it."""
 
     required_approvals = forms.IntegerField(
@@ -60,18 +60,22 @@ class Policy(Note):
             },
         )
         self._policy = policy
-        for type in TYPES:
-            self.fields[f"{_MAY}{type}"] = forms.MultipleChoiceField(
-                label=f"Who may ask: {name_of(type).lower()}",
+        for type in REQUEST_TYPES:
+            self.fields[f"{_CREATORS_FIELD_PREFIX}{type}"] = forms.MultipleChoiceField(
+                label=f"Who may ask: {label_for(type).lower()}",
                 choices=[(creator, _CREATORS[creator]) for creator in CREATORS],
                 initial=list(policy.creators.get(type, ())),
                 widget=forms.CheckboxSelectMultiple,
                 required=False,
             )
 
-    def changes(self, values: Mapping[str, Any]) -> dict[str, Any]:
+    def policy_changes(self, values: Mapping[str, Any]) -> dict[str, Any]:
         """Return the values that differ from the current policy, in the API's format."""
-        creators = {type: values[f"{_MAY}{type}"] for type in TYPES if values[f"{_MAY}{type}"]}
+        creators = {
+            type: values[f"{_CREATORS_FIELD_PREFIX}{type}"]
+            for type in REQUEST_TYPES
+            if values[f"{_CREATORS_FIELD_PREFIX}{type}"]
+        }
         submitted = {
             "creators": creators,
             "required_approvals": values["required_approvals"],
@@ -91,15 +95,15 @@ class Policy(Note):
         }
 
 
-@page
-def policy(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = vault_desk(request, vault_id)
-    form = Policy(ctx.posted, policies.current(vault))
-    return change(ctx, vault, form, form.changes, title=f"Rules of {vault.name}")
+@form_view
+def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id)
+    form = VaultPolicyForm(ctx.post_data, policies.current_policy(vault))
+    return handle_policy_form(ctx, vault, form, form.policy_changes, title=f"Rules of {vault.name}")
 
 
-def change(
-    ctx: Desk,
+def handle_policy_form(
+    ctx: MemberContext,
     vault: Vault,
     form: forms.Form,
     changes: Callable[[dict[str, Any]], dict[str, Any]],
@@ -115,7 +119,7 @@ def change(
 
         def create(values: dict[str, Any]) -> TssRequest:
             return create_request(
-                Wish(
+                RequestParams(
                     actor=ctx.actor,
                     vault=vault,
                     type=RequestType.POLICY_CHANGE,
@@ -125,12 +129,14 @@ def change(
             )
 
         lead = "The Main group approves a change of the rules, by the rules as they are now."
-        return ask(ctx, form, create, title=title, lead=lead, back=back)
+        return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back)
     del form.fields["description"]
     if form.is_valid():
         try:
             set_first_policy(actor=ctx.actor, vault=vault, changes=changes(form.cleaned_data))
-            return done(back)
+            return redirect_after_post(back)
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(form, title=title, lead="They hold from the first key on.", button="Save", back=back)
+            add_service_error(form, error)
+    return ctx.render_form(
+        form, title=title, lead="They hold from the first key on.", button="Save", back=back
+    )

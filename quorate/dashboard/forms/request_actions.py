@@ -9,17 +9,23 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.dashboard import labels, request_page, selectors, summaries
-from quorate.dashboard.forms.base import Desk, at_desk, done, page, refuse
-from quorate.dashboard.permissions import viewer_of
-from quorate.dashboard.views import found_request
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    form_view,
+    redirect_after_post,
+    require_member,
+)
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.views import get_request_or_404
 from tss import services
 from tss.models import TssRequest
 from vaults.errors import ServiceError
 
-SCOPE = "mpc_key_group.create"
+CREATE_REQUEST_SCOPE = "mpc_key_group.create"
 
 
-class Note(forms.Form):
+class RequestForm(forms.Form):
     """The base form for creating a request, with the note that approvers see."""
 
     description = forms.CharField(
@@ -31,8 +37,8 @@ class Note(forms.Form):
     )
 
 
-def ask(
-    ctx: Desk, form: forms.Form, create: Callable[[dict[str, Any]], TssRequest], **context: Any
+def preview_or_submit(
+    ctx: MemberContext, form: forms.Form, create: Callable[[dict[str, Any]], TssRequest], **context: Any
 ) -> HttpResponse:
     """Handle a form that creates a request: first show a preview, and submit it on a second button press.
 
@@ -40,38 +46,38 @@ def ask(
     back for the preview.
     """
     action = ctx.request.POST.get("act")
-    if ctx.posted is None or not form.is_valid() or action == "change":
-        return ctx.ask(form, button="Show what it will need", **context)
+    if ctx.post_data is None or not form.is_valid() or action == "change":
+        return ctx.render_form(form, button="Show what it will need", **context)
     try:
         with transaction.atomic():
             request = create(form.cleaned_data)
             if action == "send":
-                return done(reverse("admin:request", args=[request.id]))
-            preview = _looked_at(ctx, request)
+                return redirect_after_post(reverse("admin:request", args=[request.id]))
+            preview = _preview_context(ctx, request)
             # All checks have run by now. The rollback ensures that no approver is asked yet.
             transaction.set_rollback(True)
     except ServiceError as error:
-        refuse(form, error)
-        return ctx.ask(form, button="Show what it will need", **context)
-    return ctx.show("preview", form=form, **preview, **context)
+        add_service_error(form, error)
+        return ctx.render_form(form, button="Show what it will need", **context)
+    return ctx.render("preview", form=form, **preview, **context)
 
 
-def _looked_at(ctx: Desk, created: TssRequest) -> dict[str, Any]:
+def _preview_context(ctx: MemberContext, created: TssRequest) -> dict[str, Any]:
     """Return the preview's template context. It must be read before the request's rows are rolled back."""
     request = selectors.find_request(ctx.viewer, created.id)
     assert request is not None  # noqa: S101 - it was just created in the member's organisation
-    summary = summaries.meaning(request)
+    summary = summaries.summarize_request(request)
     return {
         "asked": request,
-        "heading": labels.title(request),
+        "heading": labels.request_title(request),
         "meaning": summary,
-        "members": request_page.members(request, summary),
-        "meters": request_page.meters(ctx.viewer, request),
+        "members": request_page.named_members(request, summary),
+        "meters": request_page.vote_meters(ctx.viewer, request),
         "expires_at": request.expires_at,
     }
 
 
-_ACTS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
+_ACTIONS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
     "cancel": (
         "Cancel this request",
         "Nobody can approve it any more, and nothing happens. What was approved is void.",
@@ -86,34 +92,39 @@ _ACTS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
     "again": (
         "Ask for it again",
         "This makes a new request that would do the same. It needs new approvals.",
-        services.ask_again,
+        services.resubmit_request,
     ),
 }
 
 
-def _act(name: str) -> Callable[..., HttpResponse]:
-    """Build the view that confirms and then performs one of `_ACTS` on an existing request."""
-    title, lead, service = _ACTS[name]
+def _make_action_view(name: str) -> Callable[..., HttpResponse]:
+    """Build the view that confirms and then performs one of `_ACTIONS` on an existing request."""
+    title, lead, service = _ACTIONS[name]
 
-    @page
+    @form_view
     def view(request: HttpRequest, request_id: str) -> HttpResponse:
-        viewer = viewer_of(request)
-        row = found_request(viewer, request_id)  # type: ignore[arg-type]
-        ctx = at_desk(request, row.organisation_id, SCOPE)
-        form = forms.Form(ctx.posted)
+        viewer = get_viewer(request)
+        row = get_request_or_404(viewer, request_id)  # type: ignore[arg-type]
+        ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
+        form = forms.Form(ctx.post_data)
         if form.is_valid():
             try:
                 changed = service(actor=ctx.actor, request=row)
-                return done(reverse("admin:request", args=[changed.id]))
+                return redirect_after_post(reverse("admin:request", args=[changed.id]))
             except ServiceError as error:
-                refuse(form, error)
-        summary = summaries.sentence_of(row)
+                add_service_error(form, error)
+        summary = summaries.summary_sentence(row)
         back = reverse("admin:request", args=[row.id])
-        return ctx.ask(
-            form, title=title, lead=lead, about=labels.named(summary, row), button=title, back=back
+        return ctx.render_form(
+            form,
+            title=title,
+            lead=lead,
+            about=labels.replace_ids_with_names(summary, row),
+            button=title,
+            back=back,
         )
 
     return view
 
 
-cancel, retry, again = map(_act, _ACTS)
+cancel, retry, resubmit = map(_make_action_view, _ACTIONS)

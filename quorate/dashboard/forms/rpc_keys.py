@@ -9,36 +9,44 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from chains.evm_networks import spoken
-from quorate.dashboard.forms.base import Desk, at_desk, check_recent, done, found, page, refuse
-from quorate.dashboard.permissions import viewer_of
-from quorate.dashboard.views import found_vault
+from chains.evm_networks import display_name
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    check_recent_login,
+    form_view,
+    get_or_404,
+    redirect_after_post,
+    require_member,
+)
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.views import get_vault_or_404
 from quorate.rpc.models import RpcKey
-from quorate.rpc.rpc_keys import MadeKey, make_key, revoke_key
+from quorate.rpc.rpc_keys import NewRpcKey, create_key, revoke_key
 from vaults.errors import ServiceError
 from vaults.models import Vault
 from vaults.representation import addresses
-from wire.address_list import Wanted
+from wire.address_list import AddressQuery
 from wire.fields import WireError
 
 
-def _desk(request: HttpRequest, vault_id: str) -> tuple[Desk, Vault]:
+def _require_vault_admin(request: HttpRequest, vault_id: str) -> tuple[MemberContext, Vault]:
     """Return the context and the vault. Like API keys, RPC keys are managed only by administrators.
 
     Raises Http404 or PermissionDenied.
     """
-    vault = found_vault(viewer_of(request), vault_id)  # type: ignore[arg-type]
-    return at_desk(request, vault.organisation_id), vault
+    vault = get_vault_or_404(get_viewer(request), vault_id)  # type: ignore[arg-type]
+    return require_member(request, vault.organisation_id), vault
 
 
-@page
-def tools(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = _desk(request, vault_id)
+@form_view
+def rpc_key_list(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = _require_vault_admin(request, vault_id)
     keys = (
         RpcKey.objects.filter(vault=vault).select_related("owner__user").order_by("revoked_at", "-created_at")
     )
     title = f"Tools that may ask {vault.name} to pay"
-    return ctx.show(
+    return ctx.render(
         "rpc_keys", title=title, vault=vault, keys=keys, chains=settings.QUORATE["ETHEREUM_NODES"]
     )
 
@@ -47,7 +55,7 @@ def tools(request: HttpRequest, vault_id: str) -> HttpResponse:
 _SOLANA = 0
 
 
-class NewTool(forms.Form):
+class NewRpcKeyForm(forms.Form):
     name = forms.CharField(label="Name", max_length=30, help_text="What will use it.")
     chain = forms.TypedChoiceField(label="Chain", coerce=int)
     expires_at = forms.DateField(
@@ -60,39 +68,42 @@ class NewTool(forms.Form):
     def __init__(self, post_data: object) -> None:
         super().__init__(post_data)  # type: ignore[arg-type]
         chains = sorted(settings.QUORATE["ETHEREUM_NODES"])
-        choices = [*((chain_id, spoken(f"chain {chain_id}")) for chain_id in chains), (_SOLANA, "Solana")]
+        choices = [
+            *((chain_id, display_name(f"chain {chain_id}")) for chain_id in chains),
+            (_SOLANA, "Solana"),
+        ]
         self.fields["chain"].choices = choices  # type: ignore[attr-defined]
 
 
-def _for_solana(created: MadeKey) -> dict[str, Any]:
+def _solana_key_context(created: NewRpcKey) -> dict[str, Any]:
     """Return the template context that shows how to configure a Solana client with a new key."""
     context = {"token": created.token, "server": settings.QUORATE["SITE_URL"]}
     with suppress(WireError):  # The vault has no key yet.
-        listing = addresses(created.key.vault, Wanted(chain="sol", count=1))
+        listing = addresses(created.key.vault, AddressQuery(chain="sol", count=1))
         context["account"] = listing["addresses"][0]["address"]
     return context
 
 
-@page
-def new_tool(request: HttpRequest, vault_id: str) -> HttpResponse:
+@form_view
+def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create an RPC key and show it once."""
-    ctx, vault = _desk(request, vault_id)
-    form = NewTool(ctx.posted)
-    if form.is_valid() and check_recent(request, form):
+    ctx, vault = _require_vault_admin(request, vault_id)
+    form = NewRpcKeyForm(ctx.post_data)
+    if form.is_valid() and check_recent_login(request, form):
         try:
             last_day = form.cleaned_data["expires_at"]
-            created = make_key(
+            created = create_key(
                 actor=ctx.actor,
                 vault=vault,
                 name=form.cleaned_data["name"],
                 expires_at=last_day and datetime.combine(last_day, time.max, UTC),
             )
             chain = form.cleaned_data["chain"]
-            context = _for_solana(created) if chain == _SOLANA else {"url": created.url(chain)}
-            return ctx.show("rpc_key", title=f"The key of {created.key.name}", vault=vault, **context)
+            context = _solana_key_context(created) if chain == _SOLANA else {"url": created.url(chain)}
+            return ctx.render("rpc_key", title=f"The key of {created.key.name}", vault=vault, **context)
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(
+            add_service_error(form, error)
+    return ctx.render_form(
         form,
         title="New key for a tool",
         lead="Whoever has it may ask for payments and read the chain. Holders or their rules decide.",
@@ -102,16 +113,18 @@ def new_tool(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-@page
-def revoke_tool(request: HttpRequest, tool_id: str) -> HttpResponse:
-    key = found(RpcKey.objects.select_related("vault"), tool_id)
-    ctx = at_desk(request, key.vault.organisation_id)
-    form, back = forms.Form(ctx.posted), reverse("desk:tools", args=[key.vault_id])
+@form_view
+def revoke_rpc_key(request: HttpRequest, tool_id: str) -> HttpResponse:
+    key = get_or_404(RpcKey.objects.select_related("vault"), tool_id)
+    ctx = require_member(request, key.vault.organisation_id)
+    form, back = forms.Form(ctx.post_data), reverse("desk:tools", args=[key.vault_id])
     if form.is_valid():
         try:
             revoke_key(actor=ctx.actor, key=key)
-            return done(back)
+            return redirect_after_post(back)
         except ServiceError as error:
-            refuse(form, error)
+            add_service_error(form, error)
     lead = "Whatever uses it is shut out from now on. What waits for approval goes on."
-    return ctx.ask(form, title=f"Revoke the key of {key.name}", lead=lead, button="Revoke it", back=back)
+    return ctx.render_form(
+        form, title=f"Revoke the key of {key.name}", lead=lead, button="Revoke it", back=back
+    )

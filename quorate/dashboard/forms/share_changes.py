@@ -7,12 +7,12 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.dashboard import group_page
-from quorate.dashboard.forms.base import done, page, refuse
-from quorate.dashboard.forms.holder_fields import Holders, group_label
-from quorate.dashboard.forms.request_actions import Note, ask
-from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, vault_desk
-from quorate.dashboard.labels import group_name, name_of
-from tss.builders import Wish
+from quorate.dashboard.forms.base import add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.holder_fields import HoldersForm, group_label
+from quorate.dashboard.forms.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, require_vault_member
+from quorate.dashboard.labels import group_name, label_for
+from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.services import create_request
 from vaults.errors import ServiceError
@@ -21,7 +21,7 @@ from vaults.services import schedule_refresh
 from wire.intent import CONVERTED, RETIRED
 
 
-class OfGroup(Note):
+class GroupRequestForm(RequestForm):
     """The base form for a request about one group."""
 
     target_group_id = GroupField([], label="Group")
@@ -35,7 +35,7 @@ class OfGroup(Note):
         self.order_fields(self.field_order)
 
 
-def waiting_to_sign(vault: Vault) -> int:
+def count_open_sign_requests(vault: Vault) -> int:
     """Count the vault's open Sign requests.
 
     New shares end a group's open Sign requests, because these refer to the current share set (R27).
@@ -43,17 +43,17 @@ def waiting_to_sign(vault: Vault) -> int:
     return TssRequest.objects.filter(vault=vault, type=RequestType.SIGN, state__in=OPEN_STATES).count()
 
 
-@page
+@form_view
 def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Refresh request, which gives the same holders new shares."""
-    ctx, vault = vault_desk(request, vault_id)
-    form = OfGroup(ctx.posted, groups_with_shares(vault), request.GET.get("group", ""))
+    ctx, vault = require_vault_member(request, vault_id)
+    form = GroupRequestForm(ctx.post_data, groups_with_shares(vault), request.GET.get("group", ""))
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.REFRESH, **values))
+        return create_request(RequestParams(actor=ctx.actor, vault=vault, type=RequestType.REFRESH, **values))
 
-    open_count = waiting_to_sign(vault)
-    return ask(
+    open_count = count_open_sign_requests(vault)
+    return preview_or_submit(
         ctx,
         form,
         create,
@@ -68,7 +68,7 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-class Schedule(OfGroup):
+class RefreshScheduleForm(GroupRequestForm):
     """The form for a group's refresh schedule. An empty `every_days` disables the schedule."""
 
     every_days = forms.IntegerField(
@@ -81,12 +81,12 @@ class Schedule(OfGroup):
     field_order: tuple[str, ...] = ("target_group_id", "every_days")
 
 
-@page
+@form_view
 def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Set how often the coordinator automatically requests a Refresh of a group."""
-    ctx, vault = vault_desk(request, vault_id, "mpc_key_group.update")
+    ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.update")
     groups = groups_with_shares(vault)
-    form, back = Schedule(ctx.posted, groups), reverse("admin:vault", args=[vault.id])
+    form, back = RefreshScheduleForm(ctx.post_data, groups), reverse("admin:vault", args=[vault.id])
     del form.fields["description"]
     if form.is_valid():
         group = next(
@@ -94,82 +94,84 @@ def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
         try:
             schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
-            return done(back)
+            return redirect_after_post(back)
         except ServiceError as error:
-            refuse(form, error)
+            add_service_error(form, error)
     lead = "The site asks for new shares by itself. Holders approve each time, or their nodes' rules do."
     title = f"Renew shares of {vault.name} by itself"
-    return ctx.ask(form, title=title, lead=lead, button="Save", back=back)
+    return ctx.render_form(form, title=title, lead=lead, button="Save", back=back)
 
 
-class Reshare(Note, Holders):
+class ReshareForm(RequestForm, HoldersForm):
     field_order: tuple[str, ...] = ("key_share_holders", "threshold", "description")
 
 
-@page
+@form_view
 def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     """Create a Reshare request, which changes a group's holders or its threshold."""
-    ctx, vault = vault_desk(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id)
     group = next(
         (candidate for candidate in groups_with_shares(vault) if str(candidate.id) == group_id), None
     )
     if group is None:
         raise Http404("group")
     holders = [holder.replacement_id or holder.node_id for holder in group.holders.all()]
-    form = Reshare(ctx.posted, ctx.organisation, holders, initial={"threshold": group.threshold})
+    form = ReshareForm(ctx.post_data, ctx.organisation, holders, initial={"threshold": group.threshold})
 
     def create(values: dict[str, Any]) -> TssRequest:
         return create_request(
-            Wish(
+            RequestParams(
                 actor=ctx.actor,
                 vault=vault,
                 type=RequestType.RESHARE,
                 target_group_id=group_id,
-                holders=Holders.chosen(values),
+                holders=HoldersForm.holder_choices(values),
                 threshold=values["threshold"],
                 description=values["description"],
             )
         )
 
-    return ask(
+    return preview_or_submit(
         ctx,
         form,
         create,
-        title=f"Holders of the {name_of(group.type)} of {vault.name}",
+        title=f"Holders of the {label_for(group.type)} of {vault.name}",
         lead="Enough of today's holders give new shares to those whom you choose here. The key and its "
         "addresses stay.",
         back=reverse("admin:vault", args=[vault.id]),
     )
 
 
-@page
+@form_view
 def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
     """Create an Erase request, which asks a group's nodes to erase their shares."""
-    ctx, vault = vault_desk(request, vault_id)
-    group = group_page.find(vault, group_id)
+    ctx, vault = require_vault_member(request, vault_id)
+    group = group_page.find_group(vault, group_id)
     if group is None:
         raise Http404("group")
 
     def create(values: dict[str, Any]) -> TssRequest:
         return create_request(
-            Wish(actor=ctx.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values)
+            RequestParams(
+                actor=ctx.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values
+            )
         )
 
-    return ask(
+    return preview_or_submit(
         ctx,
-        Note(ctx.posted),
+        RequestForm(ctx.post_data),
         create,
         title=f"Erase the shares of a {group_name(group)} of {vault.name}",
         lead="The Main group approves this on its nodes and proves that it can still use the key. The nodes "
         "of this group then stop using their shares, and erase them after the vault's grace period.",
         about=f"{group_name(group)}: {group_label(group)}",
         # The preview derives the same warning from the intent.
-        caution=group_page.last_recovery_warning(group) if ctx.posted is None else "",
+        caution=group_page.last_recovery_warning(group) if ctx.post_data is None else "",
         back=reverse("admin:group", args=[vault.id, group.id]),
     )
 
 
-class Promotion(OfGroup):
+class PromoteGroupForm(GroupRequestForm):
     """The form for promoting a Signing group. `original_main` is what happens to the old Main group."""
 
     original_main = forms.ChoiceField(
@@ -181,16 +183,18 @@ class Promotion(OfGroup):
     field_order: tuple[str, ...] = ("target_group_id", "original_main", "description")
 
 
-@page
+@form_view
 def promote(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a RoleChange request, which makes a Signing group the Main group."""
-    ctx, vault = vault_desk(request, vault_id)
-    form = Promotion(ctx.posted, groups_with_shares(vault, GroupType.SIGNING))
+    ctx, vault = require_vault_member(request, vault_id)
+    form = PromoteGroupForm(ctx.post_data, groups_with_shares(vault, GroupType.SIGNING))
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values))
+        return create_request(
+            RequestParams(actor=ctx.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values)
+        )
 
-    return ask(
+    return preview_or_submit(
         ctx,
         form,
         create,

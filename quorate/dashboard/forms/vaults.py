@@ -7,28 +7,36 @@ from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import Desk, at_desk, done, page, refuse
-from quorate.dashboard.forms.holder_fields import Holders, group_label
-from quorate.dashboard.forms.request_actions import SCOPE, Note, ask
-from quorate.dashboard.labels import name_of
-from quorate.dashboard.permissions import viewer_of
-from quorate.dashboard.views import found_vault
-from tss.builders import Wish
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    form_view,
+    redirect_after_post,
+    require_member,
+)
+from quorate.dashboard.forms.holder_fields import HoldersForm, group_label
+from quorate.dashboard.forms.request_actions import CREATE_REQUEST_SCOPE, RequestForm, preview_or_submit
+from quorate.dashboard.labels import label_for
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.views import get_vault_or_404
+from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
-from tss.services import ask_for_first_key, create_request
+from tss.services import create_request, request_first_key
 from vaults import selectors, services
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, GroupType, Vault
 
 
-def vault_desk(request: HttpRequest, vault_id: str, scope: str = SCOPE) -> tuple[Desk, Vault]:
+def require_vault_member(
+    request: HttpRequest, vault_id: str, scope: str = CREATE_REQUEST_SCOPE
+) -> tuple[MemberContext, Vault]:
     """Return the context and the vault, after checking that the member's role allows `scope`.
 
     Raises Http404 or PermissionDenied.
     """
-    viewer = viewer_of(request)
-    vault = found_vault(viewer, vault_id)  # type: ignore[arg-type]
-    return at_desk(request, vault.organisation_id, scope), vault
+    viewer = get_viewer(request)
+    vault = get_vault_or_404(viewer, vault_id)  # type: ignore[arg-type]
+    return require_member(request, vault.organisation_id, scope), vault
 
 
 def groups_with_shares(vault: Vault, *types: GroupType) -> list[Group]:
@@ -42,60 +50,72 @@ class GroupField(forms.ChoiceField):
     """A field for choosing one of `groups`. The first group is preselected."""
 
     def __init__(self, groups: list[Group], **options: Any) -> None:
-        choices = [(str(group.id), f"{name_of(group.type)}: {group_label(group)}") for group in groups]
+        choices = [(str(group.id), f"{label_for(group.type)}: {group_label(group)}") for group in groups]
         super().__init__(choices=choices, initial=choices[0][0] if choices else "", **options)
 
 
-class NewVault(Holders):
+class NewVaultForm(HoldersForm):
     """The form for a new vault, together with the holders of its key."""
 
     name = forms.CharField(label="Name", max_length=30)
     field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
 
 
-@page
+@form_view
 def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = at_desk(request, organisation_id, "mpc_vault.create")
+    ctx = require_member(request, organisation_id, "mpc_vault.create")
 
-    form = NewVault(ctx.posted, ctx.organisation)
+    form = NewVaultForm(ctx.post_data, ctx.organisation)
     lead = "A vault has one key, of which each holder gets a share. Every holder approves before it is made."
-    return ask(ctx, form, _first_key(ctx, form), title="New vault", lead=lead, back=reverse("admin:vaults"))
+    return preview_or_submit(
+        ctx,
+        form,
+        _keygen_request_factory(ctx, form),
+        title="New vault",
+        lead=lead,
+        back=reverse("admin:vaults"),
+    )
 
 
-class Name(forms.Form):
+class RenameVaultForm(forms.Form):
     name = forms.CharField(label="Name", max_length=30)
 
 
-@page
+@form_view
 def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = vault_desk(request, vault_id, "mpc_vault.update")
-    form, back = Name(ctx.posted, initial={"name": vault.name}), reverse("admin:vault", args=[vault.id])
+    ctx, vault = require_vault_member(request, vault_id, "mpc_vault.update")
+    form, back = (
+        RenameVaultForm(ctx.post_data, initial={"name": vault.name}),
+        reverse("admin:vault", args=[vault.id]),
+    )
     if form.is_valid():
         try:
             services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
-            return done(back)
+            return redirect_after_post(back)
         except ServiceError as error:
-            refuse(form, error)
-    return ctx.ask(form, title=f"Rename {vault.name}", button="Rename", back=back)
+            add_service_error(form, error)
+    return ctx.render_form(form, title=f"Rename {vault.name}", button="Rename", back=back)
 
 
-@page
+@form_view
 def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
-    ctx, vault = vault_desk(request, vault_id)
-    form = Holders(ctx.posted, ctx.organisation)
+    ctx, vault = require_vault_member(request, vault_id)
+    form = HoldersForm(ctx.post_data, ctx.organisation)
     lead = "Each holder gets a share of the key, and every holder approves before it is made."
     back = reverse("admin:vault", args=[vault.id])
-    create = _first_key(ctx, form, vault.name)
-    return ask(ctx, form, create, title=f"Make the key of {vault.name}", lead=lead, back=back)
+    create = _keygen_request_factory(ctx, form, vault.name)
+    return preview_or_submit(ctx, form, create, title=f"Make the key of {vault.name}", lead=lead, back=back)
 
 
-def _first_key(ctx: Desk, form: Holders, vault_name: str = "") -> Callable[[dict[str, Any]], TssRequest]:
+def _keygen_request_factory(
+    ctx: MemberContext, form: HoldersForm, vault_name: str = ""
+) -> Callable[[dict[str, Any]], TssRequest]:
     """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
 
     def create(values: dict[str, Any]) -> TssRequest:
         nodes_by_id = {node.pk: node for node in form.nodes}
-        return ask_for_first_key(
+        return request_first_key(
             actor=ctx.actor,
             organisation=ctx.organisation,
             vault_name=vault_name or values["name"],
@@ -106,7 +126,7 @@ def _first_key(ctx: Desk, form: Holders, vault_name: str = "") -> Callable[[dict
     return create
 
 
-class NewGroup(Note, Holders):
+class NewGroupForm(RequestForm, HoldersForm):
     """The form for a new Signing or Recovery group."""
 
     key_share_holder_group_type = forms.ChoiceField(
@@ -132,13 +152,13 @@ class NewGroup(Note, Holders):
     )
 
 
-@page
+@form_view
 def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a group, and the request with which the Main group gives it shares of the same key."""
-    ctx, vault = vault_desk(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        holders = Holders.chosen(values)
+        holders = HoldersForm.holder_choices(values)
         group = services.create_group(
             actor=ctx.actor,
             vault=vault,
@@ -149,7 +169,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
         main = next(iter(groups_with_shares(vault, GroupType.MAIN)), None)
         return create_request(
-            Wish(
+            RequestParams(
                 actor=ctx.actor,
                 vault=vault,
                 type=RequestType.KEY_GEN_FROM_KEY_GROUP,
@@ -160,7 +180,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
             )
         )
 
-    form = NewGroup(ctx.posted, ctx.organisation)
+    form = NewGroupForm(ctx.post_data, ctx.organisation)
     lead = "The Main group gives shares of the same key to other holders, and keeps its own."
     back = reverse("admin:vault", args=[vault.id])
-    return ask(ctx, form, create, title=f"New group of {vault.name}", lead=lead, back=back)
+    return preview_or_submit(ctx, form, create, title=f"New group of {vault.name}", lead=lead, back=back)

@@ -5,24 +5,31 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.utils import timezone
 
-from quorate.dashboard.forms.base import Desk, at_desk, done, found, page, refuse
-from quorate.dashboard.labels import plain
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    form_view,
+    get_or_404,
+    redirect_after_post,
+    require_member,
+)
+from quorate.dashboard.labels import humanize_sentence
 from quorate.webhooks import selectors, services, signing
-from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import EndpointStatus, WebhookEndpoint
 from vaults.errors import ServiceError
 
-_EVENTS = [(name, f"{plain(words)[:-1]} ({name})") for name, words in ALL.items()]
+_EVENTS = [(name, f"{humanize_sentence(words)[:-1]} ({name})") for name, words in EVENT_TYPES.items()]
 
 
-@page
+@form_view
 def webhooks(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = at_desk(request, organisation_id, "webhook.read")
+    ctx = require_member(request, organisation_id, "webhook.read")
     endpoints = selectors.endpoints(organisation=ctx.organisation).order_by("status", "-created_at")
-    return ctx.show("webhooks", title="Webhooks", endpoints=endpoints)
+    return ctx.render("webhooks", title="Webhooks", endpoints=endpoints)
 
 
-class NewEndpoint(forms.Form):
+class NewWebhookForm(forms.Form):
     url = forms.URLField(
         label="Address", assume_scheme="https", help_text="https://, and open to the internet."
     )
@@ -34,37 +41,37 @@ class NewEndpoint(forms.Form):
     )
 
 
-@page
+@form_view
 def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    ctx = at_desk(request, organisation_id, "webhook.edit")
-    form = NewEndpoint(ctx.posted)
+    ctx = require_member(request, organisation_id, "webhook.edit")
+    form = NewWebhookForm(ctx.post_data)
     if form.is_valid():
         try:
             endpoint = services.create_endpoint(
                 actor=ctx.actor, organisation=ctx.organisation, **form.cleaned_data
             )
-            return done(reverse("desk:webhook", args=[endpoint.id]))
+            return redirect_after_post(reverse("desk:webhook", args=[endpoint.id]))
         except ServiceError as error:
-            refuse(form, error)
+            add_service_error(form, error)
     back = reverse("desk:webhooks", args=[organisation_id])
-    return ctx.ask(form, title="New webhook", button="Add it", back=back)
+    return ctx.render_form(form, title="New webhook", button="Add it", back=back)
 
 
-@page
+@form_view
 def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     """Show an endpoint with its recent deliveries. A POST sends a test event or changes its status."""
-    ctx, endpoint = _endpoint(request, endpoint_id, "webhook.read")
-    form = forms.Form(ctx.posted)
+    ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.read")
+    form = forms.Form(ctx.post_data)
     if form.is_valid():
-        ctx, endpoint = _endpoint(request, endpoint_id, "webhook.edit")
+        ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
         try:
-            _act(ctx, endpoint, request.POST.get("act", ""))
-            return done(request.path)
+            _perform_action(ctx, endpoint, request.POST.get("act", ""))
+            return redirect_after_post(request.path)
         except ServiceError as error:
-            refuse(form, error)
-    may_edit = ctx.may("webhook.edit")
+            add_service_error(form, error)
+    may_edit = ctx.has_scope("webhook.edit")
     newest = next(iter(signing.valid_secrets(endpoint, timezone.now())))
-    return ctx.show(
+    return ctx.render(
         "webhook",
         title="Webhook",
         form=form,
@@ -76,14 +83,18 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     )
 
 
-def _act(ctx: Desk, endpoint: WebhookEndpoint, action: str) -> None:
+def _perform_action(ctx: MemberContext, endpoint: WebhookEndpoint, action: str) -> None:
     if action == "test":
-        services.send_test(actor=ctx.actor, organisation=ctx.organisation, type=endpoint.subscribed_events[0])
+        services.send_test_event(
+            actor=ctx.actor, organisation=ctx.organisation, type=endpoint.subscribed_events[0]
+        )
     elif action in EndpointStatus.values:
         services.update_endpoint(actor=ctx.actor, endpoint=endpoint, status=action)
 
 
-def _endpoint(request: HttpRequest, endpoint_id: str, scope: str) -> tuple[Desk, WebhookEndpoint]:
+def _load_endpoint(
+    request: HttpRequest, endpoint_id: str, scope: str
+) -> tuple[MemberContext, WebhookEndpoint]:
     """Return the context and the endpoint, after checking that the member's role allows `scope`."""
-    endpoint = found(WebhookEndpoint.objects.all(), endpoint_id)
-    return at_desk(request, endpoint.organisation_id, scope), endpoint
+    endpoint = get_or_404(WebhookEndpoint.objects.all(), endpoint_id)
+    return require_member(request, endpoint.organisation_id, scope), endpoint

@@ -8,12 +8,12 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
 from quorate.dashboard import labels
-from quorate.dashboard.untrusted_text import Neutral
-from quorate.dashboard.untrusted_text import neutral as neutralise
+from quorate.dashboard.untrusted_text import SanitizedText
+from quorate.dashboard.untrusted_text import sanitize_text as neutralise
 from tss.models import TssRequest
 
 register = template.Library()
-register.filter("name_of", labels.name_of)
+register.filter("name_of", labels.label_for)
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
 
 
@@ -24,7 +24,7 @@ def neutral(text: str) -> SafeString:
 
 
 @register.filter
-def pieces(text: Neutral) -> SafeString:
+def pieces(text: SanitizedText) -> SafeString:
     """Render text that has already been sanitised, in the same way as the `neutral` filter."""
     runs = format_html_join(
         "",
@@ -45,20 +45,22 @@ def plain(sentence: str) -> SafeString:
     """
     # Mark up the times in the sentence, so that they are shown in the reader's time zone.
     # It is already escaped.
-    return mark_safe(_TIME.sub(_moment, _whole(labels.plain(str(sentence)))))  # noqa: S308
+    return mark_safe(  # noqa: S308
+        _TIME.sub(_render_matched_time, _render_untruncated(labels.humanize_sentence(str(sentence))))
+    )
 
 
-def _moment(match: "re.Match[str]") -> str:
+def _render_matched_time(match: "re.Match[str]") -> str:
     return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
 
 
 @register.filter
 def named(sentence: str, request: TssRequest) -> SafeString:
     """Render a request's summary with names instead of ids."""
-    return _whole(labels.named(sentence, request))
+    return _render_untruncated(labels.replace_ids_with_names(sentence, request))
 
 
-def _whole(text: str) -> SafeString:
+def _render_untruncated(text: str) -> SafeString:
     """Render untrusted text without truncating it, because the end of a payment's summary matters too."""
     return pieces(neutralise(text, len(text)))
 
@@ -66,7 +68,7 @@ def _whole(text: str) -> SafeString:
 @register.filter
 def title_of(request: TssRequest) -> str:
     """Return the request's title. Load `target_group` with the request."""
-    return labels.title(request)
+    return labels.request_title(request)
 
 
 @register.filter

@@ -9,13 +9,13 @@ from quorate.setup.errors import SetupError
 
 NAMES = ("Caddyfile", "nginx.conf")
 # The file that the Caddy service reads on Debian.
-SERVED = Path("/etc/caddy/Caddyfile")
+SYSTEM_CADDYFILE = Path("/etc/caddy/Caddyfile")
 _HERE = Path(__file__).parent
 # Debian's default Caddyfile, without its comments.
-_EXAMPLE = ":80 { root * /usr/share/caddy file_server }"
+_DEFAULT_CADDYFILE = ":80 { root * /usr/share/caddy file_server }"
 
 
-def check_served(served: Path, generated: Path) -> None:
+def check_can_replace_caddyfile(served: Path, generated: Path) -> None:
     """Check that the Caddyfile `served` can be replaced by a link to `generated`.
 
     Raises SetupError if Caddy is not installed, or if the file configures other websites.
@@ -25,29 +25,29 @@ def check_served(served: Path, generated: Path) -> None:
     if served.resolve() == generated.resolve() or not served.exists():
         return
     directives = " ".join(re.sub(r"^\s*#.*$", "", served.read_text(), flags=re.MULTILINE).split())
-    if directives not in ("", _EXAMPLE):
+    if directives not in ("", _DEFAULT_CADDYFILE):
         raise SetupError(
             f"{served} serves other sites already: omit --caddy, then add to it what {generated} will hold"
         )
 
 
-def serve(served: Path, generated: Path) -> None:
+def link_caddyfile(served: Path, generated: Path) -> None:
     """Replace the Caddyfile `served` with a symbolic link to `generated`."""
     served.unlink(missing_ok=True)
     served.symlink_to(generated)
 
 
-def write_all(folder: Path, url: str, port: int) -> None:
+def write_configs(folder: Path, url: str, port: int) -> None:
     """Write the proxy configurations that are missing in `folder`.
 
     `url` is the coordinator's public URL, and `port` is the port of its web process.
     """
     for name in NAMES:
         if not (folder / name).exists():
-            write(folder / name, filled_in(name, url, port), mode=0o644)
+            write(folder / name, render_config(name, url, port), mode=0o644)
 
 
-def filled_in(name: str, url: str, port: int) -> str:
+def render_config(name: str, url: str, port: int) -> str:
     """Return the template `name` with the coordinator's URL and port filled in."""
     parts = urlsplit(url)
     text = (_HERE / name).read_text().replace("127.0.0.1:8000", f"127.0.0.1:{port}")

@@ -15,53 +15,53 @@ from django.views.decorators.csrf import csrf_exempt
 
 from quorate.audit import throttle
 from quorate.runtime import rate_limiter
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from quorate.waas.api import ceremony_responses
 from quorate.waas.api.errors import error_response
-from quorate.waas.authentication import Caller, authenticate, authenticate_backup
+from quorate.waas.authentication import WalletCaller, authenticate, authenticate_backup
 from quorate.waas.errors import WalletError, not_found
 from quorate.waas.models import Ceremony, Wallet
-from quorate.waas.selectors import own_wallet, parse_uuid
-from quorate.waas.services.backups import Unfinished
-from vaults.api.body import Body
-from vaults.api.errors import where
-from vaults.errors import TooMany
+from quorate.waas.selectors import get_wallet, parse_uuid
+from quorate.waas.services.backups import CeremonyUnreportedError
+from vaults.api.body import RequestBody
+from vaults.api.errors import describe_request
+from vaults.errors import RateLimitError
 from wire.canonical_json import parse_json
 
 _DENIALS = (403, 404)
 
 
 @dataclass(frozen=True)
-class Call:
+class WalletApiRequest:
     """A request of an authenticated wallet user. `ids` holds the parameters of the URL path."""
 
-    caller: Caller
+    caller: WalletCaller
     request: ASGIRequest
     ids: dict[str, str]
 
     @cached_property
     def wallet(self) -> Wallet:
         """Return the caller's wallet that the URL path names. Raises `WalletError` 400 or 404."""
-        return own_wallet(self.caller, self.ids["wallet_id"])
+        return get_wallet(self.caller, self.ids["wallet_id"])
 
     @cached_property
-    def body(self) -> Body:
+    def body(self) -> RequestBody:
         """Return the JSON body, whatever its content type says, or an empty object if there is no body.
 
         Clients send a missing body as an empty one with a JSON or form content type. Raises `CanonicalError`
         or `ServiceError`.
         """
         data = self.request.body
-        return Body(parse_json(data, max_bytes=settings.MAX_API_BODY_BYTES) if data.strip() else {})
+        return RequestBody(parse_json(data, max_bytes=settings.MAX_API_BODY_BYTES) if data.strip() else {})
 
     @property
-    def once(self) -> str:
+    def idempotency_key(self) -> str:
         """Return the X-Idempotency-Key header, or "" if it is absent."""
         return self.request.headers.get("X-Idempotency-Key", "")[:255]
 
 
 # A handler for one HTTP method of a path. It runs in a thread, and returns JSON, None or a `Ceremony`.
-Answer = Callable[[Call], Any]
+WalletHandler = Callable[[WalletApiRequest], Any]
 
 
 class WalletView(View):
@@ -71,7 +71,7 @@ class WalletView(View):
     too.
     """
 
-    answers: Mapping[str, Answer] = {}
+    answers: Mapping[str, WalletHandler] = {}
     backup_tokens = False
 
     @method_decorator(csrf_exempt)  # Cookies never authenticate these requests.
@@ -95,41 +95,41 @@ class WalletView(View):
         if handler is None:
             raise WalletError(405, "method_unsupported", f"this path has {allowed}")
         authenticator = authenticate_backup if self.backup_tokens else authenticate
-        run = partial(_run, handler, authenticator, request, ids)
+        run = partial(_authenticate_and_run, handler, authenticator, request, ids)
         try:
-            result = await in_thread(run)
-        except Unfinished as error:
+            result = await run_in_thread(run)
+        except CeremonyUnreportedError as error:
             # The user's party can finish the ceremony before the wallet signer has reported that to the
             # coordinator.
-            await ceremony_responses.end_of(error.ceremony)
-            result = await in_thread(run)
+            await ceremony_responses.wait_for_end(error.ceremony)
+            result = await run_in_thread(run)
         if isinstance(result, Ceremony):
             return await ceremony_responses.respond(
-                result, request, check=lambda: authenticator(_token(request))
+                result, request, check=lambda: authenticator(_bearer_token(request))
             )
         return HttpResponse(status=204) if result is None else JsonResponse(result)
 
 
-def _run(
-    handler: Answer,
-    authenticator: Callable[[str], Caller],
+def _authenticate_and_run(
+    handler: WalletHandler,
+    authenticator: Callable[[str], WalletCaller],
     request: ASGIRequest,
     ids: dict[str, str],
 ) -> Any:
-    caller = authenticator(_token(request))
-    _count(caller)
+    caller = authenticator(_bearer_token(request))
+    _enforce_rate_limit(caller)
     try:
         if parse_uuid(ids["environment_id"], "environmentId") != caller.environment.pk:
             # This is not a 401, because the token is valid and clients would log the user out.
             raise not_found("environment")
-        return handler(Call(caller, request, ids))
+        return handler(WalletApiRequest(caller, request, ids))
     except WalletError as error:
         if error.status in _DENIALS:
             _record_denial(caller, request, error)
         raise
 
 
-def _token(request: ASGIRequest) -> str:
+def _bearer_token(request: ASGIRequest) -> str:
     """Return the request's bearer token. Raises `WalletError` 401 if it is missing."""
     scheme, _, token = request.headers.get("Authorization", "").partition(" ")
     if scheme.lower() != "bearer" or not token.strip():
@@ -137,19 +137,19 @@ def _token(request: ASGIRequest) -> str:
     return token.strip()
 
 
-def _record_denial(caller: Caller, request: ASGIRequest, error: WalletError) -> None:
+def _record_denial(caller: WalletCaller, request: ASGIRequest, error: WalletError) -> None:
     """Write a denied request to the audit log, throttled by user and error code."""
-    if throttle.due((caller.environment.pk, caller.token.subject, error.code)):
-        caller.actor.did(
+    if throttle.should_record((caller.environment.pk, caller.token.subject, error.code)):
+        caller.actor.record_audit_event(
             "wallet.denied",
-            where(request),
+            describe_request(request),
             {"status": error.status, "reason": error.message},
             caller.environment.organisation_id,
         )
 
 
-def _count(caller: Caller) -> None:
+def _enforce_rate_limit(caller: WalletCaller) -> None:
     user = f"{caller.environment.pk}:{caller.token.subject}"
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
-    if seconds := rate_limiter.take(user, per_second=per_second, burst=burst):
-        raise TooMany(f"a user may make {per_second} calls a second; wait {seconds} s", seconds)
+    if seconds := rate_limiter.consume(user, per_second=per_second, burst=burst):
+        raise RateLimitError(f"a user may make {per_second} calls a second; wait {seconds} s", seconds)

@@ -3,104 +3,104 @@
 from typing import Any
 
 from quorate.waas import share_layouts
-from quorate.waas.api.base import Call
+from quorate.waas.api.base import WalletApiRequest
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony
-from quorate.waas.representation import progress
-from quorate.waas.selectors import active_set, own_ceremony, parse_uuid
+from quorate.waas.representation import serialize_ceremony
+from quorate.waas.selectors import get_active_share_set, get_ceremony, parse_uuid
 from quorate.waas.services import outcomes, start_ceremony
-from quorate.waas.share_layouts import Layout, layout_of
-from vaults.api.body import Body
+from quorate.waas.share_layouts import ShareLayout, layout_of
+from vaults.api.body import RequestBody
 from wire.fields import WireError
 from wire.node_api_limits import MAX_WALLET_MESSAGE
-from wire.room import party_keys
+from wire.room import parse_party_id
 
 _MAX_IDS = 100
 _MAX_ROOMS = 20
 
 
-def create(request: Call) -> Ceremony:
+def create(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that generates the key of a new wallet."""
-    return _make(request, imported=False)
+    return _create_wallet(request, imported=False)
 
 
-def import_key(request: Call) -> Ceremony:
+def import_key(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that imports the user's own key into a new wallet."""
-    return _make(request, imported=True)
+    return _create_wallet(request, imported=True)
 
 
-def _make(request: Call, *, imported: bool) -> Ceremony:
-    client_ids = _party_ids(request.body)
+def _create_wallet(request: WalletApiRequest, *, imported: bool) -> Ceremony:
+    client_ids = _parse_party_ids(request.body)
     return start_ceremony.create_wallet(
         caller=request.caller,
         chain=request.body.text("chain"),
         address_type=request.body.optional_text("addressType"),
-        layout=_layout(request.body, "thresholdSignatureScheme", len(client_ids)),
+        layout=_parse_layout(request.body, "thresholdSignatureScheme", len(client_ids)),
         client_ids=client_ids,
         imported=imported,
-        once=request.once,
+        idempotency_key=request.idempotency_key,
     )
 
 
-def refresh(request: Call) -> Ceremony:
+def refresh(request: WalletApiRequest) -> Ceremony:
     """Start a key share refresh, which gives the same parties new shares."""
-    share_set = active_set(request.wallet, request.body.optional_text("shareSetId"))
+    share_set = get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
     return start_ceremony.refresh(caller=request.caller, wallet=request.wallet, share_set=share_set)
 
 
-def reshare(request: Call) -> Ceremony:
+def reshare(request: WalletApiRequest) -> Ceremony:
     """Start a reshare, which changes the parties or the threshold."""
     if request.body.boolean("delegateToProjectEnvironment") or request.body.boolean("revokeDelegation"):
         raise WalletError(501, "unsupported", "delegated share sets are not built")
-    share_set = active_set(request.wallet, request.body.optional_text("shareSetId"))
-    old = share_layouts.NAMED.get(request.body.optional_text("oldThresholdSignatureScheme"))
+    share_set = get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
+    old = share_layouts.NAMED_LAYOUTS.get(request.body.optional_text("oldThresholdSignatureScheme"))
     if old and old != layout_of(share_set):
         raise malformed("oldThresholdSignatureScheme", "is not that of the share set")
-    client_ids = _party_ids(request.body)
+    client_ids = _parse_party_ids(request.body)
     return start_ceremony.reshare(
         caller=request.caller,
         wallet=request.wallet,
         share_set=share_set,
-        layout=_layout(request.body, "newThresholdSignatureScheme", len(client_ids)),
+        layout=_parse_layout(request.body, "newThresholdSignatureScheme", len(client_ids)),
         client_ids=client_ids,
     )
 
 
-def sign(request: Call) -> Ceremony:
+def sign(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that signs a message with the active share set."""
     message = request.body.text("message")
     if len(message) > MAX_WALLET_MESSAGE:
         raise malformed("message", f"must have at most {MAX_WALLET_MESSAGE} characters")
     room_id = request.body.optional_text("roomId")
-    bitcoin = request.body.child("bitcoinConfig") or Body({})
+    bitcoin = request.body.optional_object("bitcoinConfig") or RequestBody({})
     return start_ceremony.sign(
         caller=request.caller,
         wallet=request.wallet,
-        share_set=active_set(request.wallet, request.body.optional_text("shareSetId")),
+        share_set=get_active_share_set(request.wallet, request.body.optional_text("shareSetId")),
         message=message,
         formatted=request.body.boolean("isFormatted"),
         address_type=bitcoin.optional_text("addressType"),
         room_id=parse_uuid(room_id, "roomId") if room_id else None,
-        once=request.once,
+        idempotency_key=request.idempotency_key,
     )
 
 
-def export(request: Call) -> Ceremony:
+def export(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that reveals the whole private key to the user alone."""
     return start_ceremony.export(
         caller=request.caller,
         wallet=request.wallet,
-        share_set=active_set(request.wallet, request.body.optional_text("shareSetId")),
-        recipient=_party_id(request.body.text("exportId"), "exportId"),
+        share_set=get_active_share_set(request.wallet, request.body.optional_text("shareSetId")),
+        recipient=_parse_party_id(request.body.text("exportId"), "exportId"),
     )
 
 
-def make_rooms(request: Call) -> dict[str, Any]:
+def create_rooms(request: WalletApiRequest) -> dict[str, Any]:
     """Create empty rooms for later ceremonies, sized for a layout's threshold or for all its parties."""
     if "wallet_id" in request.ids:
-        layout = layout_of(active_set(request.wallet))
+        layout = layout_of(get_active_share_set(request.wallet))
     else:
-        layout = _layout(request.body, "thresholdSignatureScheme", 0)
+        layout = _parse_layout(request.body, "thresholdSignatureScheme", 0)
     kind = request.body.text("roomType")
     if kind not in ("threshold", "full"):
         raise malformed("roomType", "must be threshold or full")
@@ -108,21 +108,21 @@ def make_rooms(request: Call) -> dict[str, Any]:
     if not 1 <= count <= _MAX_ROOMS:
         raise malformed("roomCount", f"must be 1 to {_MAX_ROOMS}")
     size = layout.size if kind == "full" else layout.threshold
-    return {"roomIds": [str(room) for room in start_ceremony.make_rooms(size=size, count=count)]}
+    return {"roomIds": [str(room) for room in start_ceremony.create_rooms(size=size, count=count)]}
 
 
-def show(request: Call) -> dict[str, Any]:
+def show(request: WalletApiRequest) -> dict[str, Any]:
     """Return the status of a ceremony."""
-    return progress(own_ceremony(request.caller, request.ids["room_id"]))
+    return serialize_ceremony(get_ceremony(request.caller, request.ids["room_id"]))
 
 
-def cancel(request: Call) -> None:
+def cancel(request: WalletApiRequest) -> None:
     """Cancel a ceremony."""
-    ceremony = own_ceremony(request.caller, request.ids["room_id"])
+    ceremony = get_ceremony(request.caller, request.ids["room_id"])
     outcomes.cancel(ceremony=ceremony)
 
 
-def _layout(body: Body, name: str, client_shares: int) -> Layout:
+def _parse_layout(body: RequestBody, name: str, client_shares: int) -> ShareLayout:
     """Return the share layout that the body requests.
 
     The field `name` holds one of Dynamic's scheme names. Alternatively, `threshold` and `serverShares` select
@@ -130,21 +130,21 @@ def _layout(body: Body, name: str, client_shares: int) -> Layout:
     """
     threshold = body.optional_integer("threshold")
     if threshold is not None:
-        return Layout(threshold, client_shares, body.optional_integer("serverShares") or 1)
-    scheme = body.optional_text(name) or share_layouts.DEFAULT
-    if scheme not in share_layouts.NAMED:
-        raise malformed(name, f"must be one of {', '.join(share_layouts.NAMED)}")
-    return share_layouts.NAMED[scheme]
+        return ShareLayout(threshold, client_shares, body.optional_integer("serverShares") or 1)
+    scheme = body.optional_text(name) or share_layouts.DEFAULT_LAYOUT
+    if scheme not in share_layouts.NAMED_LAYOUTS:
+        raise malformed(name, f"must be one of {', '.join(share_layouts.NAMED_LAYOUTS)}")
+    return share_layouts.NAMED_LAYOUTS[scheme]
 
 
-def _party_ids(body: Body) -> list[str]:
+def _parse_party_ids(body: RequestBody) -> list[str]:
     ids = body.strings("clientKeygenIds", max_length=_MAX_IDS) or []
-    return [_party_id(each, "clientKeygenIds") for each in ids]
+    return [_parse_party_id(each, "clientKeygenIds") for each in ids]
 
 
-def _party_id(text: str, field: str) -> str:
+def _parse_party_id(text: str, field: str) -> str:
     try:
-        party_keys(text, field)
+        parse_party_id(text, field)
     except WireError as error:
         raise malformed(field, error.message) from None
     return text

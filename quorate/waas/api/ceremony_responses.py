@@ -17,21 +17,21 @@ from django.http import JsonResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from quorate.runtime import long_poll, pubsub
-from quorate.runtime.thread_pool import in_thread
+from quorate.runtime.thread_pool import run_in_thread
 from quorate.waas.api.errors import error_body
 from quorate.waas.errors import WalletError
 from quorate.waas.models import Ceremony, CeremonyState
-from quorate.waas.representation import completed, opened
-from quorate.waas.services.outcomes import RUNNING, ceremony_key, expire
+from quorate.waas.representation import serialize_completion, serialize_room
+from quorate.waas.services.outcomes import RUNNING_STATES, ceremony_key, expire
 from vaults.api.stream_limit import StreamSlot
-from wire.wallet_order import Operation
+from wire.wallet_order import WalletOperation
 
 # Dynamic's clients wait 5 seconds for a JSON response by default.
-_SIGNER_S = 4.5
+_SIGNER_WAIT_S = 4.5
 _PING_S = 10.0
 # A lost notification delays the response by at most this many seconds.
 _RECHECK_S = 1.0
-_MAKES_KEYS = (Operation.CREATE, Operation.IMPORT)
+_KEY_CREATING_OPERATIONS = (WalletOperation.CREATE, WalletOperation.IMPORT)
 _DENIED = "operation_not_allowed"
 
 
@@ -41,71 +41,74 @@ async def respond(ceremony: Ceremony, request: ASGIRequest, check: Callable[[], 
     Raises `WalletError` if the signer refuses or does not join in time. `check` runs before each later event
     of a stream, and raises `WalletError` once the caller's token is no longer valid.
     """
-    ceremony = await _after(ceremony, CeremonyState.WAITING, _SIGNER_S)
+    ceremony = await _wait_for_state_change(ceremony, CeremonyState.WAITING, _SIGNER_WAIT_S)
     if ceremony.state == CeremonyState.WAITING:
         message = "the wallet signer does not answer; the same call again finds the same room"
         raise WalletError(422, "wallet_service_connection_error", message)
     if ceremony.state == CeremonyState.FAILED:
-        raise _failure(ceremony)
+        raise _failure_error(ceremony)
     if "text/event-stream" not in request.headers.get("Accept", ""):
-        return JsonResponse(opened(ceremony))
+        return JsonResponse(serialize_room(ceremony))
     slot = StreamSlot(f"wallet-user:{ceremony.wallet.user_id}")
-    response = StreamingHttpResponse(_events(ceremony, check), content_type="text/event-stream")
+    response = StreamingHttpResponse(_stream_events(ceremony, check), content_type="text/event-stream")
     weakref.finalize(response, slot.release)
     # This header stops proxies such as nginx from buffering the events.
     response["X-Accel-Buffering"] = "no"
     return response
 
 
-async def end_of(ceremony: Ceremony) -> None:
+async def wait_for_end(ceremony: Ceremony) -> None:
     """Wait for an open ceremony to end, but no longer than a client waits for a response."""
-    await _after(ceremony, CeremonyState.OPEN, _SIGNER_S)
+    await _wait_for_state_change(ceremony, CeremonyState.OPEN, _SIGNER_WAIT_S)
 
 
-async def _events(ceremony: Ceremony, check: Callable[[], object]) -> AsyncIterator[str]:
+async def _stream_events(ceremony: Ceremony, check: Callable[[], object]) -> AsyncIterator[str]:
     """Yield the event for the open room, then keep-alive pings, and finally the outcome or an error."""
-    yield _event("keygen_complete" if ceremony.operation in _MAKES_KEYS else "room_created", opened(ceremony))
-    while ceremony.state in RUNNING:
-        ceremony = await _after(ceremony, CeremonyState.OPEN, _PING_S)
+    yield _format_event(
+        "keygen_complete" if ceremony.operation in _KEY_CREATING_OPERATIONS else "room_created",
+        serialize_room(ceremony),
+    )
+    while ceremony.state in RUNNING_STATES:
+        ceremony = await _wait_for_state_change(ceremony, CeremonyState.OPEN, _PING_S)
         try:
-            await in_thread(check)
+            await run_in_thread(check)
         except WalletError as error:
-            yield _event("error", error_body(error))
+            yield _format_event("error", error_body(error))
             return
-        if ceremony.state in RUNNING:
+        if ceremony.state in RUNNING_STATES:
             yield ": ping\n\n"
     if ceremony.state == CeremonyState.SUCCEEDED:
-        yield _event("ceremony_complete", completed(ceremony))
+        yield _format_event("ceremony_complete", serialize_completion(ceremony))
     else:
-        yield _event("error", error_body(_failure(ceremony)))
+        yield _format_event("error", error_body(_failure_error(ceremony)))
 
 
-def _event(name: str, data: Any) -> str:
+def _format_event(name: str, data: Any) -> str:
     return f"event: {name}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n"
 
 
-def _failure(ceremony: Ceremony) -> WalletError:
+def _failure_error(ceremony: Ceremony) -> WalletError:
     if ceremony.code == _DENIED:
         return WalletError(403, _DENIED, ceremony.detail)
     return WalletError(422, ceremony.code, ceremony.detail)
 
 
-async def _after(ceremony: Ceremony, state: str, seconds: float) -> Ceremony:
+async def _wait_for_state_change(ceremony: Ceremony, state: str, seconds: float) -> Ceremony:
     """Wait until the ceremony leaves `state` or `seconds` have passed, and return the reloaded ceremony."""
     deadline = asyncio.get_running_loop().time() + seconds
-    read = partial(_read, ceremony.pk)
+    read = partial(_reload_ceremony, ceremony.pk)
     # Subscribe before reading the row, so that no notification is missed in between.
     async with pubsub.subscribe(ceremony_key(ceremony)) as subscription:
         return await long_poll.poll_until(
             lambda found: found.state != state,
-            await in_thread(read),
+            await run_in_thread(read),
             read,
-            doorbell=subscription,
+            subscription=subscription,
             deadline=deadline,
             recheck_s=_RECHECK_S,
         )
 
 
-def _read(ceremony_id: UUID) -> Ceremony:
+def _reload_ceremony(ceremony_id: UUID) -> Ceremony:
     expire(pk=ceremony_id)
     return Ceremony.objects.select_related("wallet", "new_set", "share_set").get(pk=ceremony_id)

@@ -9,8 +9,8 @@ from django.http import HttpRequest, JsonResponse
 
 from quorate.relay.errors import RelayError
 from quorate.waas.errors import WalletError
-from vaults.api.errors import where
-from vaults.errors import ErrorCode, ServiceError, TooMany
+from vaults.api.errors import describe_request
+from vaults.errors import ErrorCode, RateLimitError, ServiceError
 from wire.canonical_json import CanonicalError
 
 logger = logging.getLogger("quorate.api")
@@ -34,7 +34,7 @@ def as_wallet_error(error: Exception) -> WalletError:
             return WalletError(400, "malformed", error.message)
         case RelayError():
             return WalletError(400, error.code, error.message)
-        case TooMany():
+        case RateLimitError():
             return WalletError(429, "too_many_calls", error.message)
         case _:
             return WalletError(500, "internal", "internal error; the server's log has it")
@@ -44,12 +44,16 @@ def error_response(error: Exception, request: HttpRequest) -> JsonResponse:
     """Log an exception from a view under the request's id, and return its error response."""
     wallet_error = as_wallet_error(error)
     if wallet_error.status >= 500:
-        logger.error("%s: %s", where(request), wallet_error.message, exc_info=error)
+        logger.error("%s: %s", describe_request(request), wallet_error.message, exc_info=error)
     else:
         logger.info(
-            "%s: %d/%s %s", where(request), wallet_error.status, wallet_error.code, wallet_error.message
+            "%s: %d/%s %s",
+            describe_request(request),
+            wallet_error.status,
+            wallet_error.code,
+            wallet_error.message,
         )
     response = JsonResponse(error_body(wallet_error), status=wallet_error.status)
-    if isinstance(error, TooMany):
+    if isinstance(error, RateLimitError):
         response["Retry-After"] = str(error.retry_after)
     return response

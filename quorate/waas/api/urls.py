@@ -9,7 +9,7 @@ from typing import Any
 from django.urls import URLPattern, path
 
 from quorate.waas.api import ceremonies, wallets
-from quorate.waas.api.base import Answer, Call, WalletView
+from quorate.waas.api.base import WalletApiRequest, WalletHandler, WalletView
 from quorate.waas.errors import WalletError
 
 _CHAINS = "Aleo is not among the chains of this service"
@@ -20,51 +20,53 @@ _ADDRESSES = "a wallet has the address of its key, and this service keeps no oth
 _REALTIME = "ask for server-sent events with Accept: text/event-stream"
 
 
-def _refuse(reason: str) -> dict[str, Answer]:
+def _unsupported(reason: str) -> dict[str, WalletHandler]:
     """Return handlers that respond to every HTTP method with 501 and `reason`."""
 
-    def refuse(request: Call) -> Any:
+    def refuse(request: WalletApiRequest) -> Any:
         raise WalletError(501, "unsupported", reason)
 
     return dict.fromkeys(("GET", "POST", "PUT", "PATCH", "DELETE"), refuse)
 
 
 # Each table maps a path to its handlers by HTTP method.
-_USERS: dict[str, dict[str, Answer]] = {
+_USERS: dict[str, dict[str, WalletHandler]] = {
     "create": {"POST": ceremonies.create},
     "privateKey/import": {"POST": ceremonies.import_key},
-    "createRooms": {"POST": ceremonies.make_rooms},
+    "createRooms": {"POST": ceremonies.create_rooms},
     "ceremonies/<str:room_id>": {"GET": ceremonies.show, "DELETE": ceremonies.cancel},
-    "keyShares/backup/token": {"GET": wallets.backup_token},
-    "byWalletAddress/<str:wallet_address>": {"GET": wallets.find},
-    "env-policy-layer": _refuse(_POLICIES),
-    "delegatedAccess/encryptionPublicKey": _refuse(_DELEGATION),
-    "aleo/<path:rest>": _refuse(_CHAINS),
+    "keyShares/backup/token": {"GET": wallets.issue_backup_token},
+    "byWalletAddress/<str:wallet_address>": {"GET": wallets.find_by_address},
+    "env-policy-layer": _unsupported(_POLICIES),
+    "delegatedAccess/encryptionPublicKey": _unsupported(_DELEGATION),
+    "aleo/<path:rest>": _unsupported(_CHAINS),
 }
-_WALLETS: dict[str, dict[str, Answer]] = {
+_WALLETS: dict[str, dict[str, WalletHandler]] = {
     "refresh": {"POST": ceremonies.refresh},
     "reshare": {"POST": ceremonies.reshare},
     "signMessage": {"POST": ceremonies.sign},
     "privateKey/export": {"POST": ceremonies.export},
-    "createRooms": {"POST": ceremonies.make_rooms},
-    "keyShares/backup/locations": {"POST": wallets.back_up},
+    "createRooms": {"POST": ceremonies.create_rooms},
+    "keyShares/backup/locations": {"POST": wallets.register_backup_locations},
     "settings": {"PUT": wallets.change_settings},
-    "additionalAddresses": _refuse(_ADDRESSES),
-    "policy-layer": _refuse(_POLICIES),
-    "signers/self/policy-layer": _refuse(_POLICIES),
-    "transactions/broadcast": _refuse(_BROADCAST),
-    "delegatedAccess/<path:rest>": _refuse(_DELEGATION),
-    "aleo/<path:rest>": _refuse(_CHAINS),
+    "additionalAddresses": _unsupported(_ADDRESSES),
+    "policy-layer": _unsupported(_POLICIES),
+    "signers/self/policy-layer": _unsupported(_POLICIES),
+    "transactions/broadcast": _unsupported(_BROADCAST),
+    "delegatedAccess/<path:rest>": _unsupported(_DELEGATION),
+    "aleo/<path:rest>": _unsupported(_CHAINS),
 }
 # These routes belong to Dynamic's key share service, which its clients may look for on another host. They
 # also accept a backup token.
-_BACKUPS: dict[str, dict[str, Answer]] = {
-    "keyShares/backup": {"POST": wallets.store},
-    "keyShares/recover": {"POST": wallets.recover},
+_BACKUPS: dict[str, dict[str, WalletHandler]] = {
+    "keyShares/backup": {"POST": wallets.store_key_shares},
+    "keyShares/recover": {"POST": wallets.recover_key_shares},
 }
 
 
-def _paths(prefix: str, routes: dict[str, dict[str, Answer]], **options: Any) -> list[URLPattern]:
+def _build_paths(
+    prefix: str, routes: dict[str, dict[str, WalletHandler]], **options: Any
+) -> list[URLPattern]:
     return [
         path(f"{prefix}/{suffix}", WalletView.as_view(answers=handlers, **options))
         for suffix, handlers in routes.items()
@@ -75,8 +77,8 @@ _SDK = "sdk/<str:environment_id>"
 _WAAS = f"{_SDK}/waas"
 
 urlpatterns = [
-    *_paths(_SDK, {"users": {"GET": wallets.user}, "realtime/auth": _refuse(_REALTIME)}),
-    *_paths(_WAAS, _USERS),
-    *_paths(f"{_WAAS}/<str:wallet_id>", _WALLETS),
-    *_paths(f"{_WAAS}/<str:wallet_id>", _BACKUPS, backup_tokens=True),
+    *_build_paths(_SDK, {"users": {"GET": wallets.show_user}, "realtime/auth": _unsupported(_REALTIME)}),
+    *_build_paths(_WAAS, _USERS),
+    *_build_paths(f"{_WAAS}/<str:wallet_id>", _WALLETS),
+    *_build_paths(f"{_WAAS}/<str:wallet_id>", _BACKUPS, backup_tokens=True),
 ]

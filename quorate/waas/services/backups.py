@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from quorate.relay import services as relay
 from quorate.runtime import pubsub
-from quorate.waas.authentication import Caller
+from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
 from quorate.waas.services.outcomes import expire
@@ -17,11 +17,11 @@ from quorate.waas.services.start_ceremony import signer_key
 from quorate.webhooks import outbox
 
 # The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
-_MAX_KEPT = 100
+_MAX_STORED = 100
 
 
 @dataclass(frozen=True)
-class Location:
+class BackupLocation:
     """The place where a share is backed up.
 
     `external_id` is the share's id at that place. `party_id` is the party that owns the share, if the client
@@ -34,7 +34,7 @@ class Location:
     password_encrypted: bool
 
 
-class Unfinished(WalletError):
+class CeremonyUnreportedError(WalletError):
     """All parties have joined the room, but the wallet signer has not reported the outcome yet."""
 
     def __init__(self, ceremony: Ceremony) -> None:
@@ -44,7 +44,7 @@ class Unfinished(WalletError):
 
 
 def store_shares(
-    *, caller: Caller, wallet: Wallet, contents: Sequence[str], password_encrypted: bool
+    *, caller: WalletCaller, wallet: Wallet, contents: Sequence[str], password_encrypted: bool
 ) -> list[StoredShare]:
     """Store the client's encrypted shares, and prune the oldest unreferenced shares beyond the limit.
 
@@ -64,12 +64,12 @@ def store_shares(
             StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)
         )
         unreferenced = [share_id for share_id in newest if str(share_id) not in referenced]
-        StoredShare.objects.filter(pk__in=unreferenced[_MAX_KEPT:]).delete()
+        StoredShare.objects.filter(pk__in=unreferenced[_MAX_STORED:]).delete()
     return stored
 
 
-def back_up(
-    *, caller: Caller, wallet: Wallet, share_set_id: UUID | None, locations: Sequence[Location]
+def register_backups(
+    *, caller: WalletCaller, wallet: Wallet, share_set_id: UUID | None, locations: Sequence[BackupLocation]
 ) -> tuple[ShareSet, list[Backup]]:
     """Record where the shares of a set are backed up, and activate the set if it is pending.
 
@@ -80,19 +80,19 @@ def back_up(
     for location in locations:
         _check_encrypted(caller, location.password_encrypted)
     expire(wallet=wallet)
-    share_set = _named(wallet, share_set_id)
+    share_set = _share_set_to_back_up(wallet, share_set_id)
     with transaction.atomic():
         if share_set.state == ShareSetState.PENDING:
             _activate(caller, share_set)
-        backups = [_backup(share_set, location) for location in locations]
-        if share_set.backups.count() > _MAX_KEPT:
-            message = f"locations: a share set has at most {_MAX_KEPT} backups"
+        backups = [_upsert_backup(share_set, location) for location in locations]
+        if share_set.backups.count() > _MAX_STORED:
+            message = f"locations: a share set has at most {_MAX_STORED} backups"
             raise WalletError(422, "too_many_backups", message)
     share_set.refresh_from_db()
     return share_set, backups
 
 
-def _named(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
+def _share_set_to_back_up(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
     """Return the pending or active share set that a backup refers to. It must have its certificate."""
     sets = ShareSet.objects.filter(wallet=wallet)
     if share_set_id is not None:
@@ -108,14 +108,14 @@ def _named(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
     if share_set.state in (ShareSetState.SUPERSEDED, ShareSetState.ABANDONED):
         raise not_active(f"share set {share_set.pk} is {share_set.state}: another one is in use")
     if not share_set.certificate_hash:
-        unfinished = Unfinished(share_set.made_by)
+        unfinished = CeremonyUnreportedError(share_set.made_by)
         if relay.is_full(room_id=unfinished.ceremony.room_id):
             raise unfinished
         raise not_active("the ceremony has not begun: let the client's party join its room first")
     return share_set
 
 
-def _activate(caller: Caller, share_set: ShareSet) -> None:
+def _activate(caller: WalletCaller, share_set: ShareSet) -> None:
     """Activate a pending set and supersede the active set. The caller's transaction makes this atomic."""
     now = timezone.now()
     sets = ShareSet.objects.filter(wallet=share_set.wallet_id)
@@ -141,7 +141,7 @@ def _activate(caller: Caller, share_set: ShareSet) -> None:
         },
     )
     pubsub.notify([signer_key(environment.signer_id)])
-    caller.actor.did(
+    caller.actor.record_audit_event(
         "wallet.share_set_activated",
         f"wallet:{share_set.wallet_id}",
         {"share_set": str(share_set.pk), "certificate_hash": share_set.certificate_hash},
@@ -149,7 +149,7 @@ def _activate(caller: Caller, share_set: ShareSet) -> None:
     )
 
 
-def _backup(share_set: ShareSet, location: Location) -> Backup:
+def _upsert_backup(share_set: ShareSet, location: BackupLocation) -> Backup:
     backup, _ = Backup.objects.update_or_create(
         share_set=share_set,
         location=location.name,
@@ -159,14 +159,14 @@ def _backup(share_set: ShareSet, location: Location) -> Backup:
     return backup
 
 
-def _check_encrypted(caller: Caller, password_encrypted: bool) -> None:
+def _check_encrypted(caller: WalletCaller, password_encrypted: bool) -> None:
     # Dynamic's default password is the environment's id, which is public (R32).
     if not (password_encrypted or caller.environment.custodial):
         message = "passwordEncrypted: a backup needs a password that only the user knows"
         raise WalletError(422, "backup_not_password_encrypted", message)
 
 
-def deny_delegation(*, caller: Caller, wallet: Wallet, denied: bool) -> Wallet:
+def set_delegation_denied(*, caller: WalletCaller, wallet: Wallet, denied: bool) -> Wallet:
     """Record whether the user has denied delegated access to the wallet."""
     Wallet.objects.filter(pk=wallet.pk).update(denies_delegated_access=denied)
     wallet.denies_delegated_access = denied

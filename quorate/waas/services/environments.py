@@ -6,7 +6,7 @@ from quorate.waas.models import Environment, IssuerKey
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node, Organisation
-from vaults.text_validation import read_name
+from vaults.text_validation import validate_name
 from wire.user_token import Issuer, TokenError
 
 
@@ -17,7 +17,7 @@ def create_environment(
 
     Raises `ServiceError`.
     """
-    name = read_name(name, field="name", max_length=100)
+    name = validate_name(name, field="name", max_length=100)
     if signer.organisation_id not in (None, organisation.pk):
         raise invalid("signer", "is a node of another organisation")
     with transaction.atomic():
@@ -55,7 +55,7 @@ def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
         _audit(actor, "wallet_environment.issuer_removed", key.environment, detail)
 
 
-def read_issuer(name: str, algorithm: str, public_key: str, audience: str = "") -> Issuer:
+def parse_issuer(name: str, algorithm: str, public_key: str, audience: str = "") -> Issuer:
     """Validate an operator's input and return the issuer. Raises `ServiceError` 2006."""
     try:
         return Issuer(name, algorithm, public_key, audience)
@@ -64,4 +64,6 @@ def read_issuer(name: str, algorithm: str, public_key: str, audience: str = "") 
 
 
 def _audit(actor: Actor, event: str, environment: Environment, detail: dict[str, object]) -> None:
-    actor.did(event, f"wallet_environment:{environment.pk}", detail, environment.organisation_id)
+    actor.record_audit_event(
+        event, f"wallet_environment:{environment.pk}", detail, environment.organisation_id
+    )

@@ -17,22 +17,22 @@ from quorate.relay import services as relay
 from quorate.relay.errors import RelayError
 from quorate.runtime import db_clock, pubsub
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet
-from wire.room_session import ran_in
-from wire.wallet_order import DOMAIN, Invitation, WalletOrder
+from wire.room_session import is_bound_to_room
+from wire.wallet_order import DOMAIN, RoomInvitation, WalletOrder
 
-RUNNING = (CeremonyState.WAITING, CeremonyState.OPEN)
+RUNNING_STATES = (CeremonyState.WAITING, CeremonyState.OPEN)
 
 
-class ReportRefused(Exception):
+class InvalidReportError(Exception):
     """A wallet signer's report does not match its ceremony."""
 
 
-def joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
+def record_joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
     """Record that the wallet signer's parties have joined the room. Repeating the report changes nothing.
 
     The ceremony becomes open, the room gets its purpose, and the waiting client is notified.
     """
-    invitation = Invitation(order_of(ceremony), (*server_ids, *new_server_ids))
+    invitation = RoomInvitation(parse_order(ceremony), (*server_ids, *new_server_ids))
     try:
         with transaction.atomic():
             waiting = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.WAITING)
@@ -40,46 +40,48 @@ def joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[st
                 state=CeremonyState.OPEN, server_ids=server_ids, new_server_ids=new_server_ids
             ):
                 return
-            relay.dedicate_room(
+            relay.set_room_purpose(
                 room_id=ceremony.room_id, size=ceremony.room_size, purpose=invitation.encode().decode()
             )
             pubsub.notify([ceremony_key(ceremony)])
     except RelayError as error:
         # The client supplied a room that does not fit this ceremony.
-        failed(ceremony=ceremony, code=error.code, detail=error.message, party="")
+        record_failure(ceremony=ceremony, code=error.code, detail=error.message, party="")
 
 
-def succeeded(*, ceremony: Ceremony, certificate: bytes) -> None:
+def record_success(*, ceremony: Ceremony, certificate: bytes) -> None:
     """Record that a ceremony has succeeded. `certificate` is that of the new share set, if there is one.
 
-    Raises `ReportRefused` if the certificate belongs to another ceremony or another key.
+    Raises `InvalidReportError` if the certificate belongs to another ceremony or another key.
     """
-    statement = _checked(ceremony, certificate) if ceremony.new_set else None
+    statement = _verify_certificate(ceremony, certificate) if ceremony.new_set else None
     with transaction.atomic():
-        if not _end(ceremony, state=CeremonyState.SUCCEEDED):
+        if not _finish_ceremony(ceremony, state=CeremonyState.SUCCEEDED):
             return
         if statement:
-            _certify(ceremony, statement, certificate)
+            _store_certificate(ceremony, statement, certificate)
 
 
-def failed(*, ceremony: Ceremony, code: str, detail: str, party: str) -> None:
+def record_failure(*, ceremony: Ceremony, code: str, detail: str, party: str) -> None:
     """Record that a ceremony has failed or was refused, close its room and abandon its pending share set.
 
     The active share set continues to work.
     """
     with transaction.atomic():
-        ended = _end(ceremony, state=CeremonyState.FAILED, code=code, detail=detail, failed_party=party)
+        ended = _finish_ceremony(
+            ceremony, state=CeremonyState.FAILED, code=code, detail=detail, failed_party=party
+        )
         if ended:
             relay.close_room(room_id=ceremony.room_id)
             if ceremony.new_set_id:
-                _abandon(pk=ceremony.new_set_id)
+                _abandon_pending_sets(pk=ceremony.new_set_id)
 
 
 def cancel(*, ceremony: Ceremony) -> None:
     """Cancel a ceremony for its user, and abandon its pending share set even if the ceremony has ended."""
-    failed(ceremony=ceremony, code="cancelled", detail="the user has cancelled it", party="")
+    record_failure(ceremony=ceremony, code="cancelled", detail="the user has cancelled it", party="")
     if ceremony.new_set_id:
-        _abandon(pk=ceremony.new_set_id)
+        _abandon_pending_sets(pk=ceremony.new_set_id)
 
 
 def expire(**filters: Any) -> None:
@@ -88,22 +90,22 @@ def expire(**filters: Any) -> None:
     `filters` are lookups on `Ceremony` that restrict which ceremonies are examined.
     """
     now = db_clock.now()
-    for ceremony in Ceremony.objects.filter(state__in=RUNNING, expires_at__lte=now, **filters):
-        failed(
+    for ceremony in Ceremony.objects.filter(state__in=RUNNING_STATES, expires_at__lte=now, **filters):
+        record_failure(
             ceremony=ceremony, code="expired", detail="not all parties came, or finished, in time", party=""
         )
     late = Ceremony.objects.filter(
         new_set__state=ShareSetState.PENDING, new_set__until__lte=now, **filters
     ).values_list("new_set_id", flat=True)
     for set_id in late:
-        _abandon(pk=set_id)
+        _abandon_pending_sets(pk=set_id)
 
 
-def order_of(ceremony: Ceremony) -> WalletOrder:
+def parse_order(ceremony: Ceremony) -> WalletOrder:
     return WalletOrder.parse(ceremony.order.encode())
 
 
-def forget_old() -> None:
+def delete_old_ceremonies() -> None:
     """Delete ceremonies that ended long ago, except those that created a share set."""
     cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
     Ceremony.objects.filter(ended_at__lt=cutoff, new_set=None).delete()
@@ -114,9 +116,9 @@ def ceremony_key(ceremony: Ceremony) -> str:
     return f"wallet-ceremony:{ceremony.pk}"
 
 
-def _end(ceremony: Ceremony, **fields: Any) -> bool:
+def _finish_ceremony(ceremony: Ceremony, **fields: Any) -> bool:
     """End a running ceremony with these field values. Return False if it has already ended."""
-    running = Ceremony.objects.filter(pk=ceremony.pk, state__in=RUNNING)
+    running = Ceremony.objects.filter(pk=ceremony.pk, state__in=RUNNING_STATES)
     # The token and the signed message are no longer needed, so they are erased.
     if running.update(**fields, ended_at=timezone.now(), token="", message="") != 1:
         return False
@@ -124,37 +126,37 @@ def _end(ceremony: Ceremony, **fields: Any) -> bool:
     return True
 
 
-def _abandon(**filters: Any) -> None:
+def _abandon_pending_sets(**filters: Any) -> None:
     ShareSet.objects.filter(state=ShareSetState.PENDING, **filters).update(
         state=ShareSetState.ABANDONED, until=None
     )
 
 
-def _checked(ceremony: Ceremony, data: bytes) -> Statement:
+def _verify_certificate(ceremony: Ceremony, data: bytes) -> Statement:
     """Verify that a certificate matches the ceremony, its parties and its key, and return its statement."""
     try:
         certificate = Certificate.parse(data)
         certificate.verify()
     except MPCError as error:
-        raise ReportRefused(f"certificate: {error}") from None
-    statement, order = certificate.statement, order_of(ceremony)
+        raise InvalidReportError(f"certificate: {error}") from None
+    statement, order = certificate.statement, parse_order(ceremony)
     context = statement.context
     binding = ceremony.order.encode()
-    if context.domain != DOMAIN or not ran_in(context, room_id=order.room_id, binding=binding):
-        raise ReportRefused("certificate: is of another ceremony")
+    if context.domain != DOMAIN or not is_bound_to_room(context, room_id=order.room_id, binding=binding):
+        raise InvalidReportError("certificate: is of another ceremony")
     members = {each.node_id for each in context.participants[: context.receivers]}
     layout = (context.threshold, context.receivers)
     if layout != (order.threshold, order.participants) or not set(order.client_ids) < members:
-        raise ReportRefused("certificate: is of other parties")
+        raise InvalidReportError("certificate: is of other parties")
     wallet = ceremony.wallet
     if wallet.root_key and _root_key(wallet, statement) != wallet.root_key:
-        raise ReportRefused("certificate: is of another key")
+        raise InvalidReportError("certificate: is of another key")
     return statement
 
 
-def _certify(ceremony: Ceremony, statement: Statement, certificate: bytes) -> None:
+def _store_certificate(ceremony: Ceremony, statement: Statement, certificate: bytes) -> None:
     """Store a verified certificate in the pending set, and give a new wallet its root key and address."""
-    client_ids = order_of(ceremony).client_ids
+    client_ids = parse_order(ceremony).client_ids
     members = [each.node_id for each in statement.context.participants[: statement.context.receivers]]
     ShareSet.objects.filter(made_by=ceremony).update(
         certificate=certificate,
@@ -165,7 +167,7 @@ def _certify(ceremony: Ceremony, statement: Statement, certificate: bytes) -> No
     wallet = ceremony.wallet
     root_key = _root_key(wallet, statement)
     chain = wallet.on_chain()
-    address = chain.address_of(ExtendedPublicKey.parse(root_key, chain.curve))
+    address = chain.derive_address(ExtendedPublicKey.parse(root_key, chain.curve))
     Wallet.objects.filter(pk=wallet.pk, root_key="").update(root_key=root_key, address=address)
 
 

@@ -10,41 +10,41 @@ from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from chains.wallet_chains import ChainError, chain_named
+from chains.wallet_chains import ChainError, get_wallet_chain
 from mpc.encoding import tagged_hash
 from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
 from quorate.runtime import db_clock, pubsub
-from quorate.waas.authentication import Caller
+from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
-from quorate.waas.services.outcomes import RUNNING, expire, order_of
-from quorate.waas.share_layouts import Layout, check, layout_of
+from quorate.waas.services.outcomes import RUNNING_STATES, expire, parse_order
+from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
 from quorate.webhooks import outbox
-from vaults.errors import TooMany
-from wire.wallet_order import Operation, WalletOrder
+from vaults.errors import RateLimitError
+from wire.wallet_order import WalletOperation, WalletOrder
 
 _RETRY_S = 10
 
 
 def create_wallet(
     *,
-    caller: Caller,
+    caller: WalletCaller,
     chain: str,
     address_type: str,
-    layout: Layout,
+    layout: ShareLayout,
     client_ids: list[str],
     imported: bool = False,
-    once: str = "",
+    idempotency_key: str = "",
 ) -> Ceremony:
     """Create a wallet, and start the ceremony that generates its key or shares an `imported` key.
 
     Repeating a request with the same `idempotency_key` returns the same ceremony. Raises `WalletError` 422.
     """
-    operation = Operation.IMPORT if imported else Operation.CREATE
-    check(layout, client_ids)
+    operation = WalletOperation.IMPORT if imported else WalletOperation.CREATE
+    validate_layout(layout, client_ids)
     try:
-        chain_named(chain, address_type)
+        get_wallet_chain(chain, address_type)
     except ChainError as error:
         raise WalletError(422, error.code, str(error)) from None
     try:
@@ -55,44 +55,48 @@ def create_wallet(
             wallet = Wallet.objects.create(
                 user=user, chain=chain, address_type=address_type, imported=imported
             )
-            return _open(caller, wallet, operation, layout, client_ids=client_ids, once=once)
+            return _create_ceremony(
+                caller, wallet, operation, layout, client_ids=client_ids, idempotency_key=idempotency_key
+            )
     except IntegrityError:
-        existing = _before(caller, once)
+        existing = _find_by_idempotency_key(caller, idempotency_key)
         if existing is None:
             raise
-        return _same(existing, operation, layout, client_ids)
+        return _require_same_order(existing, operation, layout, client_ids)
 
 
-def refresh(*, caller: Caller, wallet: Wallet, share_set: ShareSet) -> Ceremony:
+def refresh(*, caller: WalletCaller, wallet: Wallet, share_set: ShareSet) -> Ceremony:
     """Start a key share refresh for the same parties, or return the pending refresh of this set."""
-    return _change(caller, wallet, Operation.REFRESH, share_set, layout_of(share_set), share_set.client_ids)
+    return _start_share_change(
+        caller, wallet, WalletOperation.REFRESH, share_set, layout_of(share_set), share_set.client_ids
+    )
 
 
 def reshare(
-    *, caller: Caller, wallet: Wallet, share_set: ShareSet, layout: Layout, client_ids: list[str]
+    *, caller: WalletCaller, wallet: Wallet, share_set: ShareSet, layout: ShareLayout, client_ids: list[str]
 ) -> Ceremony:
     """Start a reshare to another threshold or other client parties. Raises `WalletError` 422.
 
     `client_ids` lists all client parties of the new set.
     """
-    check(layout, client_ids)
+    validate_layout(layout, client_ids)
     staying = len({*client_ids} & {*share_set.client_ids}) + min(layout.server, share_set.server_shares)
     if staying < share_set.threshold:
         message = f"{share_set.threshold} holders of the old set must be in the new one, to hand the key on"
         raise WalletError(422, "invalid_key_shares_length", message)
-    return _change(caller, wallet, Operation.RESHARE, share_set, layout, client_ids)
+    return _start_share_change(caller, wallet, WalletOperation.RESHARE, share_set, layout, client_ids)
 
 
 def sign(
     *,
-    caller: Caller,
+    caller: WalletCaller,
     wallet: Wallet,
     share_set: ShareSet,
     message: str,
     formatted: bool,
     address_type: str,
     room_id: UUID | None,
-    once: str = "",
+    idempotency_key: str = "",
 ) -> Ceremony:
     """Start a ceremony in which t parties sign `message`. Raises `WalletError`.
 
@@ -100,41 +104,45 @@ def sign(
     """
     try:
         chain = wallet.on_chain(address_type)
-        chain.item(message, formatted=formatted, root=ExtendedPublicKey.parse(wallet.root_key, chain.curve))
+        chain.signing_item(
+            message, formatted=formatted, root=ExtendedPublicKey.parse(wallet.root_key, chain.curve)
+        )
     except ChainError as error:
         raise malformed("message", str(error)) from None
     message_hash = sha256(message.encode()).hexdigest()
     try:
         with transaction.atomic():
-            return _open(
+            return _create_ceremony(
                 caller,
                 wallet,
-                Operation.SIGN,
+                WalletOperation.SIGN,
                 share_set=share_set,
                 room_id=room_id,
-                once=once,
+                idempotency_key=idempotency_key,
                 message=message,
                 message_hash=message_hash,
                 formatted=formatted,
                 address_type=address_type or wallet.address_type,
             )
     except IntegrityError:
-        existing = _before(caller, once)
+        existing = _find_by_idempotency_key(caller, idempotency_key)
         if existing is None:
             raise WalletError(422, "room_unusable", "roomId: the room was used before") from None
-        if (existing.wallet_id, order_of(existing).message_hash) != (wallet.pk, message_hash):
-            raise _other_call() from None
+        if (existing.wallet_id, parse_order(existing).message_hash) != (wallet.pk, message_hash):
+            raise _idempotency_mismatch_error() from None
         return existing
 
 
-def export(*, caller: Caller, wallet: Wallet, share_set: ShareSet, recipient: str) -> Ceremony:
+def export(*, caller: WalletCaller, wallet: Wallet, share_set: ShareSet, recipient: str) -> Ceremony:
     """Start a ceremony that reveals the whole key to the user's party `recipient`.
 
     The wallet counts as exported from this moment on (R19).
     """
     with transaction.atomic():
         Wallet.objects.filter(pk=wallet.pk, exported_at=None).update(exported_at=timezone.now())
-        ceremony = _open(caller, wallet, Operation.EXPORT, share_set=share_set, recipient=recipient)
+        ceremony = _create_ceremony(
+            caller, wallet, WalletOperation.EXPORT, share_set=share_set, recipient=recipient
+        )
         environment = caller.environment
         outbox.emit(
             organisation_id=str(environment.organisation_id),
@@ -149,39 +157,41 @@ def export(*, caller: Caller, wallet: Wallet, share_set: ShareSet, recipient: st
     return ceremony
 
 
-def make_rooms(*, size: int, count: int) -> list[UUID]:
+def create_rooms(*, size: int, count: int) -> list[UUID]:
     """Create rooms for later signatures. The first ceremony that names a room uses it up."""
     return [relay.create_room(size=size).pk for _ in range(count)]
 
 
-def _change(
-    caller: Caller,
+def _start_share_change(
+    caller: WalletCaller,
     wallet: Wallet,
-    operation: Operation,
+    operation: WalletOperation,
     source: ShareSet,
-    layout: Layout,
+    layout: ShareLayout,
     client_ids: list[str],
 ) -> Ceremony:
     """Start a refresh or a reshare of `source`, or return the identical pending ceremony."""
     expire(wallet=wallet)
-    if pending := _pending(wallet, operation, source, layout, client_ids):
+    if pending := _find_pending_change(wallet, operation, source, layout, client_ids):
         # Replace the stored token, which is useless to the wallet signer if it expires before the signer
         # joins.
         Ceremony.objects.filter(pk=pending.pk, state=CeremonyState.WAITING).update(token=caller.text)
         return pending
     try:
         with transaction.atomic():
-            return _open(caller, wallet, operation, layout, client_ids=client_ids, share_set=source)
+            return _create_ceremony(
+                caller, wallet, operation, layout, client_ids=client_ids, share_set=source
+            )
     except IntegrityError:
         # A concurrent request created the pending set first, which the unique constraint detected.
-        pending = _pending(wallet, operation, source, layout, client_ids)
+        pending = _find_pending_change(wallet, operation, source, layout, client_ids)
         if pending is None:
             raise
         return pending
 
 
-def _pending(
-    wallet: Wallet, operation: Operation, source: ShareSet, layout: Layout, client_ids: list[str]
+def _find_pending_change(
+    wallet: Wallet, operation: WalletOperation, source: ShareSet, layout: ShareLayout, client_ids: list[str]
 ) -> Ceremony | None:
     """Return the wallet's pending ceremony if it makes the same change, or None if none is pending.
 
@@ -192,29 +202,31 @@ def _pending(
     if ceremony is None:
         return None
     if ceremony.share_set_id != source.pk:
-        raise _busy(ceremony)
-    return _same(ceremony, operation, layout, client_ids)
+        raise _pending_error(ceremony)
+    return _require_same_order(ceremony, operation, layout, client_ids)
 
 
-def _same(ceremony: Ceremony, operation: Operation, layout: Layout, client_ids: list[str]) -> Ceremony:
+def _require_same_order(
+    ceremony: Ceremony, operation: WalletOperation, layout: ShareLayout, client_ids: list[str]
+) -> Ceremony:
     """Return `ceremony` if its operation, layout and parties match. Raises `WalletError` 422 if not."""
-    order = order_of(ceremony)
+    order = parse_order(ceremony)
     requested = (operation, layout.threshold, layout.server, sorted(client_ids))
     if requested != (order.operation, order.threshold, order.server_shares, sorted(order.client_ids)):
-        raise _busy(ceremony)
+        raise _pending_error(ceremony)
     return ceremony
 
 
-def _open(
-    caller: Caller,
+def _create_ceremony(
+    caller: WalletCaller,
     wallet: Wallet,
-    operation: Operation,
-    layout: Layout | None = None,
+    operation: WalletOperation,
+    layout: ShareLayout | None = None,
     *,
     client_ids: list[str] | None = None,
     share_set: ShareSet | None = None,
     room_id: UUID | None = None,
-    once: str = "",
+    idempotency_key: str = "",
     message: str = "",
     **details: Any,
 ) -> Ceremony:
@@ -223,7 +235,7 @@ def _open(
     `layout` describes the share set to create, if any. `details` are additional fields of the order.
     """
     now = db_clock.now()
-    _check_places(caller, wallet)
+    _check_open_ceremony_limits(caller, wallet)
     with transaction.atomic():
         new_set = None
         if layout is not None:
@@ -245,7 +257,7 @@ def _open(
             imported=wallet.imported,
             share_set=share_set.certificate_hash if share_set else "",
             threshold=layout.threshold if layout else 0,
-            old_threshold=share_set.threshold if share_set and operation is Operation.RESHARE else 0,
+            old_threshold=share_set.threshold if share_set and operation is WalletOperation.RESHARE else 0,
             client_ids=tuple(client_ids or ()),
             server_shares=layout.server if layout else 0,
             **{"address_type": wallet.address_type, **details},
@@ -260,7 +272,7 @@ def _open(
             order=order.encode().decode(),
             message=message,
             token=caller.text,
-            once=_once(caller, once) if once else None,
+            once=_hash_idempotency_key(caller, idempotency_key) if idempotency_key else None,
             expires_at=now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"]),
         )
         pubsub.notify([signer_key(ceremony.signer_id)])
@@ -268,13 +280,15 @@ def _open(
     return ceremony
 
 
-def _check_places(caller: Caller, wallet: Wallet) -> None:
-    """Raise `TooMany` if the user or the environment has too many open ceremonies.
+def _check_open_ceremony_limits(caller: WalletCaller, wallet: Wallet) -> None:
+    """Raise `RateLimitError` if the user or the environment has too many open ceremonies.
 
     Each open ceremony occupies parties of the wallet signer, which other applications may share.
     """
     signer = caller.environment.signer_id
-    running = Ceremony.objects.filter(signer=signer, state__in=RUNNING, expires_at__gt=db_clock.stamp())
+    running = Ceremony.objects.filter(
+        signer=signer, state__in=RUNNING_STATES, expires_at__gt=db_clock.now_for_write()
+    )
     for scope, ceremonies, limit in (
         ("user", running.filter(wallet__user=wallet.user_id), "WALLET_CEREMONIES"),
         (
@@ -284,7 +298,9 @@ def _check_places(caller: Caller, wallet: Wallet) -> None:
         ),
     ):
         if (count := ceremonies.count()) >= settings.QUORATE[limit]:
-            raise TooMany(f"{count} ceremonies of this {scope} are open: finish or cancel one", _RETRY_S)
+            raise RateLimitError(
+                f"{count} ceremonies of this {scope} are open: finish or cancel one", _RETRY_S
+            )
 
 
 def signer_key(node_id: str) -> str:
@@ -292,26 +308,30 @@ def signer_key(node_id: str) -> str:
     return f"wallet-signer:{node_id}"
 
 
-def _before(caller: Caller, idempotency_key: str) -> Ceremony | None:
+def _find_by_idempotency_key(caller: WalletCaller, idempotency_key: str) -> Ceremony | None:
     """Return the ceremony that the caller started earlier with this idempotency key, or None."""
-    return Ceremony.objects.filter(once=_once(caller, idempotency_key)).first() if idempotency_key else None
+    return (
+        Ceremony.objects.filter(once=_hash_idempotency_key(caller, idempotency_key)).first()
+        if idempotency_key
+        else None
+    )
 
 
-def _once(caller: Caller, name: str) -> str:
+def _hash_idempotency_key(caller: WalletCaller, name: str) -> str:
     user = (str(caller.environment.pk), caller.token.subject, name)
     return tagged_hash("quorate/wallet-call/v1", *(each.encode() for each in user)).hex()
 
 
-def _busy(ceremony: Ceremony) -> WalletError:
+def _pending_error(ceremony: Ceremony) -> WalletError:
     message = f"another {ceremony.operation} is pending in room {ceremony.room_id}: finish it or cancel it"
     return WalletError(422, "ceremony_pending", message)
 
 
-def _other_call() -> WalletError:
+def _idempotency_mismatch_error() -> WalletError:
     return WalletError(422, "idempotency_mismatch", "x-idempotency-key: named another call before")
 
 
-def _audit(caller: Caller, ceremony: Ceremony, detail: Mapping[str, Any]) -> None:
-    caller.actor.did(
+def _audit(caller: WalletCaller, ceremony: Ceremony, detail: Mapping[str, Any]) -> None:
+    caller.actor.record_audit_event(
         "wallet.ceremony_opened", f"wallet:{ceremony.wallet_id}", detail, caller.environment.organisation_id
     )

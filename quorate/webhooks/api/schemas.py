@@ -1,17 +1,17 @@
 """JSON schemas of the request bodies and query parameters for webhooks."""
 
-from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import DeliveryStatus, EndpointStatus
 from quorate.webhooks.services import MAX_DESCRIPTION, MAX_OVERLAP_HOURS
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.api.operations import BOOLEAN, TIME, Schema, array, body_object, choice
 
-EVENT_TYPE: Schema = choice(*ALL)
+EVENT_TYPE: Schema = choice(*EVENT_TYPES)
 ENDPOINT_STATUS: Schema = choice(*EndpointStatus.values)
 DELIVERY_STATUS: Schema = choice(*DeliveryStatus.values)
 _URL: Schema = {"type": "string", "maxLength": MAX_URL}
 _DESCRIPTION: Schema = {"type": "string", "maxLength": MAX_DESCRIPTION}
-_EVENT_TYPES: Schema = array(EVENT_TYPE, minItems=1, maxItems=len(ALL))
+_EVENT_TYPES: Schema = array(EVENT_TYPE, minItems=1, maxItems=len(EVENT_TYPES))
 
 REQUEST_BODIES: dict[str, Schema] = {
     "NewWebhookEndpoint": body_object(

@@ -4,13 +4,13 @@ from django.utils import timezone
 
 from quorate.webhooks import representation, responses, selectors, services, signing
 from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
-from quorate.webhooks.catalogue import ALL, COMPATIBLE
+from quorate.webhooks.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
 from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
-from vaults.api.base import ApiView, Call
-from vaults.api.operations import Operation, Parameter, choice, ref
-from vaults.api.pagination import page
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.operations import ApiOperation, QueryParameter, choice, ref
+from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
-from vaults.api.timestamps import moment
+from vaults.api.timestamps import parse_timestamp
 from vaults.errors import bad_status
 from vaults.responses import Page
 
@@ -19,57 +19,57 @@ _DEFAULT_OVERLAP_HOURS = 24
 
 
 class EndpointListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "webhook.read",
         "List webhook endpoints",
         _TAG,
         (
-            Parameter("status", ENDPOINT_STATUS, "Filter by status"),
-            Parameter("event_type", EVENT_TYPE, "Filter by subscribed event type"),
+            QueryParameter("status", ENDPOINT_STATUS, "Filter by status"),
+            QueryParameter("event_type", EVENT_TYPE, "Filter by subscribed event type"),
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEndpoint]:
+    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEndpoint]:
         rows = selectors.endpoints(
             organisation=call.organisation,
             statuses=_parse_statuses(call, EndpointStatus.values),
-            event_types=call.choices("event_type", ALL),
+            event_types=call.query_choices("event_type", EVENT_TYPES),
         )
-        return page(rows, call, total=selectors.total(rows), shape=representation.endpoint)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.endpoint)
 
-    @Operation(
+    @ApiOperation(
         "webhook.edit",
         "Create a webhook endpoint",
         _TAG,
         body=ref("NewWebhookEndpoint"),
         description="The URL must start with https:// and resolve to a public address.",
     )
-    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         body = call.body()
         endpoint = services.create_endpoint(
             actor=call.actor,
             organisation=call.organisation,
             url=body.text("url"),
-            subscribed_events=body.strings("subscribed_events", max_length=len(ALL)) or (),
+            subscribed_events=body.strings("subscribed_events", max_length=len(EVENT_TYPES)) or (),
             description=body.optional_text("description"),
         )
         return representation.endpoint(endpoint)
 
 
 class EndpointDetailView(ApiView):
-    @Operation("webhook.read", "Get a webhook endpoint", _TAG)
-    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    @ApiOperation("webhook.read", "Get a webhook endpoint", _TAG)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         return representation.endpoint(_get_endpoint(call, ids))
 
-    @Operation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
-    def handle_put(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    @ApiOperation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
+    def handle_put(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
         body = call.body()
         fields = body.fields()
         changed = services.update_endpoint(
             actor=call.actor,
             endpoint=endpoint,
-            subscribed_events=body.strings("subscribed_events", max_length=len(ALL)),
+            subscribed_events=body.strings("subscribed_events", max_length=len(EVENT_TYPES)),
             status=body.optional_text("status"),
             # An empty string clears the description; null leaves it unchanged.
             description=None if fields.get("description") is None else body.optional_text("description"),
@@ -83,8 +83,8 @@ class EndpointSecretView(ApiView):
     POST responses never contain them, because those responses are stored for repeated requests.
     """
 
-    @Operation("webhook.edit", "Get the keys that verify deliveries", _TAG)
-    def handle_get(self, call: Call, **ids: str) -> responses.WebhookSecret:
+    @ApiOperation("webhook.edit", "Get the keys that verify deliveries", _TAG)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookSecret:
         endpoint = _get_endpoint(call, ids)
         current, *previous = signing.valid_secrets(endpoint, timezone.now())
         result: responses.WebhookSecret = {
@@ -92,7 +92,7 @@ class EndpointSecretView(ApiView):
             "public_key": current.public_key,
             "previous": [_serialize_keys(secrets) for secrets in previous],
         }
-        if upcoming := signing.coming_secrets(endpoint):
+        if upcoming := signing.upcoming_secrets(endpoint):
             result["next"] = _serialize_keys(upcoming)
         return result
 
@@ -100,10 +100,10 @@ class EndpointSecretView(ApiView):
 class RotateSecretView(ApiView):
     """Secret rotation; the old secrets stay valid for an overlap period. Not part of Cobo's API."""
 
-    @Operation(
+    @ApiOperation(
         "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=ref("WebhookRotation"), body_required=False
     )
-    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
         hours = call.optional_body().optional_integer("overlap_hours")
         rotated = services.rotate_secret(
@@ -117,57 +117,57 @@ class RotateSecretView(ApiView):
 class ResendSinceView(ApiView):
     """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
 
-    @Operation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
-    def handle_post(self, call: Call, **ids: str) -> responses.ResendResult:
+    @ApiOperation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.ResendResult:
         endpoint = _get_endpoint(call, ids)
         body = call.body()
         until = body.optional_integer("until")
         count = services.resend_since(
             actor=call.actor,
             endpoint=endpoint,
-            since=moment("since", body.integer("since")),
-            until=None if until is None else moment("until", until),
+            since=parse_timestamp("since", body.integer("since")),
+            until=None if until is None else parse_timestamp("until", until),
             delivered=body.boolean("delivered"),
         )
         return {"resent": count}
 
 
 class EventListView(ApiView):
-    @Operation(
+    @ApiOperation(
         "webhook.read",
         "List an endpoint's events",
         _TAG,
         (
-            Parameter("status", DELIVERY_STATUS, "Filter by status"),
-            Parameter("type", EVENT_TYPE, "Filter by type"),
+            QueryParameter("status", DELIVERY_STATUS, "Filter by status"),
+            QueryParameter("type", EVENT_TYPE, "Filter by type"),
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEvent]:
         rows = selectors.deliveries(
             endpoint=_get_endpoint(call, ids),
             statuses=_parse_statuses(call, DeliveryStatus.values),
-            types=call.choices("type", ALL),
+            types=call.query_choices("type", EVENT_TYPES),
         )
-        return page(rows, call, total=selectors.total(rows), shape=representation.event)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.event)
 
 
 class EventDetailView(ApiView):
-    @Operation("webhook.read", "Get an event of an endpoint", _TAG)
-    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEvent:
+    @ApiOperation("webhook.read", "Get an event of an endpoint", _TAG)
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookEvent:
         return representation.event(_get_delivery(call, ids))
 
 
 class AttemptListView(ApiView):
-    @Operation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
-    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookAttempt]:
+    @ApiOperation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
+    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookAttempt]:
         rows = selectors.attempts(_get_delivery(call, ids))
-        return page(rows, call, total=selectors.total(rows), shape=representation.attempt)
+        return paginate(rows, call, total=selectors.capped_count(rows), shape=representation.attempt)
 
 
 class EventRetryView(ApiView):
-    @Operation("webhook.resend", "Retry an undelivered event", _TAG)
-    def handle_post(self, call: Call, **ids: str) -> responses.RetryResult:
+    @ApiOperation("webhook.resend", "Retry an undelivered event", _TAG)
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.RetryResult:
         services.resend(actor=call.actor, delivery=_get_delivery(call, ids))
         return {"retried": True}
 
@@ -175,8 +175,8 @@ class EventRetryView(ApiView):
 class EventResendView(ApiView):
     """Redelivery of one event, even if it was already delivered. Not part of Cobo's API."""
 
-    @Operation("webhook.resend", "Resend an event", _TAG)
-    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEvent:
+    @ApiOperation("webhook.resend", "Resend an event", _TAG)
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.WebhookEvent:
         delivery = services.resend(actor=call.actor, delivery=_get_delivery(call, ids), delivered=True)
         return representation.event(delivery)
 
@@ -184,26 +184,26 @@ class EventResendView(ApiView):
 class EventTypeListView(ApiView):
     """The event types. As in Cobo's API, the response is a plain array."""
 
-    @Operation(
+    @ApiOperation(
         None,
         "List event types",
         _TAG,
-        (Parameter("native", choice("true", "false"), "Include the types that Cobo does not have"),),
+        (QueryParameter("native", choice("true", "false"), "Include the types that Cobo does not have"),),
     )
-    def handle_get(self, call: Call, **ids: str) -> responses.WebhookDefinitions:
-        types = ALL if call.query("native") == "true" else COMPATIBLE
+    def handle_get(self, call: ApiRequest, **ids: str) -> responses.WebhookDefinitions:
+        types = EVENT_TYPES if call.query_value("native") == "true" else COBO_EVENT_TYPES
         return [{"event_type": type, "description": text} for type, text in types.items()]
 
 
 class TestEventView(ApiView):
-    @Operation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
-    def handle_post(self, call: Call, **ids: str) -> responses.TriggerResult:
+    @ApiOperation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
+    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TriggerResult:
         body = call.body()
-        services.send_test(
+        services.send_test_event(
             actor=call.actor,
             organisation=call.organisation,
             type=body.text("event_type"),
-            override=body.document("override_data"),
+            override=body.optional_dict("override_data"),
         )
         return {"triggered": True}
 
@@ -211,25 +211,25 @@ class TestEventView(ApiView):
 class CallbackMessageListView(ApiView):
     """An empty list of callback messages, because Quorate has no API callbacks (docs/api.md)."""
 
-    @Operation("callback.read", "List API callback messages (always empty)", _TAG)
-    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+    @ApiOperation("callback.read", "List API callback messages (always empty)", _TAG)
+    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEvent]:
         return {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
 
 
-def _serialize_keys(secrets: signing.Secrets) -> responses.WebhookKeys:
+def _serialize_keys(secrets: signing.EndpointSecrets) -> responses.WebhookKeys:
     return {"secret": secrets.secret, "public_key": secrets.public_key}
 
 
-def _get_endpoint(call: Call, ids: dict[str, str]) -> WebhookEndpoint:
+def _get_endpoint(call: ApiRequest, ids: dict[str, str]) -> WebhookEndpoint:
     return selectors.get_endpoint(organisation=call.organisation, endpoint_id=ids["endpoint_id"])
 
 
-def _get_delivery(call: Call, ids: dict[str, str]) -> Delivery:
+def _get_delivery(call: ApiRequest, ids: dict[str, str]) -> Delivery:
     return selectors.get_delivery(endpoint=_get_endpoint(call, ids), event_id=ids["event_id"])
 
 
-def _parse_statuses(call: Call, choices: list[str]) -> list[str]:
-    values = call.queries("status")
+def _parse_statuses(call: ApiRequest, choices: list[str]) -> list[str]:
+    values = call.query_values("status")
     if not set(values) <= set(choices):
         raise bad_status(choices)
     return values

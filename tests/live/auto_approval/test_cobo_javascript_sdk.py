@@ -6,13 +6,13 @@ Node.js and the SDK come from the environment that bin/test creates, not from th
 import pytest
 
 from tests.live.sdk_runner import (
-    Seen,
+    SdkOutput,
     assert_documented,
     assert_error,
     assert_keys,
-    drive,
     javascript,
     root_keys,
+    run_on_stack,
 )
 from tests.live.stack import Stack
 
@@ -30,42 +30,42 @@ TYPES = {
 
 
 @pytest.fixture(scope="module")
-def seen(stack: Stack) -> Seen:
-    return drive(stack, javascript("flow.js", "create"))
+def sdk_output(stack: Stack) -> SdkOutput:
+    return run_on_stack(stack, javascript("flow.js", "create"))
 
 
-def test_every_answer_has_the_documented_fields(seen: Seen) -> None:
-    assert seen.types == TYPES
-    assert_documented(seen)
+def test_every_answer_has_the_documented_fields(sdk_output: SdkOutput) -> None:
+    assert sdk_output.types == TYPES
+    assert_documented(sdk_output)
 
 
-def test_key_gen(stack: Stack, seen: Seen) -> None:
-    assert seen.results["key_gen"]["status"] == "PendingKeyHolderConfirmation"
-    assert seen.results["key_gen_end"]["status"] == "Success", seen.results["key_gen_end"]
-    assert_keys(stack, seen.results["vault_with_key"], ("alice", "bob", "carol"))
+def test_key_gen(stack: Stack, sdk_output: SdkOutput) -> None:
+    assert sdk_output.results["key_gen"]["status"] == "PendingKeyHolderConfirmation"
+    assert sdk_output.results["key_gen_end"]["status"] == "Success", sdk_output.results["key_gen_end"]
+    assert_keys(stack, sdk_output.results["vault_with_key"], ("alice", "bob", "carol"))
 
 
-def test_lists(seen: Seen) -> None:
-    (group,) = seen.results["groups"]["data"]
-    assert group["key_share_holder_group_id"] == seen.results["group"]["key_share_holder_group_id"]
+def test_lists(sdk_output: SdkOutput) -> None:
+    (group,) = sdk_output.results["groups"]["data"]
+    assert group["key_share_holder_group_id"] == sdk_output.results["group"]["key_share_holder_group_id"]
     assert group["status"] == "Valid"
-    assert seen.results["requests"]["data"] == [seen.results["key_gen_end"]]
-    assert seen.results["groups"]["pagination"] == {"before": "", "after": "", "total_count": 1}
+    assert sdk_output.results["requests"]["data"] == [sdk_output.results["key_gen_end"]]
+    assert sdk_output.results["groups"]["pagination"] == {"before": "", "after": "", "total_count": 1}
 
 
-def test_an_error_has_its_whole_body(seen: Seen) -> None:
-    assert_error(seen, "unknown_vault", "Object", 2028)
+def test_an_error_has_its_whole_body(sdk_output: SdkOutput) -> None:
+    assert_error(sdk_output, "unknown_vault", "Object", 2028)
 
 
 @pytest.mark.story
-def test_key_gen_from_key_group(stack: Stack, seen: Seen) -> None:
-    vault_id = seen.results["vault"]["vault_id"]
-    main_id = seen.results["group"]["key_share_holder_group_id"]
+def test_key_gen_from_key_group(stack: Stack, sdk_output: SdkOutput) -> None:
+    vault_id = sdk_output.results["vault"]["vault_id"]
+    main_id = sdk_output.results["group"]["key_share_holder_group_id"]
     stack.pin_anchor(vault_id, ["dave"])
-    shared = drive(stack, javascript("flow.js", "share"), vault_id=vault_id, main_id=main_id).results
+    shared = run_on_stack(stack, javascript("flow.js", "share"), vault_id=vault_id, main_id=main_id).results
     assert shared["signing_key_end"]["status"] == "Success", shared["signing_key_end"]
     (group,) = shared["signing_groups"]["data"]
     assert (group["type"], group["status"]) == ("SigningGroup", "Valid")
     assert shared["signing_requests"]["data"] == [shared["signing_key_end"]]
-    assert root_keys(shared["vault"]) == root_keys(seen.results["vault_with_key"])
+    assert root_keys(shared["vault"]) == root_keys(sdk_output.results["vault_with_key"])
     assert_keys(stack, shared["vault"], ("alice", "dave"))

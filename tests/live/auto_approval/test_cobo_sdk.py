@@ -7,12 +7,12 @@ import pytest
 
 from tests.live.sdk_runner import (
     VERSIONS,
-    Seen,
+    SdkOutput,
     assert_documented,
     assert_error,
     assert_keys,
-    drive,
     python_sdk,
+    run_on_stack,
 )
 from tests.live.stack import Stack
 
@@ -30,18 +30,18 @@ def quiet_stack(stack: Stack) -> Iterator[Stack]:
 
 
 @pytest.fixture(scope="module", params=VERSIONS)
-def seen(quiet_stack: Stack, request: pytest.FixtureRequest) -> Seen:
-    return drive(quiet_stack, python_sdk(request.param, "create"), offline=OFFLINE)
+def sdk_output(quiet_stack: Stack, request: pytest.FixtureRequest) -> SdkOutput:
+    return run_on_stack(quiet_stack, python_sdk(request.param, "create"), offline=OFFLINE)
 
 
 @pytest.fixture(scope="module")
-def results(seen: Seen) -> dict[str, Any]:
-    return seen.results
+def results(sdk_output: SdkOutput) -> dict[str, Any]:
+    return sdk_output.results
 
 
-def test_every_answer_is_of_its_documented_type(seen: Seen) -> None:
-    assert f"SDK {seen.version} project" == seen.results["project"]["name"]
-    assert_documented(seen)
+def test_every_answer_is_of_its_documented_type(sdk_output: SdkOutput) -> None:
+    assert f"SDK {sdk_output.version} project" == sdk_output.results["project"]["name"]
+    assert_documented(sdk_output)
     expected = {
         "api_key_info": "GetApiKeyInfo200Response",
         "service_holders": "list of KeyShareHolder",
@@ -64,7 +64,7 @@ def test_every_answer_is_of_its_documented_type(seen: Seen) -> None:
         "cancelled": "TSSRequest",
         "group_deleted": "DeleteKeyShareHolderGroupById201Response",
     }
-    assert expected.items() <= seen.types.items()
+    assert expected.items() <= sdk_output.types.items()
 
 
 def test_api_key_and_service_holders(stack: Stack, results: dict[str, Any]) -> None:
@@ -154,5 +154,5 @@ def test_delete_of_a_group_without_a_key(results: dict[str, Any]) -> None:
         ("threshold", "BadRequestException", 2006),
     ],
 )
-def test_errors_are_typed(seen: Seen, step: str, kind: str, code: int) -> None:
-    assert_error(seen, step, kind, code)
+def test_errors_are_typed(sdk_output: SdkOutput, step: str, kind: str, code: int) -> None:
+    assert_error(sdk_output, step, kind, code)

@@ -6,13 +6,13 @@ import pytest
 
 from tests.live.sdk_runner import (
     ENVIRONMENTS,
-    Seen,
+    SdkOutput,
     assert_documented,
     assert_error,
     assert_keys,
-    drive,
     python_sdk,
     root_keys,
+    run_on_stack,
 )
 from tests.live.stack import Stack
 
@@ -22,22 +22,22 @@ JOINING = ["dave", "erin", "service"]
 
 
 @pytest.fixture(scope="module", params=ENVIRONMENTS)
-def seen(stack: Stack, request: pytest.FixtureRequest) -> Seen:
+def sdk_output(stack: Stack, request: pytest.FixtureRequest) -> SdkOutput:
     """Create a key, pin its trust anchor on the nodes that will join it (R6), and run the SDK scenario."""
     vault_id = stack.vault(f"Shared {request.param}")
     main_id = stack.group(vault_id, ["alice", "bob", "carol"], 2)
     assert stack.finished(vault_id, stack.key_gen(vault_id, main_id))["status"] == "Success"
     stack.pin_anchor(vault_id, JOINING)
-    return drive(stack, python_sdk(request.param, "share"), vault_id=vault_id, main_id=main_id)
+    return run_on_stack(stack, python_sdk(request.param, "share"), vault_id=vault_id, main_id=main_id)
 
 
 @pytest.fixture(scope="module")
-def results(seen: Seen) -> dict[str, Any]:
-    return seen.results
+def results(sdk_output: SdkOutput) -> dict[str, Any]:
+    return sdk_output.results
 
 
-def test_every_answer_is_of_its_documented_type(seen: Seen) -> None:
-    assert_documented(seen)
+def test_every_answer_is_of_its_documented_type(sdk_output: SdkOutput) -> None:
+    assert_documented(sdk_output)
     expected = {
         "signing_key": "TSSRequest",
         "signing_key_end": "TSSRequest",
@@ -49,7 +49,7 @@ def test_every_answer_is_of_its_documented_type(seen: Seen) -> None:
         "converting": "KeyShareHolderGroup",
         "deleted_signing": "DeleteKeyShareHolderGroupById201Response",
     }
-    assert expected.items() <= seen.types.items()
+    assert expected.items() <= sdk_output.types.items()
 
 
 def test_a_named_choice_of_source_holders_is_shown_as_given(stack: Stack, results: dict[str, Any]) -> None:
@@ -142,5 +142,5 @@ def test_the_root_keys_stay_the_same_throughout(results: dict[str, Any]) -> None
         ("delete_last", 2029),
     ],
 )
-def test_errors_are_typed(seen: Seen, step: str, code: int) -> None:
-    assert_error(seen, step, "BadRequestException", code)
+def test_errors_are_typed(sdk_output: SdkOutput, step: str, code: int) -> None:
+    assert_error(sdk_output, step, "BadRequestException", code)

@@ -7,21 +7,28 @@ from typing import Any
 import pytest
 from nacl.signing import VerifyKey
 
-from tests.live.sdk_runner import ENVIRONMENTS, Seen, assert_documented, assert_error, drive, python_sdk
+from tests.live.sdk_runner import (
+    ENVIRONMENTS,
+    SdkOutput,
+    assert_documented,
+    assert_error,
+    python_sdk,
+    run_on_stack,
+)
 from tests.live.stack import Stack
-from tests.quorate.webhooks.receiver import Received, receiving
+from tests.quorate.webhooks.receiver import ReceivedWebhook, running_receivers
 from tests.vaults.client import double_sha256
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)
-class Heard:
+class WebhookRun:
     """The SDK's results, and the webhooks that its receiver got."""
 
-    seen: Seen
+    seen: SdkOutput
     url: str
-    received: list[Received]
+    received: list[ReceivedWebhook]
 
     @property
     def results(self) -> dict[str, Any]:
@@ -29,16 +36,18 @@ class Heard:
 
 
 @pytest.fixture(scope="module", params=ENVIRONMENTS)
-def heard(stack: Stack, request: pytest.FixtureRequest) -> Heard:
-    with receiving(2) as (receiver, closed):
+def webhook_run(stack: Stack, request: pytest.FixtureRequest) -> WebhookRun:
+    with running_receivers(2) as (receiver, closed):
         nobody = closed.url
         closed.close()
-        seen = drive(stack, python_sdk(request.param, "webhooks"), receiver=receiver.url, nobody=nobody)
-        return Heard(seen, receiver.url, receiver.wait(3))
+        seen = run_on_stack(
+            stack, python_sdk(request.param, "webhooks"), receiver=receiver.url, nobody=nobody
+        )
+        return WebhookRun(seen, receiver.url, receiver.wait(3))
 
 
-def test_every_answer_is_of_its_documented_type(heard: Heard) -> None:
-    assert_documented(heard.seen)
+def test_every_answer_is_of_its_documented_type(webhook_run: WebhookRun) -> None:
+    assert_documented(webhook_run.seen)
     expected = {
         "definitions": "list of ListWebhookEventDefinitions200ResponseInner",
         "callback_messages": "ListCallbackMessages200Response",
@@ -52,32 +61,32 @@ def test_every_answer_is_of_its_documented_type(heard: Heard) -> None:
         "triggered": "TriggerTestWebhookEvent201Response",
         "retried": "RetryWebhookEventById201Response",
     }
-    assert expected.items() <= heard.seen.types.items()
+    assert expected.items() <= webhook_run.seen.types.items()
 
 
-def test_endpoints(heard: Heard) -> None:
-    endpoint = heard.results["endpoint"]
-    assert (endpoint["url"], endpoint["status"]) == (heard.url, "STATUS_ACTIVE")
-    assert heard.results["endpoint_read"] == endpoint
-    assert endpoint in heard.results["endpoints"]["data"]
-    updated = heard.results["endpoint_updated"]
+def test_endpoints(webhook_run: WebhookRun) -> None:
+    endpoint = webhook_run.results["endpoint"]
+    assert (endpoint["url"], endpoint["status"]) == (webhook_run.url, "STATUS_ACTIVE")
+    assert webhook_run.results["endpoint_read"] == endpoint
+    assert endpoint in webhook_run.results["endpoints"]["data"]
+    updated = webhook_run.results["endpoint_updated"]
     assert updated == endpoint | {"description": "changed", "subscribed_events": ["mpc_vaults.created"]}
-    assert heard.results["deactivated"] == updated | {"status": "STATUS_INACTIVE"}
-    assert heard.results["callback_messages"]["data"] == []
+    assert webhook_run.results["deactivated"] == updated | {"status": "STATUS_INACTIVE"}
+    assert webhook_run.results["callback_messages"]["data"] == []
 
 
-def test_events_and_logs(stack: Stack, heard: Heard) -> None:
-    (event,) = heard.results["events"]["data"]
-    assert heard.results["event"] == event
+def test_events_and_logs(stack: Stack, webhook_run: WebhookRun) -> None:
+    (event,) = webhook_run.results["events"]["data"]
+    assert webhook_run.results["event"] == event
     assert event["status"] == "Success"
-    assert event["data"]["vault_id"] == heard.results["vault"]["vault_id"]
-    (attempt,) = heard.results["logs"]["data"]
+    assert event["data"]["vault_id"] == webhook_run.results["vault"]["vault_id"]
+    (attempt,) = webhook_run.results["logs"]["data"]
     assert (attempt["success"], attempt["response_status_code"], attempt["response_body"]) == (
         True,
         200,
         "ok",
     )
-    first, test, _ = heard.received
+    first, test, _ = webhook_run.received
     assert json.loads(first.body)["event_id"] == event["event_id"] == first.webhook_id
     assert attempt["request_headers"]["webhook-signature"] == first.headers["webhook-signature"]
     assert json.loads(test.body)["data"]["name"] == "override"
@@ -87,12 +96,12 @@ def test_events_and_logs(stack: Stack, heard: Heard) -> None:
     VerifyKey(bytes.fromhex(stack.response_key)).verify(digest, signature)
 
 
-def test_what_nobody_hears_is_retried_until_it_is_given_up(heard: Heard) -> None:
-    (event,) = heard.results["retrying"]["data"]
+def test_what_nobody_hears_is_retried_until_it_is_given_up(webhook_run: WebhookRun) -> None:
+    (event,) = webhook_run.results["retrying"]["data"]
     assert event["retries_left"] == 10
     assert event["next_retry_timestamp"] > event["created_timestamp"]
-    assert heard.results["retried"] == {"retried": True}
-    assert heard.results["given_up"]["status"] == "Failed"
+    assert webhook_run.results["retried"] == {"retried": True}
+    assert webhook_run.results["given_up"]["status"] == "Failed"
 
 
 @pytest.mark.parametrize(
@@ -105,5 +114,5 @@ def test_what_nobody_hears_is_retried_until_it_is_given_up(heard: Heard) -> None
         ("unknown_event", "NotFoundException", 2028),
     ],
 )
-def test_errors_are_typed(heard: Heard, step: str, kind: str, code: int) -> None:
-    assert_error(heard.seen, step, kind, code)
+def test_errors_are_typed(webhook_run: WebhookRun, step: str, kind: str, code: int) -> None:
+    assert_error(webhook_run.seen, step, kind, code)

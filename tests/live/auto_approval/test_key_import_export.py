@@ -18,7 +18,7 @@ MAIN = ["alice", "bob", "carol"]
 RULES = {"creators": {type: ["admin", "robot"] for type in ("Import", "Export", "Refresh", "Sign", "KeyGen")}}
 
 
-def bring(stack: Stack, vault_id: str, private_key: str) -> dict[str, Any]:
+def import_key(stack: Stack, vault_id: str, private_key: str) -> dict[str, Any]:
     """Enter a private key on Alice's node, and return the output that the Import request needs."""
     done = subprocess.run(
         stack.nodes["alice"].command("import", "bring", vault_id, "--curve", "secp256k1"),
@@ -45,7 +45,7 @@ def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:
     group_id = stack.group(vault_id, MAIN, 2)
 
     wallet = HDKey.from_seed(b"\x07" * 32).derive("m/86h/0h/0h")
-    brought = bring(stack, vault_id, wallet.to_base58())
+    brought = import_key(stack, vault_id, wallet.to_base58())
     succeeded(stack, vault_id, stack.native(vault_id, "Import", group_id, **{"import": brought}))
     vault = stack.api.get(f"/wallets/mpc/vaults/{vault_id}")
     (shown,) = vault["root_pubkeys"]
@@ -61,7 +61,7 @@ def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:
         return any((each["type"], each["state"]) == ("Refresh", "Succeeded") for each in page)
 
     stack.wait_for(refreshed, "the Refresh after the Import")
-    assert stack.nodes["alice"].call("private-keys", "list") == ""
+    assert stack.nodes["alice"].run_command("private-keys", "list") == ""
 
     def sign(scheme: str, hash: str) -> bytes:
         batch = {"scheme": scheme, "hash": hash, "items": [{"message": b"hello".hex(), "path": "m/0/3"}]}
@@ -74,12 +74,14 @@ def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:
     compact = cdata_to_der(deserialize_compact(sign("ecdsa", "sha256")[:64]))
     assert PublicKey(key.sec()).verify(compact, b"hello")
 
-    recipient = json.loads(stack.nodes["dave"].call("export", "offer", vault_id))
+    recipient = json.loads(stack.nodes["dave"].run_command("export", "offer", vault_id))
     request_id = stack.native(vault_id, "Export", group_id, export=recipient)
     succeeded(stack, vault_id, request_id)
     package = stack.folder / "package.json"
     package.write_text(json.dumps(stack.api.get(f"/requests/{request_id}/export")))
-    printed = stack.nodes["dave"].call("export", "open", str(package), "--path", "m", "--path", "m/0/3")
+    printed = stack.nodes["dave"].run_command(
+        "export", "open", str(package), "--path", "m", "--path", "m/0/3"
+    )
     lines = [line.split() for line in printed.splitlines()]
     assert [line[:2] for line in lines] == [["secp256k1", "m"], ["secp256k1", "m/0/3"]]
     assert HDKey.from_string(lines[0][2]).key == wallet.key
@@ -87,5 +89,6 @@ def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:
 
     assert stack.api.get(f"/wallets/mpc/vaults/{vault_id}")["exported_timestamp"]
     stack.wait_for(
-        lambda: all("EXPORTED" in stack.nodes[name].call("keys") for name in MAIN), "holders to know of it"
+        lambda: all("EXPORTED" in stack.nodes[name].run_command("keys") for name in MAIN),
+        "holders to know of it",
     )

@@ -18,7 +18,7 @@ import redis
 
 from tests.live import secret_search
 from tests.live.recording_proxy import carries_round
-from tests.live.secret_search import Search
+from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -28,7 +28,7 @@ SIGNERS = ["bob", "dave", "erin"]
 
 
 @pytest.fixture(scope="module")
-def search(stack: Stack) -> Search:
+def search(stack: Stack) -> SecretSearch:
     vault_id = stack.vault("canary")
     main = stack.group(vault_id, MEMBERS, 2)
     found = secrets_of_a_ceremony(stack, vault_id, MEMBERS, lambda: stack.key_gen(vault_id, main))
@@ -49,7 +49,7 @@ def search(stack: Stack) -> Search:
     # many, 3 receivers with a seed; then every node's 4 own keys and the shares of 6 places on 2 curves.
     assert len(found) >= 3 * (2 + 2 * 5) + 2 * (1 + 2 * 5) + 3 + 5 * 4 + 6 * 2
     assert all(len(value) == 32 for value in found.values())
-    return Search(found)
+    return SecretSearch(found)
 
 
 def secrets_of_a_ceremony(
@@ -70,41 +70,41 @@ def secrets_of_a_ceremony(
     return found
 
 
-def test_16_database_and_mailbox(stack: Stack, search: Search) -> None:
+def test_16_database_and_mailbox(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.database_dump(stack)) == set()
 
 
-def test_16_redis(stack: Stack, search: Search) -> None:
+def test_16_redis(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.redis_dump(stack)) == set()
 
 
-def test_16_logs(stack: Stack, search: Search) -> None:
+def test_16_logs(stack: Stack, search: SecretSearch) -> None:
     for name in ("site", "worker"):
         lines = stack.processes.children[name].log.read_text().splitlines()
         assert any(line.startswith('{"time":') for line in lines), f"{name} logs as production does"
     assert search.find(secret_search.logs(stack)) == set()
 
 
-def test_16_http_traffic(stack: Stack, search: Search) -> None:
+def test_16_http_traffic(stack: Stack, search: SecretSearch) -> None:
     assert any(proxy.traffic for proxy in stack.proxies.values())
     assert search.find(secret_search.traffic(stack)) == set()
 
 
 @pytest.mark.story
 @pytest.mark.parametrize("process", ["site", "worker"])
-def test_16_memory(stack: Stack, search: Search, process: str) -> None:
+def test_16_memory(stack: Stack, search: SecretSearch, process: str) -> None:
     pids = secret_search.process_tree(stack.processes.children[process].pid)
     places = list(chain.from_iterable(secret_search.memory(pid) for pid in pids))
     assert sum(len(data) for _, data in places) > 10_000_000
     # The search really reads the process: what it must know is there.
-    known = Search({"public": bytes.fromhex(stack.setup["api_public_key"])})
+    known = SecretSearch({"public": bytes.fromhex(stack.setup["api_public_key"])})
     assert process != "site" or known.find(places)
     assert search.find(places) == set()
 
 
 def test_16_a_planted_secret_is_found(stack: Stack) -> None:
     planted = b"planted secret: thirty-two bytes"
-    search = Search({"planted": planted})
+    search = SecretSearch({"planted": planted})
     stack.sql("UPDATE vaults_organisation SET name = %s", planted.hex())
     assert ("planted", "table vaults_organisation") in search.find(secret_search.database_dump(stack))
     stack.sql(

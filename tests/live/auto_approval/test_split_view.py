@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.live.secret_search import unlocked
+from tests.live.secret_search import unlock_node
 from tests.live.stack import Stack
 from wire.envelope import Envelope
 
@@ -25,7 +25,7 @@ LAST = 3
 @contextmanager
 def second_message(stack: Stack, round_number: int) -> Iterator[list[bytes]]:
     """Replace alice's message of a round on its way to bob; yields what was put in its place."""
-    alice = unlocked(stack.nodes["alice"])
+    alice = unlock_node(stack.nodes["alice"])
     put: list[bytes] = []
 
     def changed(encoded: str) -> str:
@@ -87,7 +87,7 @@ def test_n03_two_messages_for_one_slot(stack: Stack, round_number: int) -> None:
     envelopes = [Envelope.parse(base64.b64decode(each)) for each in pair]
     assert len({envelope.slot for envelope in envelopes}) == 1
     assert len({envelope.body for envelope in envelopes}) == 2
-    alice = json.loads(stack.nodes["alice"].call("info", "--json"))["card"]["signing_key"]
+    alice = json.loads(stack.nodes["alice"].run_command("info", "--json"))["card"]["signing_key"]
     assert all(envelope.verify(bytes.fromhex(alice)) for envelope in envelopes)
     # Harm is out of reach: the old epoch is the group's or the new one is, and every member agrees.
     request = stack.finished(vault_id, request_id)

@@ -62,7 +62,7 @@ class Regtest:
         import pbk
 
         # BIP 141: the commitment covers all transactions with their witnesses.
-        witnesses = _root([bytes(32), *(sha256d(each.serialize()) for each in transactions)])
+        witnesses = _merkle_root([bytes(32), *(sha256d(each.serialize()) for each in transactions)])
         commitment = Script(b"\x6a\x24\xaa\x21\xa9\xed" + sha256d(witnesses + bytes(32)))
         # BIP 34: the coinbase script begins with the height as a script number, and has at least two bytes.
         height = self._height + 1
@@ -73,7 +73,9 @@ class Regtest:
         block = reward, *transactions
         self._time += 600
         head = (2**29).to_bytes(4, "little") + bytes(self._chain.best_entry.block_hash)
-        head += _root([each.txid()[::-1] for each in block]) + self._time.to_bytes(4, "little") + _EASIEST
+        head += (
+            _merkle_root([each.txid()[::-1] for each in block]) + self._time.to_bytes(4, "little") + _EASIEST
+        )
         tries = (head + nonce.to_bytes(4, "little") for nonce in range(2**32))
         head = next(each for each in tries if sha256d(each)[-1] < 0x80)
         data = head + bytes([len(block)]) + b"".join(each.serialize() for each in block)
@@ -81,14 +83,14 @@ class Regtest:
         return reward
 
 
-def _root(hashes: list[bytes]) -> bytes:
+def _merkle_root(hashes: list[bytes]) -> bytes:
     while len(hashes) > 1:
         hashes += hashes[-1:] * (len(hashes) % 2)
         hashes = [sha256d(left + right) for left, right in zip(hashes[::2], hashes[1::2], strict=True)]
     return hashes[0]
 
 
-class Wallet:
+class BdkWallet:
     """A BDK wallet that watches a vault's descriptor and builds payments."""
 
     def __init__(self, descriptor: str) -> None:
@@ -117,7 +119,7 @@ class Wallet:
         return built
 
 
-class Account:
+class WatchOnlyAccount:
     """An account of a vault, as seen by software that knows only its descriptor."""
 
     def __init__(self, descriptor: str) -> None:
@@ -130,7 +132,7 @@ class Account:
         return self._descriptor.derive(0, branch_index=1)
 
 
-def payment(
+def build_psbt(
     spent: Sequence[tuple[Transaction, int, Descriptor]], paid: Sequence[tuple[int, Script | Descriptor]]
 ) -> PSBT:
     """Return a PSBT. `spent` lists transaction, output index and owner of each input; `paid` lists payments

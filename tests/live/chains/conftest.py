@@ -9,8 +9,8 @@ import pytest
 
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
-from tests.live.chains.ethereum import PACKAGES, Ethereum
-from tests.live.chains.external_clients import Order
+from tests.live.chains.ethereum import PACKAGES, AnvilChain
+from tests.live.chains.external_clients import RpcPayment
 from tests.live.stack import Stack
 
 
@@ -21,7 +21,7 @@ def _libraries() -> None:
 
 
 @dataclass(frozen=True)
-class Vault:
+class LiveVault:
     stack: Stack
     id: str
 
@@ -47,13 +47,13 @@ class Vault:
 
 
 @pytest.fixture(scope="package")
-def vault(stack: Stack) -> Vault:
+def vault(stack: Stack) -> LiveVault:
     vault_id, _ = stack.main_key("On chains", ["alice", "bob", "carol"])
-    return Vault(stack, vault_id)
+    return LiveVault(stack, vault_id)
 
 
 @dataclass(frozen=True)
-class People:
+class ManualApprovers:
     """The holders of the vault, whose nodes need manual approval."""
 
     stack: Stack
@@ -66,10 +66,10 @@ class People:
         """Wait for a pending request and approve it."""
         request = self._request()
         for node in self.nodes[:2]:
-            node.call("approve", request, "--yes")
+            node.run_command("approve", request, "--yes")
 
     def reject(self) -> None:
-        self.nodes[0].call("reject", self._request(), "--reason", "not today")
+        self.nodes[0].run_command("reject", self._request(), "--reason", "not today")
 
     def _request(self) -> str:
         def waiting() -> str:
@@ -80,8 +80,8 @@ class People:
 
 
 @pytest.fixture
-def people(stack: Stack) -> Iterator[People]:
-    people = People(stack)
+def approvers(stack: Stack) -> Iterator[ManualApprovers]:
+    people = ManualApprovers(stack)
     for node in people.nodes:
         node.write_policy("ask")
     yield people
@@ -90,7 +90,7 @@ def people(stack: Stack) -> Iterator[People]:
 
 
 @pytest.fixture(scope="package")
-def ethereum(stack: Stack) -> Iterator[Ethereum]:
+def ethereum(stack: Stack) -> Iterator[AnvilChain]:
     (program,) = PACKAGES.glob("@foundry-rs/anvil-*/bin/anvil")
     child = stack.processes.start(
         "anvil", (str(program), "--port", str(stack.ethereum_port), "--chain-id", "1")
@@ -99,14 +99,14 @@ def ethereum(stack: Stack) -> Iterator[Ethereum]:
     def url() -> str:
         return child.log_tail(1).partition("Listening on ")[2]
 
-    yield Ethereum(f"http://{stack.wait_for(url, 'anvil')}")
-    stack.processes.end("anvil")
+    yield AnvilChain(f"http://{stack.wait_for(url, 'anvil')}")
+    stack.processes.kill("anvil")
 
 
 @pytest.fixture(scope="package")
-def order(stack: Stack, vault: Vault, ethereum: Ethereum) -> Order:
+def rpc_payment(stack: Stack, vault: LiveVault, ethereum: AnvilChain) -> RpcPayment:
     ethereum.fund(vault.address("eth")["address"])
     made: str = stack.manage("rpc", "add", "--vault", vault.id, "--name", "tools")["url"]
     # The coordinator's public URL is meant for browsers, so use its loopback address.
     login, _, place = made.partition("@")
-    return Order(f"http://{login.partition('//')[2]}@127.0.0.1:{stack.port}/{place.partition('/')[2]}")
+    return RpcPayment(f"http://{login.partition('//')[2]}@127.0.0.1:{stack.port}/{place.partition('/')[2]}")

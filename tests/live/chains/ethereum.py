@@ -8,13 +8,13 @@ from typing import Any
 import urllib3
 
 from quickstart.processes import ROOT
-from tests.chains.evm_builders import call
+from tests.chains.evm_builders import abi_call
 
 # The npm packages.
 PACKAGES = ROOT / ".venv-chains" / "javascript" / "node_modules"
 
 
-class Ethereum:
+class AnvilChain:
     """A JSON-RPC client for the anvil process at `url`."""
 
     def __init__(self, url: str) -> None:
@@ -45,12 +45,12 @@ class Ethereum:
     def deploy(self, artifact: str, *arguments: int | bytes) -> bytes:
         """Deploy a contract from an npm package and return its address."""
         code = json.loads((PACKAGES / artifact).read_text())["bytecode"]
-        receipt = self._from_anybody({"data": code + call("", *arguments)[4:].hex()})
+        receipt = self._from_anybody({"data": code + abi_call("", *arguments)[4:].hex()})
         return bytes.fromhex(receipt["contractAddress"][2:])
 
     def run(self, contract: bytes, function: str, *arguments: int | bytes | Sequence[int]) -> None:
         """Call a contract's function in a transaction from an unrelated account."""
-        data = f"0x{call(function, *arguments).hex()}"
+        data = f"0x{abi_call(function, *arguments).hex()}"
         self._from_anybody({"to": f"0x{contract.hex()}", "data": data})
 
     def _from_anybody(self, transaction: dict[str, str]) -> dict[str, Any]:
@@ -67,5 +67,5 @@ class Ethereum:
 
     def read(self, contract: bytes, function: str, *arguments: int | bytes | Sequence[int]) -> int:
         """Return the result of a read-only contract call."""
-        data = f"0x{call(function, *arguments).hex()}"
+        data = f"0x{abi_call(function, *arguments).hex()}"
         return int(self.ask("eth_call", {"to": f"0x{contract.hex()}", "data": data}, "latest"), 16)

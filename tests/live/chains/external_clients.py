@@ -30,7 +30,7 @@ def run(*command: object, given: str = "", folder: Path = PACKAGES.parent, **env
     return done.stdout
 
 
-def examples(page: str, language: str, real: Mapping[str, str]) -> list[str]:
+def docs_code_blocks(page: str, language: str, real: Mapping[str, str]) -> list[str]:
     """Return the code blocks of a page in docs/. `real` maps each placeholder to its replacement."""
     text = (ROOT / "docs" / page).read_text()
     for shown, value in real.items():
@@ -40,7 +40,7 @@ def examples(page: str, language: str, real: Mapping[str, str]) -> list[str]:
 
 
 @dataclass(frozen=True)
-class Order:
+class RpcPayment:
     """A payment of 1 wei. `chain` is the chain id that the user expects; `waits` makes the client wait until
     it is mined.
     """
@@ -55,7 +55,7 @@ class Order:
         return json.dumps({"client": client, **asdict(self)})
 
 
-def cast(order: Order) -> str:
+def cast(order: RpcPayment) -> str:
     (program,) = PACKAGES.glob("@foundry-rs/cast-*/bin/cast")
     sender = run(program, "rpc", "--rpc-url", order.url, "eth_accounts").split('"')[1]
     options = ["--rpc-url", order.url, "--chain", order.chain, *(["--async"] * (not order.waits))]

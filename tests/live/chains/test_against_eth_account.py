@@ -10,9 +10,9 @@ from coincurve import PrivateKey
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from chains.decoders.eip712 import TypedData
-from chains.decoders.ethereum import Transaction
+from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 
@@ -94,7 +94,7 @@ def test_typed_data_has_one_encoding(document: dict[str, Any]) -> None:
 
 NUMBERS = st.integers(0, 2**64)
 TRANSACTIONS = st.builds(
-    Transaction,
+    EvmTransaction,
     type=st.sampled_from([0, 1, 2]),
     nonce=NUMBERS,
     gas_price=NUMBERS,
@@ -108,16 +108,16 @@ TRANSACTIONS = st.builds(
 
 @settings(max_examples=200)
 @given(TRANSACTIONS)
-def test_transactions_have_one_encoding(ours: Transaction) -> None:
+def test_transactions_have_one_encoding(ours: EvmTransaction) -> None:
     from eth_account import Account
 
     prices = {"maxFeePerGas": ours.gas_price, "maxPriorityFeePerGas": 0, "type": 2}
     theirs = Account.from_key(KEY).sign_transaction(
         {name: getattr(ours, name) for name in ("nonce", "gas", "value", "data")}
-        | {"to": evm_address(ours.to), "chainId": ours.chain_id}
+        | {"to": evm_checksum_address(ours.to), "chainId": ours.chain_id}
         | (prices if ours.type == 2 else {"gasPrice": ours.gas_price})
         | ({"type": 1} if ours.type == 1 else {})
     )
-    assert Transaction.parse(ours.encode()) == ours
+    assert EvmTransaction.parse(ours.encode()) == ours
     made = PrivateKey(KEY).sign_recoverable(ours.encode(), hasher=partial(hash_message, "keccak256"))
     assert ours.signed(Signature(made[:64], b"", made[64])) == theirs.raw_transaction

@@ -17,8 +17,8 @@ from embit.transaction import Transaction
 
 from quickstart.processes import ROOT
 from tests.chains.psbt_builders import PAYEE
-from tests.live.chains.bitcoin import COIN, Regtest, Wallet
-from tests.live.chains.conftest import Vault
+from tests.live.chains.bitcoin import COIN, BdkWallet, Regtest
+from tests.live.chains.conftest import LiveVault
 
 pytestmark = [
     pytest.mark.story,
@@ -30,15 +30,15 @@ pytestmark = [
 PAGE = (ROOT / "docs" / "bitcoin.md").read_text()
 
 
-def example(of: str) -> str:
+def docs_example(of: str) -> str:
     (found,) = [each for each in re.findall(r"^```\w+\n(.*?)^```", PAGE, re.M | re.S) if of in each]
     return str(found)
 
 
 @pytest.fixture
-def shell(vault: Vault, tmp_path: Path) -> Callable[..., str]:
+def shell(vault: LiveVault, tmp_path: Path) -> Callable[..., str]:
     """A function that runs a shell command for a user who has installed and configured the client."""
-    settings = example('vault = "Treasury"')
+    settings = docs_example('vault = "Treasury"')
     for shown, real in (
         ("https://quorate.example.com", vault.stack.site_url),
         ("SECRET_HEX", vault.stack.setup["api_secret"]),
@@ -78,7 +78,7 @@ def shell(vault: Vault, tmp_path: Path) -> Callable[..., str]:
 def test_what_a_wallet_builds_is_signed_and_mined(shell: Callable[..., str], tmp_path: Path) -> None:
     """From each kind of address: first by a file, then the change as Bitcoin Core's external signer."""
     assert "`quorate-bitcoin descriptors`" in PAGE
-    wallets = [Wallet(each) for each in shell("quorate-bitcoin descriptors").split()]
+    wallets = [BdkWallet(each) for each in shell("quorate-bitcoin descriptors").split()]
     chain = Regtest(tmp_path)
     funds = chain.fund([each.receiving() for each in wallets])
     (signer,) = json.loads(shell("quorate-bitcoin enumerate"))
@@ -86,7 +86,7 @@ def test_what_a_wallet_builds_is_signed_and_mined(shell: Callable[..., str], tmp
     for wallet in wallets:
         wallet.see(funds)
         (tmp_path / "payment.psbt").write_bytes(b64decode(wallet.pay(COIN // 10, PAYEE)))
-        assert "payment.txn" in shell(example("quorate-bitcoin sign"))
+        assert "payment.txn" in shell(docs_example("quorate-bitcoin sign"))
         sent = Transaction.parse(bytes.fromhex((tmp_path / "payment.txn").read_text()))
         mined.append(chain.takes(sent))
 

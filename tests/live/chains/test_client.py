@@ -12,26 +12,26 @@ import pytest
 
 import client
 from tests.chains.test_solana import TRANSFER
-from tests.live.chains.conftest import People, Vault
-from tests.live.chains.ethereum import Ethereum
-from tests.live.chains.external_clients import examples
+from tests.live.chains.conftest import LiveVault, ManualApprovers
+from tests.live.chains.ethereum import AnvilChain
+from tests.live.chains.external_clients import docs_code_blocks
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
-class Page:
+class DocsExamples:
     """The examples of the page. They share one namespace, as if typed one after the other."""
 
-    def __init__(self, vault: Vault, ethereum: Ethereum) -> None:
+    def __init__(self, vault: LiveVault, ethereum: AnvilChain) -> None:
         real = {
             "https://quorate.example.com": vault.stack.site_url,
             "https://ethereum.example.com": ethereum.url,
             "52ab...": vault.stack.response_key,
             '"Treasury"': f'"{vault.id}"',
         }
-        self._examples = examples("client.md", "python", real)
+        self._examples = docs_code_blocks("client.md", "python", real)
         self.names: dict[str, Any] = {"SECRET_HEX": vault.stack.setup["api_secret"]}
 
     def run(self, of: str) -> None:
@@ -42,35 +42,39 @@ class Page:
 
 
 @pytest.fixture(scope="module")
-def page(vault: Vault, ethereum: Ethereum) -> Page:
+def docs_examples(vault: LiveVault, ethereum: AnvilChain) -> DocsExamples:
     # As it is called where it is installed.
     sys.modules["quorate_client"] = client
-    page = Page(vault, ethereum)
+    page = DocsExamples(vault, ethereum)
     address = vault.address("eth")["address"]
     ethereum.fund(address)
     ethereum.ask("anvil_setNonce", address, "0x0")
     return page
 
 
-def test_a_transaction_is_mined(page: Page, ethereum: Ethereum, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_transaction_is_mined(
+    docs_examples: DocsExamples, ethereum: AnvilChain, capsys: pytest.CaptureFixture[str]
+) -> None:
     before = ethereum.balance(PAYEE)
-    page.run("vault.sign(evm=payment")
+    docs_examples.run("vault.sign(evm=payment")
     asked, printed = capsys.readouterr().out.splitlines()
     assert asked.startswith("Approve it: http")
     ethereum.send(bytes.fromhex(printed))
     assert ethereum.balance(PAYEE) - before == 10**16
 
 
-def test_web3_pays_from_a_vault(page: Page, ethereum: Ethereum, capsys: pytest.CaptureFixture[str]) -> None:
+def test_web3_pays_from_a_vault(
+    docs_examples: DocsExamples, ethereum: AnvilChain, capsys: pytest.CaptureFixture[str]
+) -> None:
     from eth_account.messages import encode_defunct, encode_typed_data
 
     before = ethereum.balance(PAYEE)
-    page.run("w3.eth.send_transaction")
+    docs_examples.run("w3.eth.send_transaction")
     id = capsys.readouterr().out.strip()
     assert ethereum.ask("eth_getTransactionReceipt", id)["status"] == "0x1"
     assert ethereum.balance(PAYEE) - before == 10**16
     # The account checks its signatures itself.
-    account, w3 = page.names["account"], page.names["w3"]
+    account, w3 = docs_examples.names["account"], docs_examples.names["w3"]
     assert account.sign_message(encode_defunct(text="I agree")).v in (27, 28)
     types = {"Mail": [{"name": "to", "type": "Person"}], "Person": [{"name": "key", "type": "bytes32"}]}
     domain, mail = {"name": "Post", "chainId": 1}, {"to": {"key": b"\1" * 32}}
@@ -83,22 +87,24 @@ def test_web3_pays_from_a_vault(page: Page, ethereum: Ethereum, capsys: pytest.C
         bytes(account)
 
 
-def test_solana_executes_a_payment(page: Page) -> None:
+def test_solana_executes_a_payment(docs_examples: DocsExamples) -> None:
     from solders.litesvm import LiteSVM
     from solders.pubkey import Pubkey
     from solders.transaction_metadata import TransactionMetadata
 
     chain, payee = LiteSVM(), Pubkey.new_unique()
-    payer = Pubkey.from_string(page.names["vault"].address("sol").address)
+    payer = Pubkey.from_string(docs_examples.names["vault"].address("sol").address)
     chain.airdrop(payer, 10 * 10**9)
-    page.names |= {"payee": payee, "blockhash": chain.latest_blockhash()}
-    page.run("solana_signer")
-    assert isinstance(chain.send_transaction(page.names["signed"]), TransactionMetadata)
+    docs_examples.names |= {"payee": payee, "blockhash": chain.latest_blockhash()}
+    docs_examples.run("solana_signer")
+    assert isinstance(chain.send_transaction(docs_examples.names["signed"]), TransactionMetadata)
     assert chain.get_balance(payee) == 10**9
 
 
-def test_it_warns_where_people_have_to_decide(page: Page, people: People) -> None:
-    signer = page.names["vault"].solana_signer(timeout=6)
+def test_it_warns_where_people_have_to_decide(
+    docs_examples: DocsExamples, approvers: ManualApprovers
+) -> None:
+    signer = docs_examples.names["vault"].solana_signer(timeout=6)
     with (
         pytest.warns(UserWarning, match="have lapsed by the time"),
         pytest.raises(client.StillWaiting) as waiting,
@@ -107,6 +113,6 @@ def test_it_warns_where_people_have_to_decide(page: Page, people: People) -> Non
     waiting.value.request.cancel()
 
 
-def test_who_awaits_gets_the_same(page: Page, capsys: pytest.CaptureFixture[str]) -> None:
-    page.run("AsyncQuorate")
+def test_who_awaits_gets_the_same(docs_examples: DocsExamples, capsys: pytest.CaptureFixture[str]) -> None:
+    docs_examples.run("AsyncQuorate")
     assert len(bytes.fromhex(capsys.readouterr().out)) == 65

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from chains.decoders import rlp
-from chains.decoders.ethereum import Transaction
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, call
-from tests.live.chains.conftest import Vault
-from tests.live.chains.ethereum import Ethereum
+from chains.decoders.ethereum import EvmTransaction
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, abi_call
+from tests.live.chains.conftest import LiveVault
+from tests.live.chains.ethereum import AnvilChain
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -20,23 +20,23 @@ GWEI, ETHER = 10**9, 10**18
 TOKEN = "@openzeppelin/contracts/build/contracts/ERC20PresetFixedSupply.json"
 
 
-class Payer:
+class EthereumPayer:
     """The vault's account, with money."""
 
-    def __init__(self, vault: Vault, ethereum: Ethereum) -> None:
+    def __init__(self, vault: LiveVault, ethereum: AnvilChain) -> None:
         self._vault, self._ethereum = vault, ethereum
         shown = vault.address("eth")
         self.path, self.address = shown["path"], shown["address"]
         self.account = bytes.fromhex(self.address[2:])
         ethereum.fund(self.address)
 
-    def payment(self, type: int = 2, **changes: Any) -> Transaction:
+    def payment(self, type: int = 2, **changes: Any) -> EvmTransaction:
         """0.01 ETH, with the account's next nonce."""
         nonce = int(self._ethereum.ask("eth_getTransactionCount", self.address, "latest"), 16)
-        payment = Transaction(type, nonce, 40 * GWEI, 100_000, PAYEE, ETHER // 100, b"", chain_id=1)
+        payment = EvmTransaction(type, nonce, 40 * GWEI, 100_000, PAYEE, ETHER // 100, b"", chain_id=1)
         return replace(payment, **changes)
 
-    def signed(self, *payments: Transaction) -> list[bytes]:
+    def signed(self, *payments: EvmTransaction) -> list[bytes]:
         """Ready to send."""
         items = [{"message": each.encode().hex(), "path": self.path} for each in payments]
         signed = self._vault.sign(scheme="ecdsa", hash="keccak256", items=items)
@@ -44,18 +44,18 @@ class Payer:
 
 
 @pytest.fixture(scope="module")
-def payer(vault: Vault, ethereum: Ethereum) -> Payer:
-    return Payer(vault, ethereum)
+def payer(vault: LiveVault, ethereum: AnvilChain) -> EthereumPayer:
+    return EthereumPayer(vault, ethereum)
 
 
-def test_a_payment_of_each_type_is_mined(payer: Payer, ethereum: Ethereum) -> None:
+def test_a_payment_of_each_type_is_mined(payer: EthereumPayer, ethereum: AnvilChain) -> None:
     """But for type 3, below."""
     from eth_account import Account
 
     stranger = Account.create()
     handed = stranger.sign_authorization({"chainId": 1, "address": PAYEE, "nonce": 0})
     numbers = handed.chain_id, handed.nonce, handed.y_parity, handed.r, handed.s
-    chain, *rest = map(rlp.integer, numbers)
+    chain, *rest = map(rlp.encode_integer, numbers)
     first = payer.payment()
     payments = [
         replace(first, type=0, chain_id=None),
@@ -74,7 +74,7 @@ def test_a_payment_of_each_type_is_mined(payer: Payer, ethereum: Ethereum) -> No
 
 
 @pytest.mark.campaign  # anvil computes for ten seconds before it looks at its first blob
-def test_a_payment_with_a_blob_is_mined(payer: Payer, ethereum: Ethereum) -> None:
+def test_a_payment_with_a_blob_is_mined(payer: EthereumPayer, ethereum: AnvilChain) -> None:
     hashes = (b"\1" + sha256(NOTHING).digest()[1:],)
     (transaction,) = payer.signed(payer.payment(type=3, blob_price=GWEI, blobs=hashes))
     # As nodes pass it on (EIP-7594): version, blobs, commitments, proofs of their cells.
@@ -83,15 +83,17 @@ def test_a_payment_with_a_blob_is_mined(payer: Payer, ethereum: Ethereum) -> Non
     assert receipt["type"] == "0x3"
 
 
-def test_a_token_is_paid(payer: Payer, ethereum: Ethereum) -> None:
+def test_a_token_is_paid(payer: EthereumPayer, ethereum: AnvilChain) -> None:
     token = ethereum.deploy(TOKEN, b"Token", b"TKN", 10**9, int.from_bytes(payer.account))
-    transfer = call("transfer(address,uint256)", int.from_bytes(PAYEE), 12_500)
+    transfer = abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 12_500)
     (transaction,) = payer.signed(payer.payment(to=token, value=0, data=transfer))
     ethereum.send(transaction)
     assert ethereum.read(token, "balanceOf(address)", int.from_bytes(PAYEE)) == 12_500
 
 
-def test_a_payment_that_is_stuck_is_called_off(vault: Vault, payer: Payer, ethereum: Ethereum) -> None:
+def test_a_payment_that_is_stuck_is_called_off(
+    vault: LiveVault, payer: EthereumPayer, ethereum: AnvilChain
+) -> None:
     items = [{"message": payer.payment().encode().hex(), "path": payer.path}]
     paid = vault.ask("Sign", sign={"scheme": "ecdsa", "hash": "keccak256", "items": items})
     before = ethereum.balance(PAYEE_TEXT)

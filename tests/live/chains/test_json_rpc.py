@@ -11,21 +11,21 @@ from uuid import uuid4
 
 import pytest
 
-from tests.live.chains.conftest import People
-from tests.live.chains.ethereum import PACKAGES, Ethereum
-from tests.live.chains.external_clients import NODE, Order, cast, run
+from tests.live.chains.conftest import ManualApprovers
+from tests.live.chains.ethereum import PACKAGES, AnvilChain
+from tests.live.chains.external_clients import NODE, RpcPayment, cast, run
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 SCRIPT = Path(__file__).with_name("pay.mjs")
 
 
-def script(client: str, order: Order, folder: Path) -> str:
+def pay_with_script(client: str, order: RpcPayment, folder: Path) -> str:
     """Pay with a Node.js script."""
     return run(NODE, "--input-type=module", "-", given=SCRIPT.read_text(), ORDER=order.of(client))
 
 
-def hardhat(program: str, order: Order, folder: Path) -> str:
+def pay_with_hardhat(program: str, order: RpcPayment, folder: Path) -> str:
     """Pay with a Hardhat project whose network is the vault. `program` begins with the major version."""
     package = PACKAGES / f"hardhat-{program[0]}"
     modern = program[0] == "3"
@@ -42,7 +42,7 @@ def hardhat(program: str, order: Order, folder: Path) -> str:
     return run(NODE, *command, folder=folder, ORDER=order.of("hardhat"), HARDHAT_DISABLE_TELEMETRY_PROMPT="1")
 
 
-def web3(order: Order, folder: Path) -> str:
+def pay_with_web3(order: RpcPayment, folder: Path) -> str:
     from web3 import HTTPProvider, Web3
     from web3.exceptions import Web3Exception
 
@@ -57,65 +57,69 @@ def web3(order: Order, folder: Path) -> str:
     return str((w3.eth.wait_for_transaction_receipt(hash)["transactionHash"] if order.waits else hash).hex())
 
 
-Tool = Callable[[Order], str]
-TOOLS: dict[str, Callable[[Order, Path], str]] = {
+Tool = Callable[[RpcPayment], str]
+TOOLS: dict[str, Callable[[RpcPayment, Path], str]] = {
     "cast": lambda order, _: cast(order),
-    "ethers": partial(script, "ethers"),
-    "viem": partial(script, "viem"),
-    "web3.py": web3,
-    "Hardhat 2": partial(hardhat, "2/internal/cli/bootstrap.js"),
-    "Hardhat 3": partial(hardhat, "3/dist/src/cli.js"),
+    "ethers": partial(pay_with_script, "ethers"),
+    "viem": partial(pay_with_script, "viem"),
+    "web3.py": pay_with_web3,
+    "Hardhat 2": partial(pay_with_hardhat, "2/internal/cli/bootstrap.js"),
+    "Hardhat 3": partial(pay_with_hardhat, "3/dist/src/cli.js"),
 }
 
 
 @pytest.fixture(params=TOOLS)
-def tool(request: pytest.FixtureRequest, tmp_path: Path) -> Tool:
+def rpc_client(request: pytest.FixtureRequest, tmp_path: Path) -> Tool:
     return lambda order: TOOLS[request.param](order, tmp_path)
 
 
 @pytest.fixture
-def paid(ethereum: Ethereum, order: Order) -> Iterator[Callable[[], int]]:
+def payment_count(ethereum: AnvilChain, rpc_payment: RpcPayment) -> Iterator[Callable[[], int]]:
     """A function that returns the number of payments since the test began."""
-    before = ethereum.balance(order.to)
-    return lambda: ethereum.balance(order.to) - before
+    before = ethereum.balance(rpc_payment.to)
+    return lambda: ethereum.balance(rpc_payment.to) - before
 
 
 def test_who_runs_the_command_again_pays_once(
-    order: Order, people: People, tool: Tool, paid: Callable[[], int]
+    rpc_payment: RpcPayment, approvers: ManualApprovers, rpc_client: Tool, payment_count: Callable[[], int]
 ) -> None:
     with pytest.raises(AssertionError, match="run the same command again; it pays once"):
-        tool(order)
-    people.approve()
-    tool(order)
-    assert paid() == 1
+        rpc_client(rpc_payment)
+    approvers.approve()
+    rpc_client(rpc_payment)
+    assert payment_count() == 1
 
 
-def test_who_is_rejected_hears_so(order: Order, people: People, tool: Tool, paid: Callable[[], int]) -> None:
+def test_who_is_rejected_hears_so(
+    rpc_payment: RpcPayment, approvers: ManualApprovers, rpc_client: Tool, payment_count: Callable[[], int]
+) -> None:
     """At once, while the tool waits."""
     with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(tool, order)
-        people.reject()
+        waiting = pool.submit(rpc_client, rpc_payment)
+        approvers.reject()
         with pytest.raises(AssertionError, match=r"(?i)User (denied|rejected)"):
             waiting.result()
-    assert paid() == 0
+    assert payment_count() == 0
 
 
 def test_a_rule_decides_at_once_and_each_payment_is_meant(
-    order: Order, tool: Tool, paid: Callable[[], int]
+    rpc_payment: RpcPayment, rpc_client: Tool, payment_count: Callable[[], int]
 ) -> None:
-    hasty = replace(order, waits=False)
-    tool(hasty)
+    hasty = replace(rpc_payment, waits=False)
+    rpc_client(hasty)
     # The same once more, and meant so.
-    tool(replace(hasty, headers={"Idempotency-Key": uuid4().hex}))
-    assert paid() == 2
+    rpc_client(replace(hasty, headers={"Idempotency-Key": uuid4().hex}))
+    assert payment_count() == 2
     # Until the tool has seen the first one's receipt, this is that one.
-    tool(order)
-    assert paid() == 2
-    tool(order)
-    assert paid() == 3
+    rpc_client(rpc_payment)
+    assert payment_count() == 2
+    rpc_client(rpc_payment)
+    assert payment_count() == 3
 
 
-def test_another_chain_than_the_urls_is_refused(order: Order, tool: Tool, paid: Callable[[], int]) -> None:
+def test_another_chain_than_the_urls_is_refused(
+    rpc_payment: RpcPayment, rpc_client: Tool, payment_count: Callable[[], int]
+) -> None:
     with pytest.raises(AssertionError, match=r"(?i)chain"):
-        tool(replace(order, chain=11155111))
-    assert paid() == 0
+        rpc_client(replace(rpc_payment, chain=11155111))
+    assert payment_count() == 0

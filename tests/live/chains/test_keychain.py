@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from mpc.base58 import b58encode
-from tests.live.chains.conftest import People, Vault
-from tests.live.chains.external_clients import NODE, examples, run
+from tests.live.chains.conftest import LiveVault, ManualApprovers
+from tests.live.chains.external_clients import NODE, docs_code_blocks, run
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -20,7 +20,7 @@ _NONCE = slice(40, 72)
 
 
 @dataclass(frozen=True)
-class Account:
+class SolanaAccount:
     """The vault's account on a chain of its own, and one beside it that keeps a durable nonce."""
 
     chain: Any
@@ -28,7 +28,7 @@ class Account:
     nonce: Any
 
     @classmethod
-    def make(cls, address: str) -> "Account":
+    def make(cls, address: str) -> "SolanaAccount":
         from solders.keypair import Keypair
         from solders.litesvm import LiteSVM
         from solders.message import Message
@@ -60,11 +60,11 @@ class Account:
 
 @pytest.mark.parametrize("language", ["js", "python"])
 def test_a_payment_outlasts_the_time_that_people_take(
-    vault: Vault, people: People, capsys: pytest.CaptureFixture[str], language: str
+    vault: LiveVault, approvers: ManualApprovers, capsys: pytest.CaptureFixture[str], language: str
 ) -> None:
     from solders.pubkey import Pubkey
 
-    account, payee = Account.make(vault.address("sol")["address"]), Pubkey.new_unique()
+    account, payee = SolanaAccount.make(vault.address("sol")["address"]), Pubkey.new_unique()
     real = {
         "https://quorate.example.com": vault.stack.site_url,
         "KEY:SECRET": vault.stack.manage("rpc", "add", "--vault", vault.id, "--name", language)["token"],
@@ -74,7 +74,7 @@ def test_a_payment_outlasts_the_time_that_people_take(
         '"NONCE_ACCOUNT"': f'"{account.nonce}"',
         '"PAYEE"': f'"{payee}"',
     }
-    (example,) = examples("solana.md", language, real)
+    (example,) = docs_code_blocks("solana.md", language, real)
 
     def sign() -> str:
         if language == "js":
@@ -88,7 +88,7 @@ def test_a_payment_outlasts_the_time_that_people_take(
 
     with pytest.raises(AssertionError, match=r"Waits for approval: .* It has a durable nonce"):
         sign()
-    people.approve()
+    approvers.approve()
     signed = b64decode(sign())
     account.chain.expire_blockhash()
     account.send(signed)

@@ -5,11 +5,11 @@ import sys
 import pytest
 
 import client
-from chains.addresses import evm_address
-from tests.chains.evm_builders import call
-from tests.live.chains.conftest import Vault
-from tests.live.chains.ethereum import Ethereum
-from tests.live.chains.external_clients import examples
+from chains.addresses import evm_checksum_address
+from tests.chains.evm_builders import abi_call
+from tests.live.chains.conftest import LiveVault
+from tests.live.chains.ethereum import AnvilChain
+from tests.live.chains.external_clients import docs_code_blocks
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -19,24 +19,24 @@ _SET_UP = "setup(address[],uint256,address,bytes,address,address,uint256,address
 PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
-def owned_by(owner: str, ethereum: Ethereum) -> str:
+def deploy_safe(owner: str, ethereum: AnvilChain) -> str:
     """Deploy a Safe with this owner and return its address."""
     names = "Safe.sol/Safe.json", "proxies/SafeProxyFactory.sol/SafeProxyFactory.json"
     code, factory = (ethereum.deploy(f"{_PACKAGE}/{name}") for name in names)
-    owners = call(_SET_UP, [int(owner, 16)], 1, 0, b"", 0, 0, 0, 0)
+    owners = abi_call(_SET_UP, [int(owner, 16)], 1, 0, b"", 0, 0, 0, 0)
     new = "createProxyWithNonce(address,bytes,uint256)", int.from_bytes(code), owners, 0
     account = ethereum.read(factory, *new).to_bytes(20)
     ethereum.run(factory, *new)
-    return evm_address(account)
+    return evm_checksum_address(account)
 
 
 def test_a_safe_pays_what_its_owner_has_signed(
-    vault: Vault, ethereum: Ethereum, capsys: pytest.CaptureFixture[str]
+    vault: LiveVault, ethereum: AnvilChain, capsys: pytest.CaptureFixture[str]
 ) -> None:
     # As it is called where it is installed.
     sys.modules["quorate_client"] = client
     owner = vault.address("eth")["address"]
-    safe = owned_by(owner, ethereum)
+    safe = deploy_safe(owner, ethereum)
     for each in (owner, safe):
         ethereum.fund(each)
     real = {
@@ -45,7 +45,7 @@ def test_a_safe_pays_what_its_owner_has_signed(
         "52ab...": vault.stack.response_key,
         '"Treasury"': f'"{vault.id}"',
     }
-    (example,) = examples("ethereum.md", "python", real)
+    (example,) = docs_code_blocks("ethereum.md", "python", real)
     before = ethereum.balance(PAYEE)
     names = {"SECRET_HEX": vault.stack.setup["api_secret"], "SAFE": safe}
     exec(compile(example, "docs/ethereum.md", "exec"), names)  # noqa: S102

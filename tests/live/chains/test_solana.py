@@ -5,17 +5,17 @@ from typing import Any
 import pytest
 
 from chains import solana_token_account
-from tests.live.chains.conftest import Vault
+from tests.live.chains.conftest import LiveVault
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 SOL = 10**9
 
 
-class Payer:
+class SolanaPayer:
     """The vault's account, with money on a chain of its own."""
 
-    def __init__(self, vault: Vault) -> None:
+    def __init__(self, vault: LiveVault) -> None:
         from solders.litesvm import LiteSVM
         from solders.pubkey import Pubkey
 
@@ -40,11 +40,11 @@ class Payer:
 
 
 @pytest.fixture(scope="module")
-def payer(vault: Vault) -> Payer:
-    return Payer(vault)
+def payer(vault: LiveVault) -> SolanaPayer:
+    return SolanaPayer(vault)
 
 
-def test_a_payment_in_each_form_is_executed(payer: Payer) -> None:
+def test_a_payment_in_each_form_is_executed(payer: SolanaPayer) -> None:
     from solders.message import Message, MessageV0, MessageV1
     from solders.pubkey import Pubkey
     from solders.system_program import TransferParams, transfer
@@ -62,7 +62,7 @@ def test_a_payment_in_each_form_is_executed(payer: Payer) -> None:
     assert payer.chain.get_balance(payee) == 6 * SOL
 
 
-def test_a_token_is_paid_to_somebody_who_has_none(payer: Payer) -> None:
+def test_a_token_is_paid_to_somebody_who_has_none(payer: SolanaPayer) -> None:
     from solders.account import Account
     from solders.instruction import AccountMeta, Instruction
     from solders.message import MessageV0
@@ -72,7 +72,8 @@ def test_a_token_is_paid_to_somebody_who_has_none(payer: Payer) -> None:
     programs = {name: Pubkey(getattr(solana_token_account, name)) for name in ("TOKENS", "PROGRAM")}
     token, payee, tokens = Pubkey.new_unique(), Pubkey.new_unique(), programs["TOKENS"]
     own, new = (
-        Pubkey(solana_token_account.token_account(bytes(each), bytes(token))) for each in (payer.key, payee)
+        Pubkey(solana_token_account.derive_token_account(bytes(each), bytes(token)))
+        for each in (payer.key, payee)
     )
     held = TokenAccount(token, payer.key, 100, None, TokenAccountState.Initialized, None, 0, None)
     for key, content in ((token, Mint(None, 100, 0, True, None)), (own, held)):

@@ -32,13 +32,13 @@ def test_t01_kill_mid_ceremony_and_restart(stack: Stack, victim: str, round_numb
         vault_id = stack.vault(f"kill {victim} {round_number}")
         request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
         assert gate.hit.wait(60), "the ceremony never reached the round"
-        stack.wait_for(lambda: ceremony(stack, request_id)[1] == round_number, "the others' messages")
+        stack.wait_for(lambda: ceremony_state(stack, request_id)[1] == round_number, "the others' messages")
 
         stack.kill(victim)
 
         # The fault happened, and mid-ceremony: open, and in exactly this round.
         assert not stack.processes.children[victim].running
-        assert ceremony(stack, request_id) == ("open", round_number)
+        assert ceremony_state(stack, request_id) == ("open", round_number)
         stack.restart(victim)
     request = stack.finished(vault_id, request_id)
 
@@ -48,7 +48,7 @@ def test_t01_kill_mid_ceremony_and_restart(stack: Stack, victim: str, round_numb
         if victim.startswith("node-"):
             assert request["failed_node_ids"] == [stack.node_ids[victim.removeprefix("node-")]]
     else:
-        assert one_key(stack, vault_id)
+        assert root_keys_agree(stack, vault_id)
     # The whole is as good as new.
     again = stack.vault(f"after {victim} {round_number}")
     second = stack.key_gen(again, stack.group(again, MEMBERS, 2))
@@ -86,13 +86,13 @@ def test_t01_a_node_that_stays_away_is_named(stack: Stack) -> None:
     assert HELD in request["state_reason"]
 
 
-def ceremony(stack: Stack, request_id: str) -> tuple[str, int]:
+def ceremony_state(stack: Stack, request_id: str) -> tuple[str, int]:
     rows = stack.sql("SELECT state, round FROM tss_ceremony WHERE request_id = %s", request_id)
     assert len(rows) == 1
     return rows[0][0], rows[0][1]
 
 
-def one_key(stack: Stack, vault_id: str) -> bool:
+def root_keys_agree(stack: Stack, vault_id: str) -> bool:
     """Return whether every member's store has the root keys that the coordinator shows."""
     claimed = stack.api.get(f"/wallets/mpc/vaults/{vault_id}")["root_pubkeys"]
     expected = {(vault_id, entry["curve"], entry["root_pubkey"]) for entry in claimed}

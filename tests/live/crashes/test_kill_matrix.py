@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.campaigns.kill_matrix import Cell, KillMatrix, Outcome, all_cells
+from tests.campaigns.kill_matrix import Cell, CellOutcome, KillMatrix, all_cells
 from tests.live.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -33,4 +33,4 @@ def test_the_whole_matrix_has_at_least_sixty_cells() -> None:
     "cell", [pytest.param(each, marks=() if each == SHORT else pytest.mark.story) for each in CELLS], ids=str
 )
 def test_n13_t01_one_epoch_stays_usable(matrix: KillMatrix, cell: Cell) -> None:
-    assert isinstance(matrix.run(cell), Outcome)
+    assert isinstance(matrix.run(cell), CellOutcome)

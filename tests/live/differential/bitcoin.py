@@ -12,11 +12,11 @@ from chains.decoders.effects import NETWORK
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.chains.test_bitcoin import ROOT
 from tests.live.differential.oracle import DECODED, REJECTED, UNKNOWN, is_decoded, mutated
-from tests.verifier.test_decoders import both_psbt
-from wire.address_list import Wanted, address_list
+from tests.verifier.test_decoders import decode_psbt_with_both
+from wire.address_list import AddressQuery, list_addresses
 from wire.fields import WireError
-from wire.payloads import completed, readings
-from wire.sign_batch import Batch, Payload
+from wire.payloads import complete_new_batch, decode_payloads
+from wire.sign_batch import SignBatch, SignPayload
 
 # Bitcoin Core's default keypool.
 LOOKAHEAD = 1000
@@ -28,7 +28,7 @@ CHAINS = {
 
 
 def watching(chain, network, keys, type):
-    descriptor = address_list([ROOT], Wanted(chain=chain, type=type, count=1))["descriptors"][0]
+    descriptor = list_addresses([ROOT], AddressQuery(chain=chain, type=type, count=1))["descriptors"][0]
     store = bdk.Persister.new_in_memory()
     return bdk.Wallet.create_from_two_path_descriptor(
         bdk.Descriptor(descriptor, keys), network, store, LOOKAHEAD
@@ -46,9 +46,11 @@ class Bitcoin:
         honest = random.random() < 0.8
         data = psbt.serialize() if honest else mutated(random, psbt.serialize())
         scheme = "bip340" if psbt.inputs[0].taproot_internal_key else "ecdsa"
-        both_psbt(data, scheme)
+        decode_psbt_with_both(data, scheme)
         try:
-            (spend,) = readings(completed(Batch(scheme, "", (), (Payload("psbt", data),)), ROOT), ROOT)
+            (spend,) = decode_payloads(
+                complete_new_batch(SignBatch(scheme, "", (), (SignPayload("psbt", data),)), ROOT), ROOT
+            )
         except WireError:
             return REJECTED
         if not is_decoded(spend.effects):

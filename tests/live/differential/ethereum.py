@@ -9,16 +9,16 @@ from random import Random
 
 from coincurve import PrivateKey
 
-from chains.addresses import ethereum
+from chains.addresses import ethereum_address
 from chains.decoders import eip712_effects, registry, rlp
-from chains.decoders.effects import Allow, OwnerChange, Pay, Unknown
+from chains.decoders.effects import AllowanceEffect, OwnerChangeEffect, PaymentEffect, UnknownEffect
 from chains.decoders.eip712 import TypedData
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains import eip712_builders
-from tests.chains.evm_builders import call
-from tests.chains.test_effects import EXECUTE, packed
-from tests.live.chains.ethereum import Ethereum
+from tests.chains.evm_builders import abi_call
+from tests.chains.test_effects import EXECUTE, multi_send_entry
+from tests.live.chains.ethereum import AnvilChain
 from tests.live.differential.oracle import (
     DECODED,
     ENVIRONMENT,
@@ -30,8 +30,8 @@ from tests.live.differential.oracle import (
     is_decoded,
     mutated,
 )
-from tests.verifier.test_decoders import ETHEREUM, both, both_typed
-from wire.summaries.effects import sentence
+from tests.verifier.test_decoders import ETHEREUM, decode_typed_data_with_both, decode_with_both
+from wire.summaries.effects import describe_effect
 
 PACKAGES = ENVIRONMENT / "javascript" / "node_modules"
 PRESETS = PACKAGES / "@openzeppelin/contracts/build/contracts"
@@ -48,7 +48,7 @@ SAFES = {
 }
 LIBRARIES = [each for pair in SAFES.values() for each in pair]
 KEY = PrivateKey(b"\1" * 32)
-VAULT = int(ethereum(KEY.public_key.format()), 16)
+VAULT = int(ethereum_address(KEY.public_key.format()), 16)
 PAYEE, STRANGER, MINER, INTRUDER = (int(digit * 40, 16) for digit in "789a")
 # Writes to the storage of whoever runs it by DELEGATECALL.
 INTRUDER_CODE = "0x60016112345500"
@@ -65,7 +65,7 @@ SINGLE = topic("TransferSingle(address,address,address,uint256,uint256)")
 BATCH = topic("TransferBatch(address,address,address,uint256[],uint256[])")
 
 
-def text(account):
+def hex_address(account):
     return f"0x{account:040x}"
 
 
@@ -83,7 +83,7 @@ def anvil(log):
             while not (found := re.search(r"Listening on (\S+)\n", log.read_text())):
                 assert process.poll() is None, log.read_text()
                 time.sleep(0.05)
-            yield Ethereum(f"http://{found[1]}")
+            yield AnvilChain(f"http://{found[1]}")
         finally:
             process.kill()
 
@@ -93,13 +93,13 @@ class Evm:
 
     def __init__(self, chain):
         self._chain, self.safes = chain, []
-        chain.ask("anvil_setCoinbase", text(MINER))
-        chain.ask("anvil_setCode", text(INTRUDER), INTRUDER_CODE)
+        chain.ask("anvil_setCoinbase", hex_address(MINER))
+        chain.ask("anvil_setCode", hex_address(INTRUDER), INTRUDER_CODE)
         makers = [self._install(package, libraries) for package, libraries in SAFES.items()]
         for number in range(3):
             code, factory = makers[number % 2]
             setup = "setup(address[],uint256,address,bytes,address,address,uint256,address)"
-            owners = call(setup, [VAULT, *self.safes], 1, 0, b"", 0, 0, 0, 0)
+            owners = abi_call(setup, [VAULT, *self.safes], 1, 0, b"", 0, 0, 0, 0)
             new = "createProxyWithNonce(address,bytes,uint256)", int.from_bytes(code), owners, number
             self.safes.append(chain.read(factory, *new))
             chain.run(factory, *new)
@@ -109,15 +109,18 @@ class Evm:
         editions = chain.deploy(PRESETS / "ERC1155PresetMinterPauser.json", b"")
         self.token, self.items, self.editions = map(int.from_bytes, (token, items, editions))
         for each in self.holders:
-            chain.fund(text(each))
+            chain.fund(hex_address(each))
             chain.run(token, "mint(address,uint256)", each, 10**12)
             chain.run(items, "mint(address)", each)
         chain.run(editions, "mintBatch(address,uint256[],uint256[],bytes)", VAULT, [0, 1], [99, 99], b"")
         # Lets each Safe use transferFrom on the vault's tokens.
-        chain.ask("anvil_impersonateAccount", text(VAULT))
+        chain.ask("anvil_impersonateAccount", hex_address(VAULT))
         for each in self.safes:
-            data = f"0x{call('approve(address,uint256)', each, 2**256 - 1).hex()}"
-            chain.ask("eth_sendTransactionSync", {"from": text(VAULT), "to": text(self.token), "data": data})
+            data = f"0x{abi_call('approve(address,uint256)', each, 2**256 - 1).hex()}"
+            chain.ask(
+                "eth_sendTransactionSync",
+                {"from": hex_address(VAULT), "to": hex_address(self.token), "data": data},
+            )
         self.nonce = len(self.safes)
         self._relayer = chain.ask("eth_accounts")[0].lower()
 
@@ -127,7 +130,7 @@ class Evm:
         for name, published in zip(("MultiSend", "MultiSendCallOnly"), libraries, strict=True):
             deployed = self._chain.deploy(folder / f"libraries/{name}.sol/{name}.json")
             code = self._chain.ask("eth_getCode", f"0x{deployed.hex()}", "latest")
-            self._chain.ask("anvil_setCode", text(published), code)
+            self._chain.ask("anvil_setCode", hex_address(published), code)
         names = "Safe.sol/Safe.json", "proxies/SafeProxyFactory.sol/SafeProxyFactory.json"
         return [self._chain.deploy(folder / name) for name in names]
 
@@ -144,14 +147,17 @@ class Evm:
                 return REJECTED  # The node refused it, for example for its nonce.
             return self._compare(effects, receipt)
         except AssertionError as error:
-            raise AssertionError(f"{error}\n{[*map(sentence, effects)]}\n{shown}") from None
+            raise AssertionError(f"{error}\n{[*map(describe_effect, effects)]}\n{shown}") from None
         finally:
             self._chain.ask("evm_revert", snapshot)
 
     def _transaction(self, generator):
         message = generator.transaction()
-        both(message, *ETHEREUM)
-        effects, parsed = registry.effects(*ETHEREUM, message), registry.transaction(*ETHEREUM, message)
+        decode_with_both(message, *ETHEREUM)
+        effects, parsed = (
+            registry.decode_effects(*ETHEREUM, message),
+            registry.parse_transaction(*ETHEREUM, message),
+        )
         if parsed is None:
             assert not is_decoded(effects), message.hex()
             return effects, None, ""
@@ -163,31 +169,36 @@ class Evm:
         """Return a SafeTx that the vault signs as typed data, and that a relayer submits."""
         safe = generator.random.choice(self.safes)
         to, value, data, operation, price = generator.operation(safe, 1)
-        document = eip712_builders.safe(
-            text(to), data, operation, value=value, gasPrice=price, safeTxGas=price * 10**6
+        document = eip712_builders.safe_transaction(
+            hex_address(to), data, operation, value=value, gasPrice=price, safeTxGas=price * 10**6
         )
-        document["domain"]["verifyingContract"] = text(safe)
-        assert both_typed(document)
-        parsed = TypedData.parse(eip712_builders.data(document))
+        document["domain"]["verifyingContract"] = hex_address(safe)
+        assert decode_typed_data_with_both(document)
+        parsed = TypedData.parse(eip712_builders.encode_document(document))
         made = sign(parsed.signed)
         signature = made[:64] + bytes([27 + made[64]])
-        content = call(EXECUTE, to, value, data, operation, price * 10**6, 0, price, 0, 0, signature)
-        sent = {"from": self._relayer, "to": text(safe), "data": f"0x{content.hex()}", "gas": hex(3 * 10**6)}
-        return [*eip712_effects.effects(parsed, "")], ("eth_sendTransactionSync", sent), document
+        content = abi_call(EXECUTE, to, value, data, operation, price * 10**6, 0, price, 0, 0, signature)
+        sent = {
+            "from": self._relayer,
+            "to": hex_address(safe),
+            "data": f"0x{content.hex()}",
+            "gas": hex(3 * 10**6),
+        }
+        return [*eip712_effects.decode_effects(parsed, "")], ("eth_sendTransactionSync", sent), document
 
     def _trace(self, receipt, tracer, **options):
         settings = {"tracer": tracer, "tracerConfig": options}
         return self._chain.ask("debug_traceTransaction", receipt["transactionHash"], settings)
 
     def _compare(self, effects, receipt):
-        assert receipt["from"] in (text(VAULT), self._relayer), "the chain hashed other bytes"
+        assert receipt["from"] in (hex_address(VAULT), self._relayer), "the chain hashed other bytes"
         state = self._trace(receipt, "prestateTracer", diffMode=True)
         self._check_control(effects, state)
         if not is_decoded(effects):
             return UNKNOWN
         changes = Counter()
         for account, after in state["post"].items():
-            if "balance" in after and account not in (text(MINER), self._relayer):
+            if "balance" in after and account not in (hex_address(MINER), self._relayer):
                 before = state["pre"].get(account, {}).get("balance", "0x0")
                 changes[("", None), account] = int(after["balance"], 16) - int(before, 16)
         for log in receipt["logs"]:
@@ -195,17 +206,17 @@ class Evm:
                 changes[asset, payer] -= amount
                 changes[asset, to] += amount
             self._check_allowance(effects, log)
-        check_balances([self._transfer(each) for each in effects if isinstance(each, Pay)], changes)
-        shown = " ".join(map(sentence, effects)).lower()
-        for contract in called(self._trace(receipt, "callTracer")):
+        check_balances([self._transfer(each) for each in effects if isinstance(each, PaymentEffect)], changes)
+        shown = " ".join(map(describe_effect, effects)).lower()
+        for contract in called_addresses(self._trace(receipt, "callTracer")):
             assert contract in shown, f"{contract} is called, and not named"
         return DECODED if receipt["status"] == "0x1" else FAILED
 
     def _check_control(self, effects, state):
         """Assert that a change of a Safe's owners or modules is announced, even in an unknown call."""
-        alarms = [each for each in effects if isinstance(each, OwnerChange | Unknown)]
-        announced = any(isinstance(each, OwnerChange) or each.forbidden for each in alarms)
-        for safe in map(text, self.safes):
+        alarms = [each for each in effects if isinstance(each, OwnerChangeEffect | UnknownEffect)]
+        announced = any(isinstance(each, OwnerChangeEffect) or each.forbidden for each in alarms)
+        for safe in map(hex_address, self.safes):
             slots = {
                 int(slot, 16) for side in state.values() for slot in side.get(safe, {}).get("storage", ())
             }
@@ -213,9 +224,9 @@ class Evm:
 
     def _transfer(self, effect):
         asset, amount = (effect.asset.contract.lower(), effect.asset.number), effect.amount
-        if effect.asset.unsure and asset[0] == text(self.items):
+        if effect.asset.unsure and asset[0] == hex_address(self.items):
             asset, amount = (asset[0], amount), 1
-        return Transfer(asset, effect.payer.lower() or text(VAULT), effect.to.lower(), amount)
+        return Transfer(asset, effect.payer.lower() or hex_address(VAULT), effect.to.lower(), amount)
 
     def _moved(self, log):
         """Return asset, payer, recipient and amount of each transfer that the event reports."""
@@ -238,8 +249,8 @@ class Evm:
         granted = [
             each
             for each in effects
-            if isinstance(each, Allow)
-            and [each.asset.contract.lower(), each.owner.lower() or text(VAULT), each.spender.lower()]
+            if isinstance(each, AllowanceEffect)
+            and [each.asset.contract.lower(), each.owner.lower() or hex_address(VAULT), each.spender.lower()]
             == [log["address"], *parties[:2]]
         ]
         assert granted, f"{parties[1]} gets an allowance that is not decoded"
@@ -254,12 +265,12 @@ def event(log):
     return log["topics"][0], [f"0x{each[-40:]}" for each in log["topics"][1:]], words
 
 
-def called(frame):
+def called_addresses(frame):
     """Yield the addresses that get a CALL. The code that a Safe runs by DELEGATECALL acts as that Safe."""
     if frame["type"] == "CALL":
         yield frame["to"]
     for inner in frame.get("calls", ()):
-        yield from called(inner)
+        yield from called_addresses(inner)
 
 
 class Generator:
@@ -271,8 +282,11 @@ class Generator:
     def transaction(self):
         random = self.random
         to, value, data = self.call(VAULT, 0)
-        nonce, price = rlp.integer(self.evm.nonce), rlp.integer(random.choice((2, 50, 900)) * 10**9)
-        rest = [rlp.integer(3 * 10**6), to.to_bytes(20), rlp.integer(value), data]
+        nonce, price = (
+            rlp.encode_integer(self.evm.nonce),
+            rlp.encode_integer(random.choice((2, 50, 900)) * 10**9),
+        )
+        rest = [rlp.encode_integer(3 * 10**6), to.to_bytes(20), rlp.encode_integer(value), data]
         access = random.choice(([], [[STRANGER.to_bytes(20), [bytes(32)]]]))
         message = random.choice(
             (
@@ -293,7 +307,7 @@ class Generator:
             target, value, data, operation, price = self.operation(to, depth + 1)
             # A Safe takes the call of an owner as that owner's signature.
             approved = caller.to_bytes(32) + bytes(32) + b"\1"
-            data = call(EXECUTE, target, value, data, operation, price * 10**6, 0, price, 0, 0, approved)
+            data = abi_call(EXECUTE, target, value, data, operation, price * 10**6, 0, price, 0, 0, approved)
             value = random.choice((0, 0, 0, 5))
         elif kind > (0.8 if depth else 0.97):
             to, value, data = caller if depth else random.choice(owned), 0, self.takeover()
@@ -306,16 +320,16 @@ class Generator:
         random = self.random
         kind, price = random.random(), int(random.random() < 0.04)
         if kind < 0.05:
-            return INTRUDER, 0, call("transfer(address,uint256)", PAYEE, 1), 1, price
+            return INTRUDER, 0, abi_call("transfer(address,uint256)", PAYEE, 1), 1, price
         if kind < 0.6:
             return *self.call(safe, depth), 0, price
         steps = []
         for _ in range(random.choice((0, 1, 2, 2, 3))):
             to, value, data = self.call(safe, depth)
             step = (0, 0 if to == safe and random.random() < 0.5 else to, value, data)
-            steps.append(packed(*((1, INTRUDER, 0, b"") if random.random() < 0.04 else step)))
+            steps.append(multi_send_entry(*((1, INTRUDER, 0, b"") if random.random() < 0.04 else step)))
         batch = b"".join(steps)
-        data = call("multiSend(bytes)", mutated(random, batch) if random.random() < 0.08 else batch)
+        data = abi_call("multiSend(bytes)", mutated(random, batch) if random.random() < 0.08 else batch)
         data = self.spoil(data) if random.random() < 0.05 else data
         return random.choice(LIBRARIES), random.choice((0, 0, 7)), data, int(random.random() < 0.95), price
 
@@ -327,33 +341,33 @@ class Generator:
         some = "safeTransferFrom(address,address,uint256,uint256,bytes)"
         choices = (
             *[(to, amount * 10**12, b"")] * 3,
-            *[(evm.token, 0, call("transfer(address,uint256)", to, amount))] * 2,
-            (evm.token, 0, call("transferFrom(address,address,uint256)", VAULT, to, amount)),
+            *[(evm.token, 0, abi_call("transfer(address,uint256)", to, amount))] * 2,
+            (evm.token, 0, abi_call("transferFrom(address,address,uint256)", VAULT, to, amount)),
             (
                 evm.token,
                 0,
-                call("approve(address,uint256)", STRANGER, random.choice((0, amount, 2**256 - 1))),
+                abi_call("approve(address,uint256)", STRANGER, random.choice((0, amount, 2**256 - 1))),
             ),
-            (evm.token, 0, call("increaseAllowance(address,uint256)", STRANGER, amount)),
-            (evm.token, 0, call("burn(uint256)", amount)),
-            (evm.items, 0, call("transferFrom(address,address,uint256)", caller, to, item)),
-            (evm.items, 0, call("safeTransferFrom(address,address,uint256)", caller, to, item)),
-            (evm.items, 0, call("approve(address,uint256)", STRANGER, item)),
-            (evm.items, 0, call("setApprovalForAll(address,bool)", STRANGER, random.randrange(2))),
-            (evm.editions, 0, call(some, caller, to, 1, 5, b"")),
-            (evm.editions, 0, call(many, caller, to, [0, 1][:count], [2, 3][:count], b"")),
+            (evm.token, 0, abi_call("increaseAllowance(address,uint256)", STRANGER, amount)),
+            (evm.token, 0, abi_call("burn(uint256)", amount)),
+            (evm.items, 0, abi_call("transferFrom(address,address,uint256)", caller, to, item)),
+            (evm.items, 0, abi_call("safeTransferFrom(address,address,uint256)", caller, to, item)),
+            (evm.items, 0, abi_call("approve(address,uint256)", STRANGER, item)),
+            (evm.items, 0, abi_call("setApprovalForAll(address,bool)", STRANGER, random.randrange(2))),
+            (evm.editions, 0, abi_call(some, caller, to, 1, 5, b"")),
+            (evm.editions, 0, abi_call(many, caller, to, [0, 1][:count], [2, 3][:count], b"")),
         )
         return random.choice(choices)
 
     def takeover(self):
         choices = (
-            call("enableModule(address)", STRANGER),
-            call("setFallbackHandler(address)", INTRUDER),
-            call("approveHash(bytes32)", 2**255),
-            call("addOwnerWithThreshold(address,uint256)", STRANGER, 1),
-            call("swapOwner(address,address,address)", 1, VAULT, STRANGER),
-            call("removeOwner(address,address,uint256)", 1, VAULT, 1),
-            call("changeThreshold(uint256)", 2),
+            abi_call("enableModule(address)", STRANGER),
+            abi_call("setFallbackHandler(address)", INTRUDER),
+            abi_call("approveHash(bytes32)", 2**255),
+            abi_call("addOwnerWithThreshold(address,uint256)", STRANGER, 1),
+            abi_call("swapOwner(address,address,address)", 1, VAULT, STRANGER),
+            abi_call("removeOwner(address,address,uint256)", 1, VAULT, 1),
+            abi_call("changeThreshold(uint256)", 2),
         )
         return self.random.choice(choices)
 

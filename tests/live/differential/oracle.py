@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from random import Random
 
-from chains.decoders.effects import NETWORK, Effect, Pay
+from chains.decoders.effects import NETWORK, Effect, PaymentEffect
 from quickstart.processes import ROOT
-from wire.summaries.effects import is_clear
+from wire.summaries.effects import is_fully_decoded
 
 ENVIRONMENT = ROOT / ".venv-differential"
 # How a case ended. Only DECODED cases can disagree about balances.
@@ -24,12 +24,12 @@ class Transfer:
     amount: int
 
     @classmethod
-    def of(cls, effect: Pay, signer: str) -> "Transfer":
+    def of(cls, effect: PaymentEffect, signer: str) -> "Transfer":
         return cls(effect.asset.contract, effect.payer or signer, effect.to, effect.amount)
 
 
 def is_decoded(effects: Iterable[Effect]) -> bool:
-    return all(map(is_clear, effects))
+    return all(map(is_fully_decoded, effects))
 
 
 def check_balances(transfers: Iterable[Transfer], changes: Mapping[tuple[object, str], int]) -> None:

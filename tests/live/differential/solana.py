@@ -30,8 +30,8 @@ from tests.live.differential.oracle import (
     is_decoded,
     mutated,
 )
-from tests.verifier.test_decoders import SOLANA, both
-from wire.sign_batch import Batch, BatchItem
+from tests.verifier.test_decoders import SOLANA, decode_with_both
+from wire.sign_batch import BatchItem, SignBatch
 from wire.summaries import transaction_expiry
 
 SOL = 10**9
@@ -45,19 +45,19 @@ PEOPLE = VAULT, COSIGNER, PAYEE, STRANGER, NEWCOMER
 PROGRAMS = {MINT: TOKENS, MINT_2022: TOKENS_2022}
 
 
-def little(number, size=8):
+def little_endian(number, size=8):
     return number.to_bytes(size, "little")
 
 
-def signing(key):
+def signer_meta(key):
     return AccountMeta(key, True, True)
 
 
-def written(key):
+def writable_meta(key):
     return AccountMeta(key, False, True)
 
 
-def read(key):
+def readonly_meta(key):
     return AccountMeta(key, False, False)
 
 
@@ -65,7 +65,7 @@ def token_account(owner, mint):
     return get_associated_token_address(owner, mint, PROGRAMS[mint])
 
 
-def holding(account):
+def parse_token_account(account):
     """Return mint, owner and amount of a token account, or None for any other account."""
     if account is None or account.owner not in PROGRAMS.values() or len(account.data) < 165:
         return None
@@ -81,7 +81,7 @@ class Solana:
         for each in PEOPLE[:4]:
             self._chain.set_account(each, Account(10_000 * SOL, b"", SYSTEM))
         # The current version of an initialised nonce account, with the vault as its authority.
-        nonce = little(1, 4) + little(1, 4) + bytes(VAULT) + b"n" * 32 + little(5000)
+        nonce = little_endian(1, 4) + little_endian(1, 4) + bytes(VAULT) + b"n" * 32 + little_endian(5000)
         self._chain.set_account(NONCE, Account(SOL, nonce, SYSTEM))
         for mint, program in PROGRAMS.items():
             self._chain.set_account(mint, Account(SOL, bytes(Mint(None, 10**12, 6, True, None)), program))
@@ -91,9 +91,9 @@ class Solana:
 
     def case(self, random: Random) -> str:
         message = generate(random)
-        said = both(message, *SOLANA)
-        list(transaction_expiry.notes(Batch(*SOLANA, (BatchItem(message),))))
-        effects = registry.effects(*SOLANA, message)
+        said = decode_with_both(message, *SOLANA)
+        list(transaction_expiry.expiry_notes(SignBatch(*SOLANA, (BatchItem(message),))))
+        effects = registry.decode_effects(*SOLANA, message)
         transaction = unsigned(message)
         if transaction is None:
             return REJECTED
@@ -131,7 +131,7 @@ def compare(effects, signer, before, after, rent_of):
     for key in before:
         old, new = (each if each and each.lamports else None for each in (before[key], after[key]))
         lamports = (new.lamports if new else 0) - (old.lamports if old else 0)
-        was, held = holding(old), holding(new)
+        was, held = parse_token_account(old), parse_token_account(new)
         # The rent in a new token account belongs to the account's owner.
         rent = min(lamports, rent_of(len(new.data))) if held and not was else 0
         changes["", str(key)] += lamports - rent
@@ -152,7 +152,9 @@ def generate(random):
     steps = [advance_nonce()] if random.random() < 0.2 else []
     steps += [budget(random, kind) for kind in random.sample((1, 2, 3, 4), 4) if random.random() < 0.4]
     for _ in range(random.choice((0, 1, 1, 1, 2, 3))):
-        steps += random.choice((transfer, transfer, pay_tokens, pay_tokens, new_account, other))(random)
+        steps += random.choice(
+            (transfer, transfer, pay_tokens, pay_tokens, new_account, undecoded_instruction)
+        )(random)
     steps = [spoil(random, each) if random.random() < 0.2 else each for each in steps]
     if random.random() < 0.1:
         random.shuffle(steps)
@@ -186,22 +188,26 @@ def first_account_from_table(message):
 def with_settings(random, data):
     """Return a message of version 1 with a priority fee, a unit limit and a limit on loaded accounts."""
     old, accounts_end = int.from_bytes(data[4:8], "little"), 42 + 32 * data[41]
-    fee = little(random.choice((0, 1234, 900 * SOL))) if random.random() < 0.7 else b""
-    settings = fee + little(1_000_000, 4) + little(2**26, 4)
-    mask = little(0b1111 if fee else 0b1100, 4)
+    fee = little_endian(random.choice((0, 1234, 900 * SOL))) if random.random() < 0.7 else b""
+    settings = fee + little_endian(1_000_000, 4) + little_endian(2**26, 4)
+    mask = little_endian(0b1111 if fee else 0b1100, 4)
     return data[:4] + mask + data[8:accounts_end] + settings + data[accounts_end + 4 * old.bit_count() :]
 
 
 def advance_nonce():
-    return Instruction(SYSTEM, little(4, 4), [written(NONCE), read(RECENT_BLOCKHASHES), signing(VAULT)])
+    return Instruction(
+        SYSTEM,
+        little_endian(4, 4),
+        [writable_meta(NONCE), readonly_meta(RECENT_BLOCKHASHES), signer_meta(VAULT)],
+    )
 
 
 def budget(random, kind):
     number = {
-        1: little(64 * 1024, 4),
-        2: little(random.choice((200_000, 1_400_000, 2**32 - 1)), 4),
-        3: little(random.choice((0, 1, 10**6 + 1, 900 * SOL))),
-        4: little(2**25, 4),
+        1: little_endian(64 * 1024, 4),
+        2: little_endian(random.choice((200_000, 1_400_000, 2**32 - 1)), 4),
+        3: little_endian(random.choice((0, 1, 10**6 + 1, 900 * SOL))),
+        4: little_endian(2**25, 4),
     }[kind]
     return Instruction(BUDGET, bytes([kind]) + number, [])
 
@@ -212,39 +218,51 @@ def payer_of(random):
 
 def transfer(random):
     to = random.choice((*PEOPLE, NONCE, token_account(STRANGER, MINT), token_account(PAYEE, MINT)))
-    data = little(2, 4) + little(random.choice((0, 10**6, SOL, random.randrange(100 * SOL))))
-    return [Instruction(SYSTEM, data, [signing(payer_of(random)), written(to)])]
+    data = little_endian(2, 4) + little_endian(random.choice((0, 10**6, SOL, random.randrange(100 * SOL))))
+    return [Instruction(SYSTEM, data, [signer_meta(payer_of(random)), writable_meta(to)])]
 
 
 def new_account(random, owner=None, mint=None):
     owner, mint = owner or random.choice(PEOPLE), mint or random.choice((MINT, MINT, MINT_2022))
-    accounts = [signing(payer_of(random)), written(token_account(owner, mint))]
-    accounts += map(read, (owner, mint, SYSTEM, PROGRAMS[mint]))
+    accounts = [signer_meta(payer_of(random)), writable_meta(token_account(owner, mint))]
+    accounts += map(readonly_meta, (owner, mint, SYSTEM, PROGRAMS[mint]))
     return [Instruction(ASSOCIATED, random.choice((b"", b"\0", b"\1", b"\1", b"\1")), accounts)]
 
 
 def pay_tokens(random):
     payer, to, mint = payer_of(random), random.choice(PEOPLE), random.choice((MINT, MINT, MINT_2022))
-    accounts = [written(token_account(payer, mint)), read(mint), written(token_account(to, mint))]
-    data = b"\x0c" + little(random.randrange(10**8)) + b"\6"
+    accounts = [
+        writable_meta(token_account(payer, mint)),
+        readonly_meta(mint),
+        writable_meta(token_account(to, mint)),
+    ]
+    data = b"\x0c" + little_endian(random.randrange(10**8)) + b"\6"
     first = new_account(random, to, mint) if random.random() < 0.5 else []
-    return [*first, Instruction(PROGRAMS[mint], data, [*accounts, signing(payer)])]
+    return [*first, Instruction(PROGRAMS[mint], data, [*accounts, signer_meta(payer)])]
 
 
-def other(random):
+def undecoded_instruction(random):
     """Return an instruction that moves money or control, and is not decoded."""
     own, theirs, vault = (
-        written(token_account(VAULT, MINT)),
-        written(token_account(PAYEE, MINT)),
-        signing(VAULT),
+        writable_meta(token_account(VAULT, MINT)),
+        writable_meta(token_account(PAYEE, MINT)),
+        signer_meta(VAULT),
     )
     choices = (
-        Instruction(TOKENS, b"\3" + little(5), [own, theirs, vault]),  # Transfer
-        Instruction(TOKENS, b"\x0d" + little(5) + b"\6", [own, read(MINT), read(STRANGER), vault]),  # Approve
+        Instruction(TOKENS, b"\3" + little_endian(5), [own, theirs, vault]),  # Transfer
+        Instruction(
+            TOKENS,
+            b"\x0d" + little_endian(5) + b"\6",
+            [own, readonly_meta(MINT), readonly_meta(STRANGER), vault],
+        ),  # Approve
         Instruction(TOKENS, b"\6\2\1" + bytes(STRANGER), [own, vault]),  # SetAuthority
-        Instruction(SYSTEM, little(1, 4) + bytes(STRANGER), [vault]),  # Assign
-        Instruction(SYSTEM, little(7, 4) + bytes(STRANGER), [written(NONCE), vault]),  # AuthorizeNonceAccount
-        Instruction(BUDGET, b"\0" + little(200_000, 4) + little(SOL, 4), []),  # RequestUnits, deprecated
+        Instruction(SYSTEM, little_endian(1, 4) + bytes(STRANGER), [vault]),  # Assign
+        Instruction(
+            SYSTEM, little_endian(7, 4) + bytes(STRANGER), [writable_meta(NONCE), vault]
+        ),  # AuthorizeNonceAccount
+        Instruction(
+            BUDGET, b"\0" + little_endian(200_000, 4) + little_endian(SOL, 4), []
+        ),  # RequestUnits, deprecated
     )
     return [random.choice(choices)]
 
@@ -252,7 +270,7 @@ def other(random):
 def spoil(random, step):
     """Return the instruction with other data, or with accounts added, replaced, reordered or left out."""
     data, accounts = step.data, [*step.accounts]
-    extra = random.choice((written, read))(random.choice((*PEOPLE, MINT, TOKENS_2022, SYSTEM)))
+    extra = random.choice((writable_meta, readonly_meta))(random.choice((*PEOPLE, MINT, TOKENS_2022, SYSTEM)))
     kind = random.randrange(8)
     if kind < 2:
         data += random.randbytes(random.choice((1, 8)))

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import Browser, StorageState, expect
 
 from signers.workflow.request_description import digest_words
-from tests.chains.evm_builders import BOOK, PAYEE_TEXT, tokens
+from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
 from tests.live.browser_users import add_approver, open_account, origin
 from tests.live.stack import Stack
 from tests.services.browser import PHONE, chromium, tab
@@ -53,7 +53,7 @@ def test_an_approver_watches_a_key_being_made(stack: Stack, browser: Browser, am
             at.page.get_by_role("link", name="Make the key").click()
             expect(at.page.get_by_text("Make a new root key")).to_be_visible()
             # The page and the holder's own node name the same digest and the same words.
-            said = stack.nodes["alice"].call("show", request_id)
+            said = stack.nodes["alice"].run_command("show", request_id)
             assert request["digest"] in said
             assert digest_words(bytes.fromhex(request["digest"])) in said
             shown = "".join(at.page.locator("#digest-title ~ .q-digest span").all_inner_texts())
@@ -65,7 +65,7 @@ def test_an_approver_watches_a_key_being_made(stack: Stack, browser: Browser, am
             at.open(f"/admin/request/{request_id}/ceremony/")
             expect(at.page.get_by_text("No ceremony has begun")).to_be_visible()
         for name in NAMES:
-            stack.nodes[name].call("approve", request_id, "--yes")
+            stack.nodes[name].run_command("approve", request_id, "--yes")
         for at, kind in ((desk, "desktop"), (phone, "phone")):
             # Nobody reloads: the page follows by itself.
             live = at.page.locator('[data-live-state="Succeeded"]')
@@ -92,7 +92,7 @@ def test_a_rejection_shows_on_the_open_page(stack: Stack, browser: Browser, amy:
         at.open(f"/admin/request/{request_id}/")
         expect(at.page.get_by_text("0 of 3 approvals")).to_be_visible()
         said = at.page.locator("[data-live-say]")
-        stack.nodes["bob"].call("reject", request_id, "--reason", "not agreed \u202eon")
+        stack.nodes["bob"].run_command("reject", request_id, "--reason", "not agreed \u202eon")
         expect(at.page.get_by_text("What do I do now?")).to_be_visible(timeout=_PATIENCE_MS)
         expect(at.page.locator('[data-live-state="Rejected"]')).to_be_visible()
         expect(said).to_contain_text("Rejected")
@@ -109,9 +109,12 @@ def test_r34_a_payment_is_approved_from_its_sentence_alone(
     stack.api.put(f"/vaults/{vault_id}/policy", {"book": BOOK.to_json()})
     key_gen = stack.key_gen(vault_id, stack.group(vault_id, NAMES, 2))
     for name in NAMES:
-        stack.nodes[name].call("approve", key_gen, "--yes")
+        stack.nodes[name].run_command("approve", key_gen, "--yes")
     assert stack.finished(vault_id, key_gen)["status"] == "Success"
-    sign = {"scheme": "ecdsa", "payloads": [{"as": "evm", "data": tokens().hex(), "path": "m/44/60/0/0/0"}]}
+    sign = {
+        "scheme": "ecdsa",
+        "payloads": [{"as": "evm", "data": usdc_transfer().hex(), "path": "m/44/60/0/0/0"}],
+    }
     request_id = stack.native(vault_id, "Sign", "", sign=sign)
     sentence = f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum; fee at most 0.004 ETH."
     with tab(browser, origin(stack), storage_state=amy) as at:
@@ -135,7 +138,7 @@ def test_r34_a_payment_is_approved_from_its_sentence_alone(
         at.page.get_by_role("button", name="Approve").click()
         expect(at.page.get_by_role("status")).to_contain_text("You have approved")
         at.check()
-    stack.nodes["bob"].call("approve", request_id, "--yes")
+    stack.nodes["bob"].run_command("approve", request_id, "--yes")
     (signed,) = stack.finished(vault_id, request_id)["signed"]
     # Ready to send: what was approved, and a signature.
-    assert tokens()[10:100].hex() in signed["transaction"]
+    assert usdc_transfer()[10:100].hex() in signed["transaction"]

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, FloatRect, Locator, Route, expect
 
-from tests.live.browser_users import Authenticator, add_approver, open_account, origin
+from tests.live.browser_users import VirtualAuthenticator, add_approver, open_account, origin
 from tests.live.manual_approval.test_hostile_coordinator import approve, assert_no_keys, force_start
 from tests.live.stack import Stack
 from tests.services.browser import DESKTOP, PHONE, Tab, chromium, tab
@@ -30,7 +30,7 @@ _OPTIONS, _VOTE = re.compile(r"/vote/options$"), re.compile(r"/vote$")
 
 
 @pytest.fixture(scope="module")
-def desk(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tab]:
+def passkey_tab(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tab]:
     """Ann's browser, logged in with a passkey that is on the card of her node alice."""
     folder = tmp_path_factory.mktemp("downloads")
     with chromium() as browser, _registered(stack, browser, folder, "ann", "alice") as at:
@@ -47,10 +47,10 @@ def _registered(
     add_approver(stack, person, holder)
     node = stack.nodes[holder]
     with tab(browser, origin(stack)) as at:
-        authenticator = Authenticator(at)
+        authenticator = VirtualAuthenticator(at)
         open_account(at, stack, person)
         if hello:
-            at.page.route(_NEW, _rs256_alone)
+            at.page.route(_NEW, _offer_only_rs256)
         at.page.get_by_label("What you call it").fill(f"{person}'s laptop")
         at.page.get_by_role("button", name="Add a passkey").click()
         expect(at.page.get_by_text("On no holder's card yet")).to_be_visible()
@@ -63,13 +63,13 @@ def _registered(
             at.page.get_by_role("link", name="File for the node").click()
         file = folder / download.value.suggested_filename
         download.value.save_as(file)
-        assert words in node.call("card", "add-passkey", str(file), "--yes")
+        assert words in node.run_command("card", "add-passkey", str(file), "--yes")
         policy = node.folder / "policy.toml"
         # The demo's nodes follow a passkey alone; the default is that none does.
         demo = policy.read_text()
         assert "passkey_alone" in demo
         policy.write_text(re.sub(r"passkey_alone = .*\n", "", demo))
-        assert "votes by passkey" in node.call("card", "method", "passkey")
+        assert "votes by passkey" in node.run_command("card", "method", "passkey")
         at.open("/account/passkeys")
         expect(at.page.get_by_text(f"On the card of: {holder}")).to_be_visible()
         at.keep("desktop-passkeys")
@@ -83,10 +83,10 @@ def _registered(
             yield at
         finally:
             policy.write_text(demo)
-            node.call("card", "method", "node")
+            node.run_command("card", "method", "node")
 
 
-def _rs256_alone(route: Route) -> None:
+def _offer_only_rs256(route: Route) -> None:
     answer = route.fetch()
     options = answer.json()
     known = [each for each in options["publicKey"]["pubKeyCredParams"] if each["alg"] == -257]
@@ -101,13 +101,13 @@ def test_a_passkey_of_windows_hello_votes(stack: Stack, tmp_path: Path) -> None:
         _key_by_passkey(stack, at, "By Windows Hello", "bob")
 
 
-def test_r10_a_passkey_then_the_node_and_the_key_is_made(stack: Stack, desk: Tab) -> None:
-    _key_by_passkey(stack, desk, "By passkey", "alice")
+def test_r10_a_passkey_then_the_node_and_the_key_is_made(stack: Stack, passkey_tab: Tab) -> None:
+    _key_by_passkey(stack, passkey_tab, "By passkey", "alice")
 
 
 def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     page, node = desk.page, stack.nodes[holder]
-    request_id, vault_id = _asked(stack, vault)
+    request_id, vault_id = _request_key_gen(stack, vault)
     for name in NAMES:
         if name != holder:
             approve(stack, name, request_id)
@@ -116,9 +116,11 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     desk.keep("desktop-vote")
     page.get_by_role("button", name="Approve", exact=True).click()
     expect(page.get_by_text("one more signature is lacking")).to_be_visible(timeout=_PATIENCE_MS)
-    stack.wait_for(lambda: "said approve at" in node.call("show", request_id), "the node to hear of the vote")
+    stack.wait_for(
+        lambda: "said approve at" in node.run_command("show", request_id), "the node to hear of the vote"
+    )
     # By the default rules the node has checked the passkey's word, and waits for its operator's.
-    assert "waits for you" in node.call("show", request_id)
+    assert "waits for you" in node.run_command("show", request_id)
     assert stack.request(vault_id, request_id)["state"] == "AwaitingApproval"
     desk.keep("desktop-voted")
     approve(stack, holder, request_id)
@@ -130,53 +132,53 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     desk.check()
 
 
-def test_p09_p10_p11_a_rejection_replayed_as_an_approval(stack: Stack, desk: Tab) -> None:
+def test_p09_p10_p11_a_rejection_replayed_as_an_approval(stack: Stack, passkey_tab: Tab) -> None:
     """The rejection is lost on its way; who recorded it calls it an approval, to site and node."""
-    page, node = desk.page, stack.nodes["alice"]
-    request_id, vault_id = _asked(stack, "Replayed")
+    page, node = passkey_tab.page, stack.nodes["alice"]
+    request_id, vault_id = _request_key_gen(stack, "Replayed")
     recorded: list[dict[str, Any]] = []
 
     def lose(route: Route) -> None:
         recorded.append(json.loads(route.request.post_data or ""))
         route.fulfill(status=409, json={"error": "The line is down.", "field": ""})
 
-    _open(desk, request_id)
+    _open(passkey_tab, request_id)
     page.route(_VOTE, lose)
     page.get_by_label("Reason, for a rejection").select_option("I did not expect this request")
     page.get_by_role("button", name="Reject", exact=True).click()
     expect(page.get_by_text("The line is down.")).to_be_visible()
     page.unroute(_VOTE, lose)
-    desk.expect_fault("status of 409")
+    passkey_tab.expect_fault("status of 409")
 
     for changed in ({"decision": "approve"}, {"decision": "approve", "reason": ""}):
-        status, error = _send(desk, request_id, {**recorded[0], **changed})
+        status, error = _send(passkey_tab, request_id, {**recorded[0], **changed})
         assert (status, error) == (400, "the passkey signed something else than this")
     forged = _vote(stack, request_id, {**recorded[0], "decision": "approve"})
     _insert(stack, request_id, forged)
     stack.wait_for(
-        lambda: "a vote that does not count: wrong_challenge" in node.call("show", request_id),
+        lambda: "a vote that does not count: wrong_challenge" in node.run_command("show", request_id),
         "alice to refuse the row",
     )
-    assert "waits for you" in node.call("show", request_id)
+    assert "waits for you" in node.run_command("show", request_id)
     stack.sql("DELETE FROM tss_approval WHERE request_id = %s AND kind = 'passkey'", request_id)
 
     # What she really said still counts, and binds her node.
     page.get_by_role("button", name="Reject", exact=True).click()
     said = page.get_by_text("It is Rejected: alice rejected: I did not expect this request")
     expect(said).to_be_visible(timeout=_PATIENCE_MS)
-    desk.keep("desktop-passkey-rejected")
-    status, _error = _send(desk, request_id, {**recorded[0], "decision": "approve"})
+    passkey_tab.keep("desktop-passkey-rejected")
+    status, _error = _send(passkey_tab, request_id, {**recorded[0], "decision": "approve"})
     assert status in (400, 409)
-    stack.wait_for(lambda: "waits for you" not in node.call("show", request_id), "alice to obey")
+    stack.wait_for(lambda: "waits for you" not in node.run_command("show", request_id), "alice to obey")
     assert stack.finished(vault_id, request_id)["status"] == "KeyHolderConfirmationFailed"
     assert_no_keys(stack, vault_id)
-    desk.check()
+    passkey_tab.check()
 
 
-def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack, desk: Tab) -> None:
-    page, node = desk.page, stack.nodes["alice"]
-    shown, _ = _asked(stack, "Shown")
-    wanted, wanted_vault = _asked(stack, "Wanted")
+def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack, passkey_tab: Tab) -> None:
+    page, node = passkey_tab.page, stack.nodes["alice"]
+    shown, _ = _request_key_gen(stack, "Shown")
+    wanted, wanted_vault = _request_key_gen(stack, "Wanted")
     for name in ("bob", "carol"):
         approve(stack, name, wanted)
     taken: list[dict[str, Any]] = []
@@ -189,7 +191,7 @@ def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack
         taken.append(json.loads(route.request.post_data or ""))
         route.continue_()
 
-    _open(desk, shown)
+    _open(passkey_tab, shown)
     page.route(_OPTIONS, swap)
     page.route(_VOTE, take)
     page.get_by_role("button", name="Approve", exact=True).click()
@@ -197,56 +199,58 @@ def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack
     expect(page.get_by_text(f"the passkey signed for request {wanted}, not for this one")).to_be_visible()
     page.unroute(_OPTIONS, swap)
     page.unroute(_VOTE, take)
-    desk.expect_fault("status of 400")
-    desk.keep("desktop-vote-refused")
-    assert _kinds(stack, shown) == []
+    passkey_tab.expect_fault("status of 400")
+    passkey_tab.keep("desktop-vote-refused")
+    assert _vote_kinds(stack, shown) == []
 
     # For the other it is a good one, and all that a lying coordinator can get from her.
     _insert(stack, wanted, _vote(stack, wanted, taken[0]))
-    stack.wait_for(lambda: "said approve at" in node.call("show", wanted), "alice to hear of the vote")
-    assert "waits for you" in node.call("show", wanted)
+    stack.wait_for(lambda: "said approve at" in node.run_command("show", wanted), "alice to hear of the vote")
+    assert "waits for you" in node.run_command("show", wanted)
     [(digest,)] = stack.sql("SELECT digest FROM tss_tssrequest WHERE id = %s", wanted)
     force_start(stack, wanted)
     # By her node's own log: whichever node refuses first ends the request, and the site notes no more.
-    stack.wait_for(lambda: f"not_approved_here  request {digest}" in node.call("log"), "alice to refuse")
+    stack.wait_for(
+        lambda: f"not_approved_here  request {digest}" in node.run_command("log"), "alice to refuse"
+    )
     assert stack.finished(wanted_vault, wanted)["status"] == "KeyGeneratingFailed"
     assert_no_keys(stack, wanted_vault)
-    desk.check()
+    passkey_tab.check()
 
 
-def test_on_a_phone_everything_is_there_and_within_reach(stack: Stack, desk: Tab) -> None:
+def test_on_a_phone_everything_is_there_and_within_reach(stack: Stack, passkey_tab: Tab) -> None:
     """The whole way from the inbox to a rejection, 390 pixels wide (`Tab.keep` refuses what is cut off)."""
-    page = desk.page
-    request_id, vault_id = _asked(stack, "On the way")
+    page = passkey_tab.page
+    request_id, vault_id = _request_key_gen(stack, "On the way")
     page.set_viewport_size(PHONE)
     try:
-        desk.open("/account/passkeys")
-        desk.keep("phone-passkeys")
-        desk.open("/account/totp")
-        desk.keep("phone-one-time-codes")
-        desk.open("/admin/nodes/")
-        desk.keep("phone-nodes")
-        desk.open("/admin/inbox/")
+        passkey_tab.open("/account/passkeys")
+        passkey_tab.keep("phone-passkeys")
+        passkey_tab.open("/account/totp")
+        passkey_tab.keep("phone-one-time-codes")
+        passkey_tab.open("/admin/nodes/")
+        passkey_tab.keep("phone-nodes")
+        passkey_tab.open("/admin/inbox/")
         page.get_by_role("listitem").filter(has_text="On the way").get_by_role(
             "link", name="Make the key"
         ).click()
         buttons = [page.get_by_role("button", name=name, exact=True) for name in ("Reject", "Approve")]
-        reject, approve = places = [_place(button) for button in buttons]
+        reject, approve = places = [_button_position(button) for button in buttons]
         assert (reject["width"], reject["height"]) == (approve["width"], approve["height"])
         assert reject["height"] >= _FINGER
         assert all(each["x"] >= 0 and each["x"] + each["width"] <= PHONE["width"] for each in places)
-        desk.keep("phone-vote")
+        passkey_tab.keep("phone-vote")
         page.get_by_label("Reason, for a rejection").select_option("I did not expect this request")
         buttons[0].click()
         expect(page.get_by_text("It is Rejected: alice rejected")).to_be_visible(timeout=_PATIENCE_MS)
-        desk.keep("phone-rejected")
+        passkey_tab.keep("phone-rejected")
         assert stack.finished(vault_id, request_id)["status"] == "KeyHolderConfirmationFailed"
-        desk.check()
+        passkey_tab.check()
     finally:
         page.set_viewport_size(DESKTOP)
 
 
-def _asked(stack: Stack, name: str) -> tuple[str, str]:
+def _request_key_gen(stack: Stack, name: str) -> tuple[str, str]:
     vault_id = stack.vault(name)
     return stack.key_gen(vault_id, stack.group(vault_id, NAMES, 2)), vault_id
 
@@ -256,7 +260,7 @@ def _open(at: Tab, request_id: str) -> None:
     expect(at.page.get_by_role("button", name="Approve", exact=True)).to_be_visible()
 
 
-def _place(button: Locator) -> FloatRect:
+def _button_position(button: Locator) -> FloatRect:
     button.scroll_into_view_if_needed()
     place = button.bounding_box()
     assert place is not None
@@ -302,6 +306,6 @@ def _insert(stack: Stack, request_id: str, vote: dict[str, Any]) -> None:
     )
 
 
-def _kinds(stack: Stack, request_id: str) -> list[str]:
+def _vote_kinds(stack: Stack, request_id: str) -> list[str]:
     rows = stack.sql("SELECT kind FROM tss_approval WHERE request_id = %s", request_id)
     return [row[0] for row in rows]

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from quickstart.nodes import DemoNode, NodeError
+from quickstart.nodes import DemoNode, DemoNodeError
 from signers.checks import local_policy
-from tests.live.sdk_runner import NEWEST, assert_documented, assert_keys, drive, python_sdk
+from tests.live.sdk_runner import NEWEST, assert_documented, assert_keys, python_sdk, run_on_stack
 from tests.live.stack import Stack
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
@@ -39,17 +39,17 @@ def nodes(stack: Stack) -> Iterator[dict[str, DemoNode]]:
         stack.node_ids[name] = found[name].create(
             coordinator=stack.site_url, code=code, service=False, action="ask"
         )
-    with _rules(found):
+    with _set_manual_policy(found):
         for name in JOINING:
             stack.processes.start(f"node-{name}", found[name].command("run"))
         yield found
         for name in JOINING:
-            stack.processes.end(f"node-{name}")
+            stack.processes.kill(f"node-{name}")
             del stack.node_ids[name]
 
 
 @contextmanager
-def _rules(nodes: dict[str, DemoNode]) -> Iterator[None]:
+def _set_manual_policy(nodes: dict[str, DemoNode]) -> Iterator[None]:
     for node in nodes.values():
         (node.folder / "policy.toml").write_text(RULES)
     yield
@@ -57,7 +57,7 @@ def _rules(nodes: dict[str, DemoNode]) -> Iterator[None]:
         node.write_policy("ask")
 
 
-class People:
+class NodeOperators:
     """The operators of the nodes, who act on what their own nodes display."""
 
     def __init__(self, stack: Stack, nodes: dict[str, DemoNode]) -> None:
@@ -69,7 +69,7 @@ class People:
     def look(self) -> None:
         """Each of them, once."""
         for name, node in self.nodes.items():
-            for line in node.call("requests").splitlines():
+            for line in node.run_command("requests").splitlines():
                 request_id, _, status = line.split(maxsplit=2)
                 if status.startswith("waits for you"):
                     self.approve(node, request_id)
@@ -81,8 +81,8 @@ class People:
     def approve(self, node: DemoNode, request_id: str) -> None:
         """The node has forgotten the request if others were enough while this person was reading."""
         try:
-            node.call("approve", request_id, "--yes")
-        except NodeError as error:
+            node.run_command("approve", request_id, "--yes")
+        except DemoNodeError as error:
             if "unknown_request" not in str(error):
                 raise
 
@@ -91,9 +91,9 @@ class People:
         for node_id, words in re.findall(r"(quo\w+) \(fingerprint \w+, words: ([a-z ]+)\)", refusal):
             other = self.names[node_id]
             if other in COMPARE.get(name, ()) and self.is_new(name, other):
-                assert words in " ".join(self.nodes[other].call("info").split())
-                card = str(self.nodes[other].card())
-                said = self.nodes[name].call("pin", card, "--checked-how", "telephone, 12 words")
+                assert words in " ".join(self.nodes[other].run_command("info").split())
+                card = str(self.nodes[other].card_path())
+                said = self.nodes[name].run_command("pin", card, "--checked-how", "telephone, 12 words")
                 assert ("your node tells the other holders" in said) == bool(self.nodes[name].held_keys())
 
     def join(self, name: str, vault_id: str) -> None:
@@ -104,7 +104,7 @@ class People:
         joined = subprocess.run(line, input="y\n", capture_output=True, text=True, check=False)
         assert joined.returncode == 0, joined.stderr
         (words,) = re.findall(r"words of vault \S+:\n +([a-z ]+)\n", joined.stdout)
-        assert words in self.nodes["alice"].call("anchor", "list")
+        assert words in self.nodes["alice"].run_command("anchor", "list")
 
     def is_new(self, name: str, other: str) -> bool:
         """Whether the words are still to be compared; from now on they are."""
@@ -114,9 +114,9 @@ class People:
 
 
 def test_r5_from_the_first_key_to_a_recovery(stack: Stack, nodes: dict[str, DemoNode]) -> None:
-    people = People(stack, nodes)
+    people = NodeOperators(stack, nodes)
     with ThreadPoolExecutor(1) as pool:
-        story = pool.submit(drive, stack, python_sdk(NEWEST, "introduce"), wait_s=150)
+        story = pool.submit(run_on_stack, stack, python_sdk(NEWEST, "introduce"), wait_s=150)
         while not story.done():
             people.look()
             time.sleep(0.5)
@@ -126,7 +126,7 @@ def test_r5_from_the_first_key_to_a_recovery(stack: Stack, nodes: dict[str, Demo
         assert seen.results[f"{step}_end"]["status"] == "Success"
     assert_keys(stack, seen.results["vault_at_the_end"], MAIN)
     # Nobody has compared more than that, and each node tells who has.
-    known = {name: node.call("pins") for name, node in nodes.items()}
+    known = {name: node.run_command("pins") for name, node in nodes.items()}
     assert "checked:" not in known["gina"]
     for name, other, by in (("carol", "frank", ("alice", "bob")), ("gina", "bob", ("alice", "frank"))):
         (line,) = [each for each in known[name].splitlines() if each.startswith(stack.node_ids[other])]

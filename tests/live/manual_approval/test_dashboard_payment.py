@@ -35,7 +35,7 @@ def test_a_vault_is_made_and_pays(stack: Stack, browser: Browser) -> None:
         for name in NAMES:
             at.page.get_by_label(name).check()
         at.keep("story-vault")
-        _ask(at, "story-vault-preview")
+        _submit_request(at, "story-vault-preview")
         _approve(stack, at, NAMES)
         at.keep("story-vault-done")
 
@@ -46,7 +46,7 @@ def test_a_vault_is_made_and_pays(stack: Stack, browser: Browser) -> None:
         at.page.get_by_label("Amount").fill("0.5")
         at.page.get_by_label("Note to those who approve").fill("Rent of May")
         at.keep("story-pay")
-        _ask(at, "story-pay-preview")
+        _submit_request(at, "story-pay-preview")
         expect(at.page.get_by_text(f"Pay 0.5 ETH to {PAYEE_TEXT} on Ethereum").first).to_be_visible()
         _approve(stack, at, NAMES[:2])
         expect(at.page.get_by_text("Ready to be sent")).to_be_visible()
@@ -54,7 +54,7 @@ def test_a_vault_is_made_and_pays(stack: Stack, browser: Browser) -> None:
         at.check()
 
 
-def _ask(at: Tab, picture: str) -> None:
+def _submit_request(at: Tab, picture: str) -> None:
     at.page.get_by_role("button", name="Show what it will need").click()
     expect(at.page.get_by_text("Nobody has been asked yet.")).to_be_visible()
     at.keep(picture)
@@ -66,5 +66,5 @@ def _approve(stack: Stack, at: Tab, names: list[str]) -> None:
     """Approve on the holders' own nodes while the page stays open."""
     request_id = at.page.url.rstrip("/").rpartition("/")[2]
     for name in names:
-        stack.nodes[name].call("approve", request_id, "--yes")
+        stack.nodes[name].run_command("approve", request_id, "--yes")
     expect(at.page.locator('[data-live-state="Succeeded"]')).to_be_visible(timeout=_PATIENCE_MS)

@@ -16,7 +16,7 @@ from quickstart.nodes import DemoNode
 from tests.live.stack import Stack
 from tests.wire.builders import card as attacker_card
 from tests.wire.builders import signing_key as attacker_key
-from wire.approval import Approval
+from wire.approval import NodeApproval
 from wire.canonical_json import canonical_bytes
 from wire.holder_card import HolderCard
 from wire.intent import Intent, intent_digest
@@ -32,7 +32,7 @@ def test_p10_forged_approval_rows_move_no_node(stack: Stack) -> None:
     request_id, vault_id = new_request(stack, "forged")
     intent = intent_of(stack, request_id)
     for name in MEMBERS:
-        insert_approval(stack, request_id, name, forged(stack, intent, name))
+        insert_approval(stack, request_id, name, forged_approval(stack, intent, name))
     force_start(stack, request_id)
     request = stack.finished(vault_id, request_id)
     assert request["status"] == "KeyGeneratingFailed"
@@ -45,11 +45,11 @@ def test_p10_a_real_approval_beside_forged_ones(stack: Stack) -> None:
     request_id, vault_id = new_request(stack, "half forged")
     approve(stack, "alice", request_id)
     intent = intent_of(stack, request_id)
-    with silenced(stack, "bob", "carol"):
+    with nodes_paused(stack, "bob", "carol"):
         for name in ("bob", "carol"):
-            insert_approval(stack, request_id, name, forged(stack, intent, name))
+            insert_approval(stack, request_id, name, forged_approval(stack, intent, name))
         force_start(stack, request_id)
-        assert refusal(stack, request_id, "alice") == "forged_approval"
+        assert refusal_code(stack, request_id, "alice") == "forged_approval"
     assert stack.finished(vault_id, request_id)["status"] == "KeyGeneratingFailed"
     assert_no_keys(stack, vault_id)
 
@@ -63,7 +63,7 @@ def test_n01_swapped_key_under_a_pinned_id(stack: Stack) -> None:
     request_id = insert_request(stack, vault_id, group_id, roster)
     # The site's own code cannot even file a refusal of such a roster: the node's own words count.
     stack.wait_for(
-        lambda: own_verdict(stack, "alice", request_id) == "refused: pin_mismatch", "alice to refuse"
+        lambda: node_verdict(stack, "alice", request_id) == "refused: pin_mismatch", "alice to refuse"
     )
 
 
@@ -76,7 +76,7 @@ def test_n01_a_stranger_in_the_roster(stack: Stack) -> None:
     assert HolderCard.from_json(stranger.to_json()) == stranger
     changed = replace(roster, holders=(roster.holders[0], stranger, roster.holders[2]))
     request_id = insert_request(stack, vault_id, group_id, changed.to_json(), changed.hash())
-    assert refusal(stack, request_id, "alice") == "unpinned_node"
+    assert refusal_code(stack, request_id, "alice") == "unpinned_node"
     # The refusal prints the fingerprint to compare.
     message = stack.sql(
         "SELECT message FROM tss_refusal WHERE request_id = %s AND node_id = %s",
@@ -113,7 +113,7 @@ def test_n09_threshold_below_the_nodes_floor(stack: Stack) -> None:
     policy.write_text(before.replace("minimum_threshold = 2", "minimum_threshold = 3"))
     try:
         request_id, _vault_id = new_request(stack, "below the floor")
-        assert refusal(stack, request_id, "alice") == "threshold_below_floor"
+        assert refusal_code(stack, request_id, "alice") == "threshold_below_floor"
     finally:
         policy.write_text(before)
 
@@ -143,9 +143,9 @@ def test_n02_two_nodes_given_different_rosters(stack: Stack) -> None:
         assert shown["digest"] != intent_of(stack, request_id).digest().hex()
         # Her decision about the other digest is nobody's approval of this one; the attacker files it here.
         insert_approval(stack, request_id, "carol", sent_decision(stack, "carol", shown["digest"]))
-        with silenced(stack, "bob", "carol"):
+        with nodes_paused(stack, "bob", "carol"):
             force_start(stack, request_id)
-            assert refusal(stack, request_id, "alice") == "approval_of_other_request"
+            assert refusal_code(stack, request_id, "alice") == "approval_of_other_request"
         assert stack.finished(vault_id, request_id)["status"] == "KeyGeneratingFailed"
         assert_no_keys(stack, vault_id)
     finally:
@@ -162,7 +162,7 @@ def test_r1_two_service_members_of_three_are_refused_by_the_nodes(stack: Stack) 
     vault_id = stack.vault("two services")
     group_id = stack.group(vault_id, ["service", "service2", "alice"], 2)
     request_id = stack.key_gen(vault_id, group_id)
-    assert refusal(stack, request_id, "alice") == "service_has_threshold"
+    assert refusal_code(stack, request_id, "alice") == "service_has_threshold"
 
 
 def new_request(stack: Stack, name: str) -> tuple[str, str]:
@@ -171,7 +171,7 @@ def new_request(stack: Stack, name: str) -> tuple[str, str]:
 
 
 @contextmanager
-def silenced(stack: Stack, *names: str) -> Iterator[None]:
+def nodes_paused(stack: Stack, *names: str) -> Iterator[None]:
     """Block every request of these nodes. The first refusal ends a ceremony, and a test needs that of one
     node.
     """
@@ -183,8 +183,8 @@ def silenced(stack: Stack, *names: str) -> Iterator[None]:
 
 def approve(stack: Stack, name: str, request_id: str) -> None:
     node = stack.nodes[name]
-    stack.wait_for(lambda: request_id in node.call("requests"), f"{name} to be asked")
-    node.call("approve", request_id, "--yes")
+    stack.wait_for(lambda: request_id in node.run_command("requests"), f"{name} to be asked")
+    node.run_command("approve", request_id, "--yes")
 
 
 def intent_of(stack: Stack, request_id: str) -> Intent:
@@ -198,11 +198,11 @@ def stored_manifest(stack: Stack, group_id: str) -> Manifest:
     )
 
 
-def forged(stack: Stack, intent: Intent, name: str) -> dict[str, Any]:
+def forged_approval(stack: Stack, intent: Intent, name: str) -> dict[str, Any]:
     """An approval in the name of a holder, signed by the attacker."""
     key = attacker_key("mallory")
     return (
-        Approval(
+        NodeApproval(
             digest=intent.digest(),
             decision="approve",
             node_id=stack.node_ids[name],
@@ -267,7 +267,7 @@ def insert_request(
     return request_id
 
 
-def refusal(stack: Stack, request_id: str, name: str) -> str:
+def refusal_code(stack: Stack, request_id: str, name: str) -> str:
     """Return the error code that the node reported to the coordinator."""
 
     def probe() -> list[tuple[Any, ...]]:
@@ -280,9 +280,9 @@ def refusal(stack: Stack, request_id: str, name: str) -> str:
     return str(stack.wait_for(probe, f"{name} to refuse")[0][0])
 
 
-def own_verdict(stack: Stack, name: str, request_id: str) -> str:
+def node_verdict(stack: Stack, name: str, request_id: str) -> str:
     """Return the request's status in the node's own list, such as "refused: <code>"."""
-    for line in stack.nodes[name].call("requests").splitlines():
+    for line in stack.nodes[name].run_command("requests").splitlines():
         if line.startswith(request_id):
             return ":".join(line[52:].split(":")[:2])
     return ""

@@ -22,8 +22,8 @@ from embit.bip32 import HDKey
 
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
-from quickstart.recovery import reveal
-from quickstart.state_file import Record
+from quickstart.recovery import reveal_command
+from quickstart.state_file import DemoStateFile
 from tests.live import sdk_runner
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -43,13 +43,13 @@ def run(state: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
     )
 
 
-def record(state: Path) -> dict[str, Any]:
+def read_state_file(state: Path) -> dict[str, Any]:
     content: dict[str, Any] = json.loads((state / "quickstart.json").read_text())
     return content
 
 
 @pytest.fixture(scope="module")
-def finished(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
+def finished_demo(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     """The state directory and the output of the one demo that runs to its end."""
     state = tmp_path_factory.mktemp("quickstart") / "state"
     done = run(state, "--port", "0")
@@ -67,15 +67,15 @@ class SecondRun:
 
 
 @pytest.fixture(scope="module")
-def second(finished: tuple[Path, str]) -> Iterator[SecondRun]:
-    before = record(finished[0])
-    with staying_up(finished[0]) as process:
+def second_run(finished_demo: tuple[Path, str]) -> Iterator[SecondRun]:
+    before = read_state_file(finished_demo[0])
+    with running_demo(finished_demo[0]) as process:
         yield SecondRun(process, read_until(process, "Running until Ctrl-C"), before)
 
 
-def test_first_run_tells_the_whole_story(finished: tuple[Path, str]) -> None:
-    state, output = finished
-    data = record(state)
+def test_first_run_tells_the_whole_story(finished_demo: tuple[Path, str]) -> None:
+    state, output = finished_demo
+    data = read_state_file(state)
     assert data["done"] is True
     assert data["demo_seconds"] > 0
     assert data["base_url"].endswith("/v2")
@@ -109,9 +109,9 @@ def test_first_run_tells_the_whole_story(finished: tuple[Path, str]) -> None:
     assert parsed.derive("m/0/1").to_base58().startswith("xpub")
 
 
-def test_nodes_hold_what_the_story_says(finished: tuple[Path, str]) -> None:
-    state, _ = finished
-    data = record(state)
+def test_nodes_hold_what_the_story_says(finished_demo: tuple[Path, str]) -> None:
+    state, _ = finished_demo
+    data = read_state_file(state)
     epochs = {}
     for entry in data["nodes"]:
         if entry["name"] != data["lost_node"]:
@@ -126,14 +126,14 @@ def test_nodes_hold_what_the_story_says(finished: tuple[Path, str]) -> None:
     }
 
 
-def test_d04_its_backups_give_the_key_that_it_showed(finished: tuple[Path, str]) -> None:
+def test_d04_its_backups_give_the_key_that_it_showed(finished_demo: tuple[Path, str]) -> None:
     """By the command that it prints, without the node, the site or a package."""
-    state, output = finished
-    data = record(state)
+    state, output = finished_demo
+    data = read_state_file(state)
     keys = {entry["curve"]: entry["root_pubkey"] for entry in data["results"][0]["root_pubkeys"]}
     assert "Recovery drill" in output
     assert all(stat.S_IMODE(path.stat().st_mode) == 0o600 for path in (state / "backups").iterdir())
-    command = [sys.executable, "-S", *reveal(Record(state / "quickstart.json")).split()[1:]]
+    command = [sys.executable, "-S", *reveal_command(DemoStateFile(state / "quickstart.json")).split()[1:]]
     done = subprocess.run(command, cwd=state, env={}, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     xprv = re.search(r"\bxprv +(\S+)", done.stdout)
@@ -142,13 +142,13 @@ def test_d04_its_backups_give_the_key_that_it_showed(finished: tuple[Path, str])
 
 
 @pytest.mark.story
-def test_the_wallet_is_refreshed_as_printed(second: SecondRun) -> None:
+def test_the_wallet_is_refreshed_as_printed(second_run: SecondRun) -> None:
     refresh, party, backup = [
         line.split("]", 1)[1].strip()
-        for line in second.output
+        for line in second_run.output
         if "curl --request" in line or "wallet-party" in line
     ]
-    waas = second.before["waas"]
+    waas = second_run.before["waas"]
     assert waas["base_url"].endswith("/api/v0")
     room = shell(refresh)
     assert (room["walletId"], room["newServerKeygenIds"]) == (waas["wallet_id"], [])
@@ -171,32 +171,32 @@ def shell(command: str) -> Any:
     return json.loads(done.stdout)
 
 
-def test_record_is_private(finished: tuple[Path, str]) -> None:
-    state, _ = finished
+def test_record_is_private(finished_demo: tuple[Path, str]) -> None:
+    state, _ = finished_demo
     assert stat.S_IMODE((state / "quickstart.json").stat().st_mode) == 0o600
     assert stat.S_IMODE(state.stat().st_mode) == 0o700
 
 
-def test_demo_policy_is_announced(finished: tuple[Path, str]) -> None:
-    assert "DEMO POLICY" in finished[1]
+def test_demo_policy_is_announced(finished_demo: tuple[Path, str]) -> None:
+    assert "DEMO POLICY" in finished_demo[1]
 
 
 @pytest.mark.story
-def test_second_run_adds_nothing(finished: tuple[Path, str], second: SecondRun) -> None:
-    before, after = second.before, record(finished[0])
+def test_second_run_adds_nothing(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+    before, after = second_run.before, read_state_file(finished_demo[0])
     for name in ("results", "vault_id", "main_group_id", "service_node_id", "api_secret", "demo_seconds"):
         assert after[name] == before[name]
     assert [entry["tss_node_id"] for entry in after["nodes"]] == [
         entry["tss_node_id"] for entry in before["nodes"]
     ]
-    assert any("nothing is added" in line for line in second.output)
+    assert any("nothing is added" in line for line in second_run.output)
 
 
 @pytest.mark.story
-def test_the_printed_way_into_the_admin_works(finished: tuple[Path, str], second: SecondRun) -> None:
-    code = re.search(r"/account/recover#(\S+)", "".join(second.output))
+def test_the_printed_way_into_the_admin_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+    code = re.search(r"/account/recover#(\S+)", "".join(second_run.output))
     assert code is not None
-    data = record(finished[0])
+    data = read_state_file(finished_demo[0])
     origin = data["admin_url"].removesuffix("/admin/")
     browser = build_opener(HTTPCookieProcessor())
     page = browser.open(data["recover_url"], timeout=10).read().decode()
@@ -212,9 +212,9 @@ def test_the_printed_way_into_the_admin_works(finished: tuple[Path, str], second
 
 @pytest.mark.story
 def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
-    finished: tuple[Path, str], second: SecondRun
+    finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
-    data = record(finished[0])
+    data = read_state_file(finished_demo[0])
     parameters = {
         "host": data["base_url"],
         "secret": data["api_secret"],
@@ -225,24 +225,26 @@ def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     results = sdk_runner.run(sdk_runner.python_sdk(sdk_runner.NEWEST, "new_vault"), parameters).results
     for step in ("key_gen", "signing_key", "recovery_key", "recovered"):
         assert results[f"{step}_end"]["status"] == "Success"
-    dave = DemoNode("dave", finished[0] / "nodes" / "dave")
+    dave = DemoNode("dave", finished_demo[0] / "nodes" / "dave")
     held = dave.root_public_keys(results["new_main"]["key_share_holder_group_id"], 1)
     assert held == sdk_runner.root_keys(results["vault_at_the_end"])
-    said = read_until(second.process, "dave pinned the anchor")[-1]
+    said = read_until(second_run.process, "dave pinned the anchor")[-1]
     assert f"{results['vault']['vault_id']}, taken from alice's own store" in said
 
 
 @pytest.mark.story
-def test_a_failed_process_is_reported_with_its_log(finished: tuple[Path, str], second: SecondRun) -> None:
+def test_a_failed_process_is_reported_with_its_log(
+    finished_demo: tuple[Path, str], second_run: SecondRun
+) -> None:
     """The end of the second run."""
-    psutil.Process(record(finished[0])["site_pid"]).kill()
-    assert second.process.wait(30) == 1
-    assert second.process.stdout is not None
-    assert "site ended" in second.process.stdout.read()
+    psutil.Process(read_state_file(finished_demo[0])["site_pid"]).kill()
+    assert second_run.process.wait(30) == 1
+    assert second_run.process.stdout is not None
+    assert "site ended" in second_run.process.stdout.read()
 
 
 @contextmanager
-def staying_up(
+def running_demo(
     state: Path, *arguments: str, ignore_interrupts: bool = False
 ) -> Iterator["subprocess.Popen[str]"]:
     def prepare() -> None:
@@ -275,11 +277,11 @@ def read_until(process: "subprocess.Popen[str]", text: str) -> list[str]:
     raise AssertionError("".join(lines))
 
 
-def family(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+def child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:
     return psutil.Process(process.pid).children(recursive=True)
 
 
-def family_at_work(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+def wait_for_child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:
     """The demo's children once it has started all of them."""
     read_until(process, "nothing is added")
     children = psutil.Process(process.pid).children(recursive=True)
@@ -293,10 +295,10 @@ def family_at_work(process: "subprocess.Popen[str]") -> list[psutil.Process]:
     [(signal.SIGTERM, False), (signal.SIGINT, False), (signal.SIGINT, True)],
 )
 def test_signals_stop_every_child(
-    finished: tuple[Path, str], number: signal.Signals, ignore_interrupts: bool
+    finished_demo: tuple[Path, str], number: signal.Signals, ignore_interrupts: bool
 ) -> None:
-    with staying_up(finished[0], ignore_interrupts=ignore_interrupts) as process:
-        children = family_at_work(process)
+    with running_demo(finished_demo[0], ignore_interrupts=ignore_interrupts) as process:
+        children = wait_for_child_processes(process)
         process.send_signal(number)
         assert process.wait(30) == 0
         _gone, alive = psutil.wait_procs(children, timeout=5)
@@ -304,9 +306,9 @@ def test_signals_stop_every_child(
 
 
 @pytest.mark.story
-def test_kill_9_leaves_no_child(finished: tuple[Path, str]) -> None:
-    with staying_up(finished[0]) as process:
-        children = family_at_work(process)
+def test_kill_9_leaves_no_child(finished_demo: tuple[Path, str]) -> None:
+    with running_demo(finished_demo[0]) as process:
+        children = wait_for_child_processes(process)
         process.kill()
         _gone, alive = psutil.wait_procs(children, timeout=10)
         assert not alive

@@ -9,7 +9,7 @@ import pytest
 
 from client import Quorate
 from quickstart import signer_command
-from tests.live.quickstart.test_demo import read_until, record, run, staying_up
+from tests.live.quickstart.test_demo import read_state_file, read_until, run, running_demo
 from tests.quorate.accounts.authenticator import Authenticator
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -29,7 +29,7 @@ def test_a_taken_port_is_a_clear_error(tmp_path: Path) -> None:
 _API = ("base_url", "api_secret", "response_public_key")
 
 
-def _key_of_ones_own(api: Quorate, known: dict[str, Any]) -> str:
+def _create_second_key(api: Quorate, known: dict[str, Any]) -> str:
     """Another Main group in the demo's vault, and its KeyGen."""
     nodes = [each["tss_node_id"] for each in known["nodes"] if each["name"] in ("alice", "bob", "carol")]
     path = f"/wallets/mpc/vaults/{known['vault_id']}"
@@ -50,7 +50,7 @@ def _key_of_ones_own(api: Quorate, known: dict[str, Any]) -> str:
 @pytest.mark.story
 def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
     state = tmp_path / "state"
-    with staying_up(state, "--port", "0", "--approve", "manual") as process:
+    with running_demo(state, "--port", "0", "--approve", "manual") as process:
         # Who adds a passkey as it says ends the request that waits, and who makes the vault's key by the API
         # overtakes it. Neither ends the demo.
         read_until(process, "Approve it with each")
@@ -61,7 +61,9 @@ def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
         done = signer_command.run((*to_card.split(), "card", "add-passkey", str(file), "--yes"))
         assert done.status == 0, done.errors
         read_until(process, "It is asked for again")
-        request_id = _key_of_ones_own(Quorate(*(record(state)[name] for name in _API)), record(state))
+        request_id = _create_second_key(
+            Quorate(*(read_state_file(state)[name] for name in _API)), read_state_file(state)
+        )
         for line in [each for each in read_until(process, "AwaitingApproval") if " approve 2" in each]:
             node = line.split("]", 1)[1].split(" approve ")[0].split(maxsplit=1)[1]
             assert signer_command.run((*node.split(), "approve", request_id, "--yes")).status == 0
@@ -80,4 +82,4 @@ def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
         read_until(process, "Verified under the key")
         process.terminate()
         assert process.wait(30) == 130
-        assert record(state)["done"] is False
+        assert read_state_file(state)["done"] is False

@@ -14,7 +14,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from quickstart.processes import ROOT, Processes
+from quickstart.processes import ROOT, ProcessSupervisor
 from quorate.setup import environment_file, smoke_test, systemd_units
 from tests.live.setup import documented_commands, proxies
 from tests.services import provide_postgres, provide_redis
@@ -35,7 +35,7 @@ class Machine:
     environment: dict
     certificate: Path
     key: Path
-    processes: Processes
+    processes: ProcessSupervisor
 
     @property
     def environment_file(self):
@@ -74,14 +74,14 @@ class Machine:
             text = (self.folder / "units" / f"quorate-{name}.service").read_text()
             (file,) = re.findall(r"^EnvironmentFile=(.+)$", text, re.M)
             values = environment_file.read(Path(file))
-            self.processes.start(name, systemd_units.read(self.folder / "units", name), values)
-        smoke_test.await_ready(self.web_port, "localhost", self.processes)
+            self.processes.start(name, systemd_units.read_exec_start(self.folder / "units", name), values)
+        smoke_test.wait_until_ready(self.web_port, "localhost", self.processes)
 
     def start_node(self, name, home):
         """Write the node's unit file and start the node from it, as `join --start` would through systemd."""
         folder = self.folder / f"units-{name}"
         self.run(f"{ROOT}/bin/signer unit --to {folder}", **home)
-        words = systemd_units.read(folder, "node")
+        words = systemd_units.read_exec_start(folder, "node")
         self.processes.start(f"node-{name}", words, self.environment | home)
 
     def wait_for(self, probe, what):
@@ -96,7 +96,7 @@ class Machine:
         """Run the reverse proxy with the configuration that setup wrote."""
         file = {"nginx": self.folder / "etc" / "nginx.conf", "caddy": self.caddyfile}[name]
         number = len(list(self.folder.glob("proxy-*")))
-        return proxies.running(
+        return proxies.running_proxy(
             name, file, self.proxy_port, self.certificate, self.key, self.folder / f"proxy-{number}"
         )
 
@@ -114,7 +114,7 @@ def new_machine(folder):
             # The nodes trust the proxy's certificate.
             "SSL_CERT_FILE": str(certificate),
         }
-        processes = Processes(folder / "logs")
+        processes = ProcessSupervisor(folder / "logs")
         resources.callback(processes.stop)
         made = Machine(
             folder=folder,
@@ -138,9 +138,9 @@ def machine(tmp_path_factory):
 
 
 @pytest.fixture(scope="package")
-def printed(machine):
+def setup_output(machine):
     """Run the setup, start the coordinator from its units, and return the setup's output."""
-    text = machine.run(documented_commands.command("quorate setup", machine))
+    text = machine.run(documented_commands.adapted_command("quorate setup", machine))
     machine.start_units()
     return text
 

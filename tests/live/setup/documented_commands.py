@@ -8,7 +8,7 @@ LIMIT = 15
 _PAGE = ROOT / "docs" / "operations.md"
 
 
-def numbered():
+def numbered_commands():
     """Map each documented command to its step numbers, one for each time that it is run."""
     section = _PAGE.read_text().partition("\n## From nothing to a key\n")[2].partition("\n### ")[0]
     found = {}
@@ -19,11 +19,11 @@ def numbered():
     return found
 
 
-def command(words, machine):
+def adapted_command(words, machine):
     """Return the command that contains `words`, adapted to a checkout with its own folders and port and no
     systemd.
     """
-    (documented,) = [each for each in numbered() if f"{words} " in f"{each} "]
+    (documented,) = [each for each in numbered_commands() if f"{words} " in f"{each} "]
     environment = f"--env {machine.environment_file}"
     places = f"--port {machine.web_port} {environment} --units {machine.folder}/units"
     changes = {

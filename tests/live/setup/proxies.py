@@ -6,7 +6,7 @@ import subprocess
 import time
 from contextlib import contextmanager
 
-from quickstart.processes import Processes
+from quickstart.processes import ProcessSupervisor
 from tests.services import programs
 
 _READY_S = 30.0
@@ -51,7 +51,7 @@ def make_certificate(folder):
 
 
 @contextmanager
-def running(name, example, port, certificate, key, folder):
+def running_proxy(name, example, port, certificate, key, folder):
     """Run the proxy `name` with the file that setup wrote. Only the certificate and the interface are
     changed.
     """
@@ -74,7 +74,7 @@ def running(name, example, port, certificate, key, folder):
         command = program.command(
             "caddy", "run", "--adapter", "caddyfile", "--config", str(folder / "Caddyfile")
         )
-    processes = Processes(folder / "logs")
+    processes = ProcessSupervisor(folder / "logs")
     try:
         child = processes.start(name, command, {"HOME": str(folder), "XDG_DATA_HOME": str(folder)})
         _await(port, certificate, child)

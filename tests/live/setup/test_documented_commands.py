@@ -7,31 +7,35 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from quickstart.processes import ROOT
-from tests.live.setup.documented_commands import LIMIT, command, numbered
+from tests.live.setup.documented_commands import LIMIT, adapted_command, numbered_commands
 
 HOLDERS = ("alice", "bob", "carol")
 
 
 def test_every_command_is_counted():
-    numbers = [number for uses in numbered().values() for number in uses]
+    numbers = [number for uses in numbered_commands().values() for number in uses]
     assert numbers == list(range(1, len(numbers) + 1))
     assert len(numbers) <= LIMIT
-    for words, uses in numbered().items():
+    for words, uses in numbered_commands().items():
         assert len(uses) == (len(HOLDERS) if "signer" in words else 1), words
 
 
 @pytest.mark.story
-def test_three_holders_make_a_key(machine, printed):
+def test_three_holders_make_a_key(machine, setup_output):
     homes = {name: {"HOME": str(machine.folder / name)} for name in HOLDERS}
 
     def join(name):
-        (code,) = re.findall(rf"^{name}: +quorate-signer join {machine.url} (\w+) --start$", printed, re.M)
-        return machine.run(command("quorate-signer join", machine).replace("CODE", code), **homes[name])
+        (code,) = re.findall(
+            rf"^{name}: +quorate-signer join {machine.url} (\w+) --start$", setup_output, re.M
+        )
+        return machine.run(
+            adapted_command("quorate-signer join", machine).replace("CODE", code), **homes[name]
+        )
 
     def pin(name):
         others = [other for other in HOLDERS if other != name]
         shown = machine.run(
-            command("quorate-signer pin", machine), typed="y\ny\ntelephone, 12 words\n", **homes[name]
+            adapted_command("quorate-signer pin", machine), typed="y\ny\ntelephone, 12 words\n", **homes[name]
         )
         for other in others:
             # What a person compares: the words at this node with those that the other node printed itself.
@@ -40,14 +44,14 @@ def test_three_holders_make_a_key(machine, printed):
             assert words.split() == re.search(r"words +((\w+ *){12})", joined[other])[1].split()
 
     def approve(name):
-        return machine.run(command("quorate-signer approve", machine), typed="y\n", **homes[name])
+        return machine.run(adapted_command("quorate-signer approve", machine), typed="y\n", **homes[name])
 
     with machine.proxy("caddy"), ThreadPoolExecutor(len(HOLDERS)) as at_once:
         joined = dict(zip(HOLDERS, at_once.map(join, HOLDERS), strict=True))
         for name in HOLDERS:
             machine.start_node(name, homes[name])
         list(at_once.map(pin, HOLDERS))
-        ask = command("create_key", machine)
+        ask = adapted_command("create_key", machine)
         asked = json.loads(machine.run(ask))
         assert asked["state"] == "AwaitingApproval"
         list(at_once.map(approve, HOLDERS))

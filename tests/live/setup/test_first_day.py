@@ -13,7 +13,7 @@ from playwright.sync_api import expect
 
 from quickstart.processes import ROOT
 from tests.chains.evm_builders import PAYEE_TEXT
-from tests.live.browser_users import Authenticator
+from tests.live.browser_users import VirtualAuthenticator
 from tests.live.setup import documented_commands
 from tests.live.setup.conftest import new_machine
 from tests.quorate.webhooks.receiver import Receiver
@@ -28,7 +28,7 @@ _PATIENCE_MS = 60_000
 
 
 @dataclass
-class Effort:
+class ManualEffort:
     """A count of a user's manual steps and of the total time. Viewing pages is not counted."""
 
     clicks: int = 0
@@ -56,7 +56,7 @@ class Effort:
         return f"{self.seconds:.1f} s, {self.clicks} clicks, {self.fields} field"
 
 
-class Person:
+class OnboardingUser:
     """A user with a browser next to their node, a phone, and an app that receives notifications."""
 
     def __init__(self, name, machine, browser, resources, kept):
@@ -64,7 +64,7 @@ class Person:
         self.name, self._machine, self._browser, self._resources = name, machine, browser, resources
         self._kept = kept
         self.desk = self.open()
-        self.passkeys = Authenticator(self.desk)
+        self.passkeys = VirtualAuthenticator(self.desk)
         self.app = resources.enter_context(closing(Receiver()))
         self.letters = []
         self.home = {"HOME": str(machine.folder / name)}
@@ -147,7 +147,9 @@ def machine(tmp_path_factory):
     administrator.
     """
     with new_machine(tmp_path_factory.mktemp("first-day")) as made:
-        line = documented_commands.command("quorate setup", made).replace("--holders alice,bob,carol", "")
+        line = documented_commands.adapted_command("quorate setup", made).replace(
+            "--holders alice,bob,carol", ""
+        )
         printed = made.run(line)
         made.link = re.search(rf"{made.url}/account/recover#\S+", printed)[0]
         made.start_units()
@@ -159,18 +161,20 @@ def test_from_an_empty_site_to_a_signed_payment(machine):
     with ExitStack() as resources:
         browser = resources.enter_context(chromium())
         kept = []
-        ann, bob, carol = people = [Person(name, machine, browser, resources, kept) for name in PEOPLE]
+        ann, bob, carol = people = [
+            OnboardingUser(name, machine, browser, resources, kept) for name in PEOPLE
+        ]
         ann.comes_in(machine.link)
-        _is_used(ann, machine.link)
+        _check_link_is_used(ann, machine.link)
         for person in (bob, carol):
             person.comes_in(_invite(ann, person))
         for person in people:
             person.starts_a_node(_add_node(ann, person))
         for person in people:
-            _compare_words(person, [each for each in people if each is not person])
+            _compare_fingerprints(person, [each for each in people if each is not person])
             _let_passkey_approve(person)
-            _be_written_to(person)
-        vault = _ask_for_a_vault(ann)
+            _set_up_notifications(person)
+        vault = _request_vault(ann)
         for person in (ann, bob):
             _approve_on_a_phone(person, "key")
         _approve_on_the_node(carol, "key")
@@ -186,7 +190,7 @@ def test_from_an_empty_site_to_a_signed_payment(machine):
             person.node.check()
 
 
-def _is_used(person, link):
+def _check_link_is_used(person, link):
     with_link = person.open()
     with_link.page.goto(link)
     with_link.page.get_by_label("New password").fill("somebody else's password")
@@ -225,7 +229,7 @@ def _add_node(ann, person):
     return page.locator(".q-secret").inner_text()
 
 
-def _compare_words(person, others):
+def _compare_fingerprints(person, others):
     for other in others:
         said = other.words()
         assert len(said.split()) == 12
@@ -250,7 +254,7 @@ def _let_passkey_approve(person):
     person.keep("passkey-added", person.node)
 
 
-def _be_written_to(person):
+def _set_up_notifications(person):
     page = person.node.page
     person.opens_on_the_node("/")
     page.get_by_role("link", name="Messages").click()
@@ -263,7 +267,7 @@ def _be_written_to(person):
     person.keep("node-ready", person.node)
 
 
-def _ask_for_a_vault(ann):
+def _request_vault(ann):
     """Create a vault and return the URL of its page."""
     page = ann.desk.page
     ann.desk.open("/admin/vault/")
@@ -273,11 +277,11 @@ def _ask_for_a_vault(ann):
     for name in PEOPLE:
         page.get_by_label(name.title()).check()
     ann.keep("new-vault")
-    _ask(ann, "new-vault-preview")
+    _submit_request(ann, "new-vault-preview")
     return page.get_by_role("link", name="Vault Treasury").get_attribute("href")
 
 
-def _ask(ann, step):
+def _submit_request(ann, step):
     page = ann.desk.page
     page.get_by_role("button", name="Show what it will need").click()
     ann.keep(step)
@@ -292,8 +296,8 @@ def _approve_on_a_phone(person, what):
     code = re.search(r"Code (\d{3} \d{3})", letter)[1]
     link = letter.split()[-1]
     phone = person.open(viewport=PHONE)
-    Authenticator(phone).sync_from(person.passkeys)
-    page, effort, step = phone.page, Effort(), f"{what}-phone"
+    VirtualAuthenticator(phone).sync_from(person.passkeys)
+    page, effort, step = phone.page, ManualEffort(), f"{what}-phone"
     page.goto(link)
     effort.look(lambda: person.keep(f"{step}-login", phone))
     effort.press(page.get_by_role("button", name="Log in with a passkey"))
@@ -341,4 +345,4 @@ def _pay(ann, vault):
     page.get_by_label("Amount").fill("0.5")
     page.get_by_label("Note to those who approve").fill("Rent of May")
     ann.keep("pay")
-    _ask(ann, "pay-preview")
+    _submit_request(ann, "pay-preview")

@@ -19,15 +19,15 @@ _HELD_BACK_S = 30
 
 
 @pytest.fixture(params=["nginx", "caddy"])
-def behind(machine, printed, request):
+def proxied_machine(machine, setup_output, request):
     """The machine, with the reverse proxy running at the coordinator's public URL."""
     with machine.proxy(request.param):
         yield machine
 
 
 @pytest.fixture
-def client(printed):
-    (secret,) = re.findall(r"^ +([0-9a-f]{64})$", printed, re.M)
+def client(setup_output):
+    (secret,) = re.findall(r"^ +([0-9a-f]{64})$", setup_output, re.M)
     return Client(secret)
 
 
@@ -46,55 +46,59 @@ def send(machine, call, **headers):
 
 
 @pytest.mark.parametrize("path", ["/vaults/a%2Fb/policy", "/vaults/%7Ea%2fb//policy"])
-def test_the_path_arrives_as_it_was_sent(behind, client, path):
+def test_the_path_arrives_as_it_was_sent(proxied_machine, client, path):
     # A path that was changed on the way would not fit its signature, which is looked at first: 401.
-    status, _ = send(behind, client.sign("GET", path))
+    status, _ = send(proxied_machine, client.sign("GET", path))
     assert status == 404
 
 
-def test_query_and_body_arrive_as_they_were_sent(behind, client):
+def test_query_and_body_arrive_as_they_were_sent(proxied_machine, client):
     status, answer = send(
-        behind, client.sign("GET", "/wallets/mpc/vaults", query="vault_type=Org%2dControlled&limit=1&after=")
+        proxied_machine,
+        client.sign("GET", "/wallets/mpc/vaults", query="vault_type=Org%2dControlled&limit=1&after="),
     )
     assert (status, answer["data"]) == (200, answer["data"])
     body = b'{ "name" : "K\\u00e4se",\n"vault_type":"Org-Controlled", "x": [1.0, 1e2] }'
-    assert send(behind, client.sign("POST", "/wallets/mpc/vaults", body=body))[0] != 401
+    assert send(proxied_machine, client.sign("POST", "/wallets/mpc/vaults", body=body))[0] != 401
 
 
-def test_an_event_arrives_while_the_stream_is_open(behind, client):
+def test_an_event_arrives_while_the_stream_is_open(proxied_machine, client):
     call = client.sign("GET", "/events/stream")
-    with exchange(behind, "GET", call.path, headers=call.headers) as stream:
+    with exchange(proxied_machine, "GET", call.path, headers=call.headers) as stream:
         assert stream.status == 200
         name = f"Vault {now_ms()}"
         vault = {"name": name, "vault_type": "Org-Controlled"}
-        assert send(behind, client.sign("POST", "/wallets/mpc/vaults", body=vault))[0] == 201
+        assert send(proxied_machine, client.sign("POST", "/wallets/mpc/vaults", body=vault))[0] == 201
         lines = iter(stream.readline, b"")
         assert any(line.startswith(b"data:") and name.encode() in line for line in lines)
 
 
-def test_bodies_of_nodes_pass_up_to_the_sites_own_limit(behind):
-    with exchange(behind, "POST", "/node/v1/sync", b"x" * MAX_BODY_BYTES) as answer:
+def test_bodies_of_nodes_pass_up_to_the_sites_own_limit(proxied_machine):
+    with exchange(proxied_machine, "POST", "/node/v1/sync", b"x" * MAX_BODY_BYTES) as answer:
         # The site's own words: the body is whole, and nobody signed it.
         assert (answer.status, answer.headers["Content-Type"]) == (401, "application/json")
 
 
 @pytest.mark.parametrize(("allowed", "status"), [("127.0.0.1", 200), ("203.0.113.7", 401)])
-def test_a_caller_cannot_say_where_it_calls_from(behind, allowed, status):
-    made = behind.manage(f"create_api_key --name forged --valid-ips {allowed}")
+def test_a_caller_cannot_say_where_it_calls_from(proxied_machine, allowed, status):
+    made = proxied_machine.manage(f"create_api_key --name forged --valid-ips {allowed}")
     call = Client(made["api_secret"]).sign("GET", "/developers/api_key_info")
-    assert send(behind, call, **{"X-Forwarded-For": "203.0.113.7", "X-Forwarded-Proto": "http"})[0] == status
+    assert (
+        send(proxied_machine, call, **{"X-Forwarded-For": "203.0.113.7", "X-Forwarded-Proto": "http"})[0]
+        == status
+    )
 
 
-def test_people_log_in_and_register_a_passkey_for_an_origin_with_a_port(behind):
-    code = behind.manage("recover_account --username ann")["code"]
+def test_people_log_in_and_register_a_passkey_for_an_origin_with_a_port(proxied_machine):
+    code = proxied_machine.manage("recover_account --username ann")["code"]
     browser = requests.Session()
-    browser.verify, browser.trust_env = str(behind.certificate), False
-    browser.headers["Origin"] = behind.url
-    page = f"{behind.url}/account/recover"
+    browser.verify, browser.trust_env = str(proxied_machine.certificate), False
+    browser.headers["Origin"] = proxied_machine.url
+    page = f"{proxied_machine.url}/account/recover"
 
     def post(path, **options):
         return browser.post(
-            f"{behind.url}{path}",
+            f"{proxied_machine.url}{path}",
             headers={"X-CSRFToken": browser.cookies["csrftoken"], "Referer": page},
             allow_redirects=False,
             **options,
@@ -104,9 +108,9 @@ def test_people_log_in_and_register_a_passkey_for_an_origin_with_a_port(behind):
     answer = post("/account/recover", data={"code": code, "password": "a long one, of this test"})
     assert answer.status_code == 302, answer.text
     options = post("/account/passkeys/options", json={}).json()
-    authenticator = Authenticator(origin=behind.url)
+    authenticator = Authenticator(origin=proxied_machine.url)
     registered = post(
         "/account/passkeys/register", json={"label": "key", "credential": authenticator.register(options)}
     )
     assert registered.status_code == 200, registered.text
-    assert browser.get(f"{behind.url}/admin/").status_code == 200
+    assert browser.get(f"{proxied_machine.url}/admin/").status_code == 200

@@ -4,16 +4,16 @@ import re
 
 import pytest
 
-from tests.live.setup.documented_commands import command
+from tests.live.setup.documented_commands import adapted_command
 
 
 @pytest.mark.story
-def test_a_second_run_changes_nothing(machine, printed):
+def test_a_second_run_changes_nothing(machine, setup_output):
     settings = machine.environment_file.read_bytes()
-    codes = re.findall(r"quorate-signer join \S+ (\w+) --start$", printed, re.M)
+    codes = re.findall(r"quorate-signer join \S+ (\w+) --start$", setup_output, re.M)
     assert len(codes) == 3
     rows = machine.manage("audit verify")["rows"]
-    again = machine.run(command("quorate setup", machine))
+    again = machine.run(adapted_command("quorate setup", machine))
     assert machine.environment_file.read_bytes() == settings
     assert "processes   run; a job went through Redis" in again
     # The administrator has not been in yet and gets another way in: one row. No key and no code is made.

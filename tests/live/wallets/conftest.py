@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.live.wallets.wallet_stack import WalletSite, wallet_site
+from tests.live.wallets.wallet_stack import WalletStack, running_wallet_stack
 
 
 @pytest.fixture(scope="package")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WalletSite]:
+def coordinator(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WalletStack]:
     """The running coordinator. A test that kills one of its processes must restart it."""
-    with wallet_site(tmp_path_factory.mktemp("wallets")) as running:
+    with running_wallet_stack(tmp_path_factory.mktemp("wallets")) as running:
         yield running

@@ -9,8 +9,8 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from quickstart.processes import ROOT
-from signers.wallets.device import Wish
-from tests.live.wallets.wallet_stack import Phone, WalletSite
+from signers.wallets.device import DeviceParams
+from tests.live.wallets.wallet_stack import Phone, WalletStack
 from tests.services.browser import chromium
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -29,7 +29,7 @@ def browser() -> Iterator[Browser]:
         yield opened
 
 
-class Shop(SimpleHTTPRequestHandler):
+class ShopHandler(SimpleHTTPRequestHandler):
     """The application's web server, which serves its page and the SDK from npm."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -56,7 +56,7 @@ class Shop(SimpleHTTPRequestHandler):
 @pytest.fixture
 def shop(browser: Browser) -> Iterator[Page]:
     """The page with the SDK loaded. It is on loopback, because browsers let only such pages call loopback."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), Shop) as server, browser.new_context() as context:
+    with ThreadingHTTPServer(("127.0.0.1", 0), ShopHandler) as server, browser.new_context() as context:
         Thread(target=server.serve_forever, daemon=True).start()
         page = context.new_page()
         page.goto(f"http://127.0.0.1:{server.server_port}/")
@@ -65,7 +65,7 @@ def shop(browser: Browser) -> Iterator[Page]:
         server.shutdown()
 
 
-def options(site: WalletSite) -> dict[str, str]:
+def sdk_options(site: WalletStack) -> dict[str, str]:
     return {
         "environmentId": site.environment_id,
         "authToken": site.token,
@@ -75,35 +75,35 @@ def options(site: WalletSite) -> dict[str, str]:
     }
 
 
-def call(page: Page, site: WalletSite, method: str, *parameters: Any) -> Any:
-    return page.evaluate("(given) => window.call(...given)", [options(site), method, *parameters])
+def call_sdk(page: Page, site: WalletStack, method: str, *parameters: Any) -> Any:
+    return page.evaluate("(given) => window.call(...given)", [sdk_options(site), method, *parameters])
 
 
 @pytest.mark.story
-def test_a_page_finds_its_users_wallets_and_hears_refusals(site: WalletSite, shop: Page) -> None:
-    phone = Phone(site)
+def test_a_page_finds_its_users_wallets_and_hears_refusals(coordinator: WalletStack, shop: Page) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     address = phone.sign(wallet_id).address
-    found = call(shop, site, "getWaasWalletByAddress", {"walletAddress": address})
+    found = call_sdk(shop, coordinator, "getWaasWalletByAddress", {"walletAddress": address})
     (known,) = found["verifiedCredentials"]
     assert (known["id"], known["chain"], known["walletName"]) == (wallet_id, "solana", "dynamicwaas")
-    assert known in call(shop, site, "getUser", NOBODY)["verifiedCredentials"]
+    assert known in call_sdk(shop, coordinator, "getUser", NOBODY)["verifiedCredentials"]
     # The SDK sends more headers to the service that keeps backups, and these need its leave as well.
     backup = {"walletId": wallet_id, "encryptedKeyShares": ["sealed"], "passwordEncrypted": True}
-    assert len(call(shop, site, "storeEncryptedBackupByWallet", backup)["keyShareIds"]) == 1
-    nothing = call(shop, site, "getWaasWalletByAddress", {"walletAddress": "nobody"})
+    assert len(call_sdk(shop, coordinator, "storeEncryptedBackupByWallet", backup)["keyShareIds"]) == 1
+    nothing = call_sdk(shop, coordinator, "getWaasWalletByAddress", {"walletAddress": "nobody"})
     assert (nothing["status"], nothing["code"]) == (404, "wallet_not_found")
     # A path that does not exist here.
-    assert call(shop, site, "getEnvironmentSettings")["status"] == 404
+    assert call_sdk(shop, coordinator, "getEnvironmentSettings")["status"] == 404
 
 
 @pytest.mark.story
-def test_a_page_refreshes_a_wallet(site: WalletSite, shop: Page) -> None:
-    phone = Phone(site)
+def test_a_page_refreshes_a_wallet(coordinator: WalletStack, shop: Page) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    room = shop.evaluate("(given) => window.refresh(...given)", [options(site), wallet_id])
+    room = shop.evaluate("(given) => window.refresh(...given)", [sdk_options(coordinator), wallet_id])
     assert room["walletId"] == wallet_id
-    phone.device.join(room["roomId"], Wish())
+    phone.device.join(room["roomId"], DeviceParams())
     address, ended, share_set_id, kind, *_ = shop.evaluate("() => window.ended")
     assert (ended, share_set_id, kind) == (wallet_id, room["shareSetId"], "rootUser")
     phone.activate(room)

@@ -6,11 +6,11 @@ import pytest
 
 from signers.errors import NodeError
 from signers.rooms.relay_client import HttpRelay
-from signers.wallets.device import Wish
-from tests.live.wallets.test_wallets import signs
-from tests.live.wallets.wallet_stack import Phone, WalletSite
+from signers.wallets.device import DeviceParams
+from tests.live.wallets.test_wallets import assert_signs
+from tests.live.wallets.wallet_stack import Phone, WalletStack
 from wire.envelope import Envelope
-from wire.room import RoomCall, RoomNews
+from wire.room import RoomRequest, RoomResponse
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -21,98 +21,98 @@ class Killed(BaseException):
     """The device's process ends here, as kill -9 ends it."""
 
 
-class Interrupted(HttpRelay):
+class InterruptingRelay(HttpRelay):
     """A relay client that runs an action just before the device sends its message of `round`."""
 
     def __init__(self, url: str, round: int, act: Callable[[], None]) -> None:
         super().__init__(url)
         self._round, self._act, self.done = round, act, False
 
-    def visit(self, room_id: str, call: RoomCall) -> RoomNews:
+    def poll_room(self, room_id: str, call: RoomRequest) -> RoomResponse:
         if not self.done and any(Envelope.parse(each).round == self._round for each in call.envelopes):
             self.done = True
             self._act()
-        return super().visit(room_id, call)
+        return super().poll_room(room_id, call)
 
 
 def active_sets(phone: Phone, wallet_id: str) -> list[str]:
     address = phone.sign(wallet_id).address
-    known = phone.user.call(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
+    known = phone.user.request(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
     properties = known["wallet_properties"]
     return [properties["shareSetId"], *(each["shareSetId"] for each in properties["otherShareSets"])]
 
 
-def test_the_signer_or_the_site_dies_in_each_round(site: WalletSite) -> None:
-    phone = Phone(site, patience_s=120)
+def test_the_signer_or_the_site_dies_in_each_round(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
     for victim, number in (("wallet-signer", 0), ("site", 1), ("wallet-signer", 2), ("wallet-signer", 3)):
 
         def die(victim: str = victim) -> None:
-            site.kill(victim)
-            site.restart(victim)
+            coordinator.kill(victim)
+            coordinator.restart(victim)
 
-        room = phone.user.call(f"{wallet_id}/refresh")
-        relay = Interrupted(site.url, number, die)
+        room = phone.user.request(f"{wallet_id}/refresh")
+        relay = InterruptingRelay(coordinator.url, number, die)
         phone.restart(relay)
-        phone.device.join(room["roomId"], Wish())
+        phone.device.join(room["roomId"], DeviceParams())
         assert relay.done, ROUNDS[number]
         phone.activate(room)
         assert active_sets(phone, wallet_id) == [room["shareSetId"]]
-        signs(phone, wallet_id, f"the {victim} died at {ROUNDS[number]}")
+        assert_signs(phone, wallet_id, f"the {victim} died at {ROUNDS[number]}")
 
 
-def test_the_device_dies_in_each_round(site: WalletSite) -> None:
-    phone = Phone(site, patience_s=120)
+def test_the_device_dies_in_each_round(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
 
     def die() -> None:
         raise Killed
 
     for number, name in enumerate(ROUNDS):
-        room = phone.user.call(f"{wallet_id}/refresh")
-        phone.restart(Interrupted(site.url, number, die))
+        room = phone.user.request(f"{wallet_id}/refresh")
+        phone.restart(InterruptingRelay(coordinator.url, number, die))
         with pytest.raises(Killed):
-            phone.device.join(room["roomId"], Wish())
+            phone.device.join(room["roomId"], DeviceParams())
         phone.restart()
         # The old set signs meanwhile; whoever asks again is shown the same room, and goes on in it.
-        signs(phone, wallet_id, f"the device died at {name}")
-        assert phone.user.call(f"{wallet_id}/refresh") == room
+        assert_signs(phone, wallet_id, f"the device died at {name}")
+        assert phone.user.request(f"{wallet_id}/refresh") == room
         phone.finish(room)
         assert active_sets(phone, wallet_id) == [room["shareSetId"]]
-        signs(phone, wallet_id)
+        assert_signs(phone, wallet_id)
 
 
-def test_deaths_around_the_swap(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_deaths_around_the_swap(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    room = phone.user.call(f"{wallet_id}/refresh")
-    made = phone.device.join(room["roomId"], Wish())
+    room = phone.user.request(f"{wallet_id}/refresh")
+    made = phone.device.join(room["roomId"], DeviceParams())
     # The device has lost the answer: the same room, and what was made in it.
     phone.restart()
-    assert phone.device.join(room["roomId"], Wish()) == made
+    assert phone.device.join(room["roomId"], DeviceParams()) == made
     # The signer hears of the swap when it is back.
-    phone.user.call(
+    phone.user.request(
         f"{wallet_id}/keyShares/backup/locations", {"shareSetId": room["shareSetId"], "locations": []}
     )
-    site.kill("wallet-signer")
-    site.kill("site")
-    site.restart("site")
+    coordinator.kill("wallet-signer")
+    coordinator.kill("site")
+    coordinator.restart("site")
     done = phone.activate(room)
     assert done["shareSetId"] == room["shareSetId"]
-    site.restart("wallet-signer")
-    signs(phone, wallet_id)
+    coordinator.restart("wallet-signer")
+    assert_signs(phone, wallet_id)
     assert active_sets(phone, wallet_id) == [room["shareSetId"]]
 
 
-def test_a_refresh_that_is_given_up(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_a_refresh_that_is_given_up(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    room = phone.user.call(f"{wallet_id}/refresh")
-    phone.user.call(f"ceremonies/{room['roomId']}", method="DELETE")
+    room = phone.user.request(f"{wallet_id}/refresh")
+    phone.user.request(f"ceremonies/{room['roomId']}", method="DELETE")
     with pytest.raises(NodeError, match="no such room"):
-        phone.device.join(room["roomId"], Wish())
-    signs(phone, wallet_id)
-    again = phone.user.call(f"{wallet_id}/refresh")
+        phone.device.join(room["roomId"], DeviceParams())
+    assert_signs(phone, wallet_id)
+    again = phone.user.request(f"{wallet_id}/refresh")
     assert again["roomId"] != room["roomId"]
     phone.finish(again)
-    signs(phone, wallet_id)
+    assert_signs(phone, wallet_id)

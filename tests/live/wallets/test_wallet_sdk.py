@@ -14,16 +14,16 @@ import pytest
 
 from mpc.base58 import b58encode
 from mpc.curves import ED25519
-from signers.wallets.device import Wish
+from signers.wallets.device import DeviceParams
 from tests.live.sdk_runner import NODE_PATH, javascript
-from tests.live.wallets.wallet_stack import Phone, WalletSite
+from tests.live.wallets.wallet_stack import Phone, WalletStack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 
 
-def node(site: WalletSite, mode: str, **fields: Any) -> "subprocess.Popen[str]":
+def start_nodejs(site: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
     process = subprocess.Popen(
         javascript("wallets.js", mode),
         env=os.environ | NODE_PATH,
@@ -37,17 +37,17 @@ def node(site: WalletSite, mode: str, **fields: Any) -> "subprocess.Popen[str]":
     return process
 
 
-def call(site: WalletSite, method: str, **parameters: Any) -> Any:
+def call_sdk(site: WalletStack, method: str, **parameters: Any) -> Any:
     """Call the generated client and return its parsed result."""
-    status, body = attempt(site, method, **parameters)
+    status, body = call_sdk_for_error(site, method, **parameters)
     assert status == 0, (status, body)
     return body
 
 
-def attempt(site: WalletSite, method: str, **parameters: Any) -> tuple[int, Any]:
+def call_sdk_for_error(site: WalletStack, method: str, **parameters: Any) -> tuple[int, Any]:
     """Call the generated client and return the status and body of its error. The status is 0 on success."""
     given = {"environmentId": site.environment_id, **parameters}
-    with node(site, "call", method=method, parameters=given) as process:
+    with start_nodejs(site, "call", method=method, parameters=given) as process:
         assert process.stdout is not None
         answer = json.loads(process.stdout.read())
     return answer["status"], answer["body"]
@@ -61,15 +61,19 @@ def events(process: "subprocess.Popen[str]") -> Iterator[tuple[Any, Any]]:
 
 
 @pytest.mark.story
-def test_refresh_backup_recover(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_refresh_backup_recover(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    known = call(site, "getWaasWalletWithVerifiedCredentials", walletAddress=phone.sign(wallet_id).address)
+    known = call_sdk(
+        coordinator, "getWaasWalletWithVerifiedCredentials", walletAddress=phone.sign(wallet_id).address
+    )
     old = known["verifiedCredentials"][0]["walletProperties"]["shareSetId"]
     # With the share set, and without it: the same pending refresh.
-    room = call(site, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest={"shareSetId": old})
-    assert room == call(site, "refreshKeyShares", walletId=wallet_id)
-    assert room == call(site, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest={})
+    room = call_sdk(
+        coordinator, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest={"shareSetId": old}
+    )
+    assert room == call_sdk(coordinator, "refreshKeyShares", walletId=wallet_id)
+    assert room == call_sdk(coordinator, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest={})
     assert room["walletId"] == wallet_id
     assert room["newServerKeygenIds"] == []
     assert len(room["serverKeygenIds"]) == 1
@@ -77,44 +81,50 @@ def test_refresh_backup_recover(site: WalletSite) -> None:
     location = {"location": "external", "externalKeyShareId": "drawer", "passwordEncrypted": True}
     backup = {"shareSetId": room["shareSetId"], "locations": [location]}
     request = {"walletId": wallet_id, "backupKeySharesToLocationsRequest": backup}
-    status, refused = attempt(site, "backupKeySharesToLocations", **request)
+    status, refused = call_sdk_for_error(coordinator, "backupKeySharesToLocations", **request)
     assert (status, refused["code"]) == (422, "wallet_not_active")
-    phone.device.join(room["roomId"], Wish())
-    done = call(site, "backupKeySharesToLocations", **request)
+    phone.device.join(room["roomId"], DeviceParams())
+    done = call_sdk(coordinator, "backupKeySharesToLocations", **request)
     assert (done["walletActive"], done["shareSetId"]) == (True, room["shareSetId"])
-    assert call(site, "backupKeySharesToLocations", **request) == done
-    recovered = call(site, "recoverKeyShares", walletId=wallet_id, recoverMultipleClientKeySharesRequest={})
+    assert call_sdk(coordinator, "backupKeySharesToLocations", **request) == done
+    recovered = call_sdk(
+        coordinator, "recoverKeyShares", walletId=wallet_id, recoverMultipleClientKeySharesRequest={}
+    )
     (share,) = recovered["keyShares"]
     assert (share["backupLocation"], share["externalKeyShareId"]) == ("external", "drawer")
     stale = {"shareSetId": old}
-    status, refused = attempt(site, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest=stale)
+    status, refused = call_sdk_for_error(
+        coordinator, "refreshKeyShares", walletId=wallet_id, refreshKeySharesRequest=stale
+    )
     assert (status, refused["code"]) == (422, "wallet_not_active")
-    assert attempt(site, "refreshKeyShares", walletId=NOBODY)[0] == 404
+    assert call_sdk_for_error(coordinator, "refreshKeyShares", walletId=NOBODY)[0] == 404
 
 
 @pytest.mark.story
-def test_export(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_export(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     address = phone.sign(wallet_id).address
-    recipient = {"exportId": min(key.party_id for key in phone.keys.of(wallet_id))}
-    room = call(site, "exportPrivateKey", walletId=wallet_id, exportWaasWalletPrivateKeyRequest=recipient)
+    recipient = {"exportId": min(key.party_id for key in phone.keys.owned_by(wallet_id))}
+    room = call_sdk(
+        coordinator, "exportPrivateKey", walletId=wallet_id, exportWaasWalletPrivateKeyRequest=recipient
+    )
     assert room["walletId"] == wallet_id
     assert len(room["serverKeygenIds"]) == 1
-    exported = phone.device.join(room["roomId"], Wish(export=True)).private_key
+    exported = phone.device.join(room["roomId"], DeviceParams(export=True)).private_key
     assert b58encode(ED25519.base_multiply(bytes.fromhex(exported)).encoded) == address
 
 
 @pytest.mark.story
-def test_events_of_a_refresh(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_events_of_a_refresh(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    path = f"/sdk/{site.environment_id}/waas/{wallet_id}/refresh"
-    with node(site, "listen", path=path) as process:
+    path = f"/sdk/{coordinator.environment_id}/waas/{wallet_id}/refresh"
+    with start_nodejs(coordinator, "listen", path=path) as process:
         heard = events(process)
         name, room = next(heard)
         assert name == "room_created"
-        phone.device.join(room["roomId"], Wish())
+        phone.device.join(room["roomId"], DeviceParams())
         name, end = next(heard)
         assert name == "ceremony_complete"
         assert end["shareSetId"] == room["shareSetId"]
@@ -125,13 +135,13 @@ def test_events_of_a_refresh(site: WalletSite) -> None:
 
 
 @pytest.mark.story
-def test_events_that_come_to_nothing(site: WalletSite) -> None:
-    wallet_id = Phone(site).create("SVM")
-    path = f"/sdk/{site.environment_id}/waas/{wallet_id}/refresh"
-    with node(site, "listen", path=path, body={"shareSetId": NOBODY}) as process:
+def test_events_that_come_to_nothing(coordinator: WalletStack) -> None:
+    wallet_id = Phone(coordinator).create("SVM")
+    path = f"/sdk/{coordinator.environment_id}/waas/{wallet_id}/refresh"
+    with start_nodejs(coordinator, "listen", path=path, body={"shareSetId": NOBODY}) as process:
         assert [name for name, _ in events(process)] == [404]
-    with node(site, "listen", path=path) as process:
+    with start_nodejs(coordinator, "listen", path=path) as process:
         heard = events(process)
         _, room = next(heard)
-        site.user().call(f"ceremonies/{room['roomId']}", method="DELETE")
+        coordinator.user().request(f"ceremonies/{room['roomId']}", method="DELETE")
         assert next(heard) == ("error", {"error": "the user has cancelled it", "code": "cancelled"})

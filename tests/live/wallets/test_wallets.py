@@ -12,22 +12,22 @@ from mpc.base58 import b58decode, b58encode
 from mpc.curves import ED25519
 from quickstart.nodes import DemoNode
 from signers.errors import NodeError
-from signers.wallets.device import Wish
-from tests.live.wallets.wallet_stack import Phone, WalletSite
+from signers.wallets.device import DeviceParams
+from tests.live.wallets.wallet_stack import Phone, WalletStack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-def signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:
+def assert_signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:
     """Assert that the wallet signs, and that the signature verifies against its address alone."""
     outcome = phone.sign(wallet_id, message)
     assert outcome.signature is not None
     VerifyKey(b58decode(outcome.address)).verify(message.encode(), outcome.signature.signature)
 
 
-def test_an_ethereum_wallet_signs_as_wallets_do(site: WalletSite) -> None:
+def test_an_ethereum_wallet_signs_as_wallets_do(coordinator: WalletStack) -> None:
     """Whoever recovers the signer of a personal message finds the wallet's address."""
-    phone = Phone(site)
+    phone = Phone(coordinator)
     wallet_id = phone.create("EVM")
     for message in ("hello", "with new shares"):
         outcome = phone.sign(wallet_id, message)
@@ -42,56 +42,56 @@ def test_an_ethereum_wallet_signs_as_wallets_do(site: WalletSite) -> None:
 
 
 @pytest.mark.story
-def test_from_a_terminal_and_after_the_loss_of_the_device(site: WalletSite) -> None:
+def test_from_a_terminal_and_after_the_loss_of_the_device(coordinator: WalletStack) -> None:
     """The user's own backup, kept as ciphertext by the service, brings the wallet to a new device."""
-    user = site.user("lost")
+    user = coordinator.user("lost")
     wallet_id, share_set_id, address = user.create_wallet("EVM")
-    backup = site.folder / "lost.quorate"
+    backup = coordinator.folder / "lost.quorate"
     DemoNode("lost", user.device).back_up(backup)
     contents = {"encryptedAccountCredentials": [backup.read_text()], "passwordEncrypted": True}
-    (stored,) = user.call(f"{wallet_id}/keyShares/backup", contents)["keyShareIds"]
+    (stored,) = user.request(f"{wallet_id}/keyShares/backup", contents)["keyShareIds"]
     location = {"location": "dynamic", "externalKeyShareId": stored, "passwordEncrypted": True}
-    user.call(
+    user.request(
         f"{wallet_id}/keyShares/backup/locations", {"shareSetId": share_set_id, "locations": [location]}
     )
     shutil.rmtree(user.device)
     backup.unlink()
 
-    (share,) = user.call(f"{wallet_id}/keyShares/recover")["keyShares"]
+    (share,) = user.request(f"{wallet_id}/keyShares/recover")["keyShares"]
     backup.write_text(share["encryptedAccountCredential"])
-    found = site.user("found")
+    found = coordinator.user("found")
     password = str(backup.with_suffix(".password"))
-    DemoNode("found", found.device).call("restore", str(backup), "--backup-password-file", password)
+    DemoNode("found", found.device).run_command("restore", str(backup), "--backup-password-file", password)
     # What ECDSA needs of each two parties is in no backup (R30): new shares bring it.
-    assert found.finish(found.call(f"{wallet_id}/refresh")).address == address
-    room = found.call(f"{wallet_id}/signMessage", {"message": "hello"})
+    assert found.finish_ceremony(found.request(f"{wallet_id}/refresh")).address == address
+    room = found.request(f"{wallet_id}/signMessage", {"message": "hello"})
     signed = found.run_party("--room", room["roomId"], "--message", "hello")
     assert (signed["wallet_id"], signed["address"]) == (wallet_id, address)
     assert len(bytes.fromhex(signed["signature"])) == 64
 
 
-def sets(phone: Phone, wallet_id: str) -> int:
+def count_share_sets(phone: Phone, wallet_id: str) -> int:
     """How many share sets of the wallet are on the device."""
-    return len({key.certificate for key in phone.keys.of(wallet_id)})
+    return len({key.certificate for key in phone.keys.owned_by(wallet_id)})
 
 
-def test_create_sign_refresh_swap_sign(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_create_sign_refresh_swap_sign(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
-    signs(phone, wallet_id)
-    room = phone.user.call(f"{wallet_id}/refresh")
-    phone.device.join(room["roomId"], Wish())
+    assert_signs(phone, wallet_id)
+    room = phone.user.request(f"{wallet_id}/refresh")
+    phone.device.join(room["roomId"], DeviceParams())
     # Both sides keep the old shares, and sign with them, until the swap.
-    signs(phone, wallet_id)
-    assert sets(phone, wallet_id) == 2
+    assert_signs(phone, wallet_id)
+    assert count_share_sets(phone, wallet_id) == 2
     phone.activate(room)
-    signs(phone, wallet_id, "with new shares")
-    assert sets(phone, wallet_id) == 1
+    assert_signs(phone, wallet_id, "with new shares")
+    assert count_share_sets(phone, wallet_id) == 1
 
 
 @pytest.mark.story
-def test_a_taproot_signature_is_good_for_the_address(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_a_taproot_signature_is_good_for_the_address(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     outcome = phone.sign(phone.create("BTC"), "ab" * 32, isFormatted=True)
     assert outcome.signature is not None
     version, program = bech32.decode("bc", outcome.address)
@@ -108,52 +108,54 @@ def test_a_taproot_signature_is_good_for_the_address(site: WalletSite) -> None:
         (2, {"threshold": 3, "serverShares": 2}),
     ],
 )
-def test_several_shares_on_each_side(site: WalletSite, shares: int, options: dict[str, object]) -> None:
-    phone = Phone(site)
+def test_several_shares_on_each_side(
+    coordinator: WalletStack, shares: int, options: dict[str, object]
+) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM", shares, **options)
-    signs(phone, wallet_id)
+    assert_signs(phone, wallet_id)
     phone.refresh(wallet_id)
-    signs(phone, wallet_id)
+    assert_signs(phone, wallet_id)
 
 
 @pytest.mark.story
-def test_reshare_there_and_back(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_reshare_there_and_back(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     before = phone.sign(wallet_id).address
     held = 1
     for shares, scheme in ((2, "TWO_OF_THREE"), (3, "THREE_OF_FIVE"), (2, "TWO_OF_THREE"), (1, "TWO_OF_TWO")):
-        ids = sorted({key.party_id for key in phone.keys.of(wallet_id)})[:shares]
-        ids += phone.device.new_parties(shares - len(ids)) if shares > len(ids) else []
+        ids = sorted({key.party_id for key in phone.keys.owned_by(wallet_id)})[:shares]
+        ids += phone.device.create_parties(shares - len(ids)) if shares > len(ids) else []
         asked = {"clientKeygenIds": ids, "newThresholdSignatureScheme": scheme}
-        room = phone.user.call(f"{wallet_id}/reshare", asked)
+        room = phone.user.request(f"{wallet_id}/reshare", asked)
         assert len(room["newServerKeygenIds"]) == (1 if (held, shares) == (2, 3) else 0)
         phone.finish(room)
-        signs(phone, wallet_id)
+        assert_signs(phone, wallet_id)
         held = shares
     assert phone.sign(wallet_id).address == before
 
 
 @pytest.mark.story
-def test_a_key_comes_in_and_goes_out(site: WalletSite) -> None:
-    phone = Phone(site)
+def test_a_key_comes_in_and_goes_out(coordinator: WalletStack) -> None:
+    phone = Phone(coordinator)
     secret = SigningKey.generate()
     seed, address = secret.encode().hex(), b58encode(secret.verify_key.encode())
     asked = {
         "chain": "SVM",
-        "clientKeygenIds": phone.device.new_parties(2),
+        "clientKeygenIds": phone.device.create_parties(2),
         "thresholdSignatureScheme": "TWO_OF_THREE",
     }
     wallet_id = phone.finish(
-        phone.user.call("privateKey/import", asked), Wish(private_key=seed, ed25519_hex="seed")
+        phone.user.request("privateKey/import", asked), DeviceParams(private_key=seed, ed25519_hex="seed")
     )
-    signs(phone, wallet_id)
+    assert_signs(phone, wallet_id)
     phone.refresh(wallet_id)
     assert phone.sign(wallet_id).address == address
-    (recipient, _) = sorted({key.party_id for key in phone.keys.of(wallet_id)})
-    room = phone.user.call(f"{wallet_id}/privateKey/export", {"exportId": recipient})
+    (recipient, _) = sorted({key.party_id for key in phone.keys.owned_by(wallet_id)})
+    room = phone.user.request(f"{wallet_id}/privateKey/export", {"exportId": recipient})
     with pytest.raises(NodeError, match="allow it"):
-        phone.device.join(room["roomId"], Wish())
-    exported = phone.device.join(room["roomId"], Wish(export=True)).private_key
+        phone.device.join(room["roomId"], DeviceParams())
+    exported = phone.device.join(room["roomId"], DeviceParams(export=True)).private_key
     point = ED25519.base_multiply(bytes.fromhex(exported))
     assert point.encoded == secret.verify_key.encode()

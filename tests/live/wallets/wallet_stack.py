@@ -14,29 +14,29 @@ from typing import Any
 import urllib3
 
 from quickstart.nodes import DemoNode
-from quickstart.processes import ROOT, Processes, python
-from quickstart.wallets import OPERATIONS, User, WalletService
-from signers.rooms.key_store import Keys
+from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
+from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import PerThread, open_database
+from signers.store.database import PerThreadDatabase, open_database
 from signers.store.encryption import DataKey
-from signers.store.schema import bring_forward
-from signers.wallets.device import Device, Outcome, Wish
-from tests.live.stack import pause
+from signers.store.schema import migrate
+from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
+from tests.live.stack import poll_interval
 from tests.services.server import free_port
 from wire.wallet_order import DOMAIN
 
 _PATIENCE_S = 60.0
 
 
-class WalletSite:
+class WalletStack:
     """The processes of the coordinator and the wallet signer. Call `start()` first and `stop()` last."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
-        self.processes = Processes(folder / "logs")
+        self.processes = ProcessSupervisor(folder / "logs")
         self._starter = ThreadPoolExecutor(1)
         self._environment = {
             "DJANGO_SETTINGS_MODULE": "config.settings.embedded",
@@ -44,12 +44,12 @@ class WalletSite:
         }
 
     def start(self) -> None:
-        setup = self._run(python("-m", "quickstart.site_setup"))
-        command = python("-m", "uvicorn", "config.asgi:application", "--port", str(self.port))
+        setup = self._run(python_command("-m", "quickstart.site_setup"))
+        command = python_command("-m", "uvicorn", "config.asgi:application", "--port", str(self.port))
         options = ("--host", "127.0.0.1", "--no-access-log", "--timeout-graceful-shutdown", "2")
         self.processes.start("site", (*command, *options), self._environment)
         self.wait_for(self._answers, "the site")
-        service = WalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
+        service = DemoWalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
         operations = (*OPERATIONS, "import", "export")
         self.environment_id, self.token = service.create(self.url, setup, operations)
         service.start(self.url)
@@ -58,12 +58,12 @@ class WalletSite:
         self.processes.stop()
         self._starter.shutdown()
 
-    def user(self, name: str = "phone") -> User:
+    def user(self, name: str = "phone") -> DemoWalletUser:
         """Return the demo's user on the device `name`."""
-        return User(f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name)
+        return DemoWalletUser(f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name)
 
     def manage(self, *arguments: str) -> Any:
-        return self._run(python("manage.py", *arguments))
+        return self._run(python_command("manage.py", *arguments))
 
     def kill(self, name: str) -> None:
         """Send SIGKILL to the process."""
@@ -81,7 +81,7 @@ class WalletSite:
         while (waited := time.monotonic() - began) < _PATIENCE_S:
             if value := probe():
                 return value
-            time.sleep(pause(waited))
+            time.sleep(poll_interval(waited))
         logs = "\n".join(f"--- {each.name}\n{each.log_tail()}" for each in self.processes.children.values())
         raise AssertionError(f"waited {_PATIENCE_S} s for {what}\n{logs}")
 
@@ -99,8 +99,8 @@ class WalletSite:
 
 
 @contextmanager
-def wallet_site(folder: Path) -> Iterator[WalletSite]:
-    site = WalletSite(folder)
+def running_wallet_stack(folder: Path) -> Iterator[WalletStack]:
+    site = WalletStack(folder)
     try:
         site.start()
         yield site
@@ -111,27 +111,27 @@ def wallet_site(folder: Path) -> Iterator[WalletSite]:
 class Phone:
     """An in-process device of the demo's user. `restart` keeps only the state that survives a crash."""
 
-    def __init__(self, site: WalletSite, name: str = "phone", patience_s: float = 60) -> None:
+    def __init__(self, site: WalletStack, name: str = "phone", patience_s: float = 60) -> None:
         self.user, self._folder, self._patience_s = site.user(name), site.folder / "phones" / name, patience_s
         self._site = site
         self._data_key = DataKey(bytes(32))
         self.restart()
 
     def restart(self, relay: HttpRelay | None = None) -> None:
-        database = PerThread(lambda: open_database(self._folder))
-        bring_forward(database)
-        self.keys = Keys(database, self._data_key, domain=DOMAIN, holder=self._folder.name)
-        self.device = Device(self.keys, relay or HttpRelay(self._site.url), self._patience_s)
+        database = PerThreadDatabase(lambda: open_database(self._folder))
+        migrate(database)
+        self.keys = RoomKeyStore(database, self._data_key, domain=DOMAIN, holder=self._folder.name)
+        self.device = WalletDevice(self.keys, relay or HttpRelay(self._site.url), self._patience_s)
 
     def create(self, chain: str, shares: int = 1, **options: Any) -> str:
         """Create a wallet with an active share set and return its id."""
-        asked = {"chain": chain, "clientKeygenIds": self.device.new_parties(shares), **options}
-        return self.finish(self.user.call("create", asked))
+        asked = {"chain": chain, "clientKeygenIds": self.device.create_parties(shares), **options}
+        return self.finish(self.user.request("create", asked))
 
     def refresh(self, wallet_id: str) -> str:
-        return self.finish(self.user.call(f"{wallet_id}/refresh"))
+        return self.finish(self.user.request(f"{wallet_id}/refresh"))
 
-    def finish(self, room: Any, wish: Wish = Wish()) -> str:  # noqa: B008 - immutable
+    def finish(self, room: Any, wish: DeviceParams = DeviceParams()) -> str:  # noqa: B008 - immutable
         """Take part in the room's ceremony, activate the new share set, and return the wallet id."""
         self.device.join(room["roomId"], wish)
         self.activate(room)
@@ -139,8 +139,8 @@ class Phone:
 
     def activate(self, room: Any) -> Any:
         backup = {"shareSetId": room["shareSetId"], "locations": []}
-        return self.user.call(f"{room['walletId']}/keyShares/backup/locations", backup)
+        return self.user.request(f"{room['walletId']}/keyShares/backup/locations", backup)
 
-    def sign(self, wallet_id: str, message: str = "hello", **options: Any) -> Outcome:
-        room = self.user.call(f"{wallet_id}/signMessage", {"message": message, **options})
-        return self.device.join(room["roomId"], Wish(message, bool(options.get("isFormatted"))))
+    def sign(self, wallet_id: str, message: str = "hello", **options: Any) -> DeviceResult:
+        room = self.user.request(f"{wallet_id}/signMessage", {"message": message, **options})
+        return self.device.join(room["roomId"], DeviceParams(message, bool(options.get("isFormatted"))))

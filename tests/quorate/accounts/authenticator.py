@@ -17,8 +17,8 @@ from fido2.cose import RS256 as Rs256Key
 from fido2.cose import EdDSA
 from nacl.signing import SigningKey
 
-from wire.passkey_approval import PasskeyApproval, challenge
-from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, Credential
+from wire.passkey_approval import PasskeyApproval, build_challenge
+from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, PasskeyCredential
 
 ORIGIN, RP_ID = "http://localhost", "localhost"
 PRESENT, VERIFIED, ATTESTED = 0x01, 0x04, 0x40
@@ -65,7 +65,7 @@ class Authenticator:
             return _rsa_key(self.seed).sign(message, padding.PKCS1v15(), SHA256())
         return self.p256.sign(message, ec.ECDSA(SHA256(), deterministic_signing=True))
 
-    def credential(self, label: str = "", **changes: Any) -> Credential:
+    def credential(self, label: str = "", **changes: Any) -> PasskeyCredential:
         fields: dict[str, Any] = {
             "id": self.id,
             "algorithm": self.algorithm,
@@ -74,7 +74,7 @@ class Authenticator:
             "origins": (self.origin,),
             "label": label,
         }
-        return Credential(**(fields | changes))
+        return PasskeyCredential(**(fields | changes))
 
     # The responses that a browser passes to the page.
 
@@ -129,7 +129,7 @@ class Authenticator:
             "time": time,
             "reason": reason,
         }
-        data, client_data, signature = self.assertion(base64url(challenge(**said)), **changes)
+        data, client_data, signature = self.assertion(base64url(build_challenge(**said)), **changes)
         return PasskeyApproval(**said, authenticator_data=data, client_data=client_data, signature=signature)
 
     def _answer(self, response: dict[str, str]) -> dict[str, Any]:

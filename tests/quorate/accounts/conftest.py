@@ -11,17 +11,17 @@ from pytest_django import Settings
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import recovery
 from quorate.audit import throttle
-from tests.fixture_cache import standing
+from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import ORIGIN, RP_ID, Authenticator
-from tests.tss.request_helpers import member, own
-from tests.tss.simulation import SYSTEM, Signer, Site
+from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
 from vaults.models import Member
 
 PASSWORD = "a long enough password"
 
 
 @dataclass
-class Person:
+class BrowserUser:
     """A member with a passkey and a test client that enforces CSRF tokens."""
 
     member: Member
@@ -56,32 +56,34 @@ class Person:
         return self.call("/account/passkeys/register", body)
 
 
-def enter(site: Site, name: str, holder: Signer | None = None, role: str = "approver") -> Person:
+def create_logged_in_user(
+    site: SimulatedCoordinator, name: str, holder: SimulatedSigner | None = None, role: str = "approver"
+) -> BrowserUser:
     """Create a user and log them in with a recovery code."""
-    person = Person(member(site, name, role), Authenticator(), Client(enforce_csrf_checks=True))
+    person = BrowserUser(create_member(site, name, role), Authenticator(), Client(enforce_csrf_checks=True))
     if holder is not None:
-        own(person.member, holder)
-    code = recovery.make_code(actor=SYSTEM, user=person.user)
+        assign_nodes(person.member, holder)
+    code = recovery.create_recovery_code(actor=SYSTEM, user=person.user)
     form = {"code": code, "password": PASSWORD, "csrfmiddlewaretoken": person.token()}
     assert person.client.post("/account/recover", form).status_code == 302
     return person
 
 
 @pytest.fixture(autouse=True)
-def _a_known_site(settings: Settings) -> None:
+def _webauthn_settings(settings: Settings) -> None:
     """Use the authenticator's origin, and reset throttling and rate limits, which outlive a test."""
     settings.WEBAUTHN_RP_ID, settings.WEBAUTHN_ORIGINS = RP_ID, [ORIGIN]
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
-    throttle.forget()
+    throttle.reset()
 
 
-def _site() -> tuple[Site, Member | None, Authenticator]:
-    return Site.make(), None, Authenticator()
+def _make_coordinator() -> tuple[SimulatedCoordinator, Member | None, Authenticator]:
+    return SimulatedCoordinator.make(), None, Authenticator()
 
 
-def _site_of_alice() -> tuple[Site, Member, Authenticator]:
-    site = Site.make()
-    person = enter(site, "alice", site.signers[0])
+def _make_coordinator_with_alice() -> tuple[SimulatedCoordinator, Member, Authenticator]:
+    site = SimulatedCoordinator.make()
+    person = create_logged_in_user(site, "alice", site.signers[0])
     status, answer = person.register(person.device)
     assert status == 200, answer
     stored = Passkey.objects.get()
@@ -91,18 +93,24 @@ def _site_of_alice() -> tuple[Site, Member, Authenticator]:
 
 
 @pytest.fixture
-def _made(db: None, request: pytest.FixtureRequest) -> tuple[Site, Member | None, Authenticator]:
-    return standing(_site_of_alice if "alice" in request.fixturenames else _site)
+def _cached_setup(
+    db: None, request: pytest.FixtureRequest
+) -> tuple[SimulatedCoordinator, Member | None, Authenticator]:
+    return cached_setup(
+        _make_coordinator_with_alice if "alice" in request.fixturenames else _make_coordinator
+    )
 
 
 @pytest.fixture
-def site(_made: tuple[Site, Member | None, Authenticator]) -> Site:
-    return _made[0]
+def coordinator(
+    _cached_setup: tuple[SimulatedCoordinator, Member | None, Authenticator],
+) -> SimulatedCoordinator:
+    return _cached_setup[0]
 
 
 @pytest.fixture
-def alice(_made: tuple[Site, Member, Authenticator]) -> Person:
+def alice(_cached_setup: tuple[SimulatedCoordinator, Member, Authenticator]) -> BrowserUser:
     """The owner of Holder A, whose votes need her passkey. She is logged in with that passkey."""
-    person = Person(_made[1], _made[2], Client(enforce_csrf_checks=True))
+    person = BrowserUser(_cached_setup[1], _cached_setup[2], Client(enforce_csrf_checks=True))
     assert person.log_in()[0] == 200
     return person

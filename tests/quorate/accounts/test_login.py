@@ -14,19 +14,21 @@ from quorate.accounts.models import LoginTries, OneTimeCodes, Passkey, PendingCh
 from quorate.accounts.services import lockout, recovery
 from quorate.audit.models import AuditRow
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
-from tests.quorate.accounts.conftest import PASSWORD, Person, enter
-from tests.tss.simulation import SYSTEM, Site
+from tests.quorate.accounts.conftest import PASSWORD, BrowserUser, create_logged_in_user
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from vaults import services as vaults
 from wire.passkey_credential import EDDSA, RS256
 
 pytestmark = pytest.mark.slow
 
 
-def acts() -> list[str]:
+def audit_events() -> list[str]:
     return list(AuditRow.objects.order_by("sequence").values_list("act", flat=True))
 
 
-def with_password(person: Person, code: str, password: str = PASSWORD, browser: Client | None = None) -> int:
+def log_in_with_password(
+    person: BrowserUser, code: str, password: str = PASSWORD, browser: Client | None = None
+) -> int:
     browser = browser or Client(enforce_csrf_checks=True)
     browser.get("/account/login")
     token = browser.cookies["csrftoken"].value
@@ -34,7 +36,7 @@ def with_password(person: Person, code: str, password: str = PASSWORD, browser: 
     return browser.post("/account/login", form).status_code
 
 
-def set_up_codes(person: Person) -> pyotp.TOTP:
+def set_up_totp(person: BrowserUser) -> pyotp.TOTP:
     """Set up TOTP through its page. The code of the next time step is still unused afterwards."""
     token = person.token()
     page = person.client.post("/account/totp", {"act": "begin", "csrfmiddlewaretoken": token})
@@ -49,17 +51,19 @@ def set_up_codes(person: Person) -> pyotp.TOTP:
     return totp
 
 
-def test_a_passkey_logs_in_and_leaves_audit_rows(alice: Person) -> None:
+def test_a_passkey_logs_in_and_leaves_audit_rows(alice: BrowserUser) -> None:
     assert alice.client.get("/account/passkeys").status_code == 200
-    assert [each for each in acts() if each.startswith(("passkey", "login", "recovery"))] == [
+    assert [each for each in audit_events() if each.startswith(("passkey", "login", "recovery"))] == [
         *("recovery.begun", "recovery.done", "passkey.added", "login.passkey")
     ]
 
 
 @pytest.mark.parametrize("algorithm", [EDDSA, RS256])
-def test_a_passkey_of_another_algorithm_does_as_well(site: Site, algorithm: str) -> None:
+def test_a_passkey_of_another_algorithm_does_as_well(
+    coordinator: SimulatedCoordinator, algorithm: str
+) -> None:
     """RS256 is Windows Hello's."""
-    person = enter(site, "alice")
+    person = create_logged_in_user(coordinator, "alice")
     person.device = Authenticator(algorithm)
     assert person.register(person.device)[0] == 200
     assert person.log_in()[0] == 200
@@ -75,14 +79,16 @@ def test_a_passkey_of_another_algorithm_does_as_well(site: Site, algorithm: str)
         {"type": "webauthn.create"},
     ],
 )
-def test_p11_a_login_from_elsewhere_is_refused_and_audited(alice: Person, changes: dict[str, Any]) -> None:
+def test_p11_a_login_from_elsewhere_is_refused_and_audited(
+    alice: BrowserUser, changes: dict[str, Any]
+) -> None:
     status, answer = alice.log_in(**changes)
     assert (status, answer["field"]) == (403, "")
-    assert acts()[-1] == "login.denied"
+    assert audit_events()[-1] == "login.denied"
 
 
 @pytest.mark.embedded
-def test_p11_a_challenge_is_good_once_and_for_one_purpose(alice: Person) -> None:
+def test_p11_a_challenge_is_good_once_and_for_one_purpose(alice: BrowserUser) -> None:
     _, options = alice.call("/account/login/options", {})
     body = {"credential": alice.device.get(options)}
     assert alice.call("/account/login/passkey", body)[0] == 200
@@ -94,16 +100,16 @@ def test_p11_a_challenge_is_good_once_and_for_one_purpose(alice: Person) -> None
     assert alice.call("/account/login/passkey", {"credential": alice.device.get(late)})[0] == 400
 
 
-def test_p11_an_unknown_passkey_is_refused(alice: Person) -> None:
+def test_p11_an_unknown_passkey_is_refused(alice: BrowserUser) -> None:
     alice.device = Authenticator()
     assert alice.log_in()[0] == 403
 
 
-def test_r9_a_falling_counter_is_an_alarm_and_no_more(alice: Person) -> None:
+def test_r9_a_falling_counter_is_an_alarm_and_no_more(alice: BrowserUser) -> None:
     assert alice.log_in(counter=90)[0] == 200
-    assert "passkey.alarm" not in acts()
+    assert "passkey.alarm" not in audit_events()
     assert alice.log_in(counter=7)[0] == 200
-    assert "passkey.alarm" in acts()
+    assert "passkey.alarm" in audit_events()
     assert Passkey.objects.get().counter == 90
 
 
@@ -116,20 +122,20 @@ def test_r9_a_falling_counter_is_an_alarm_and_no_more(alice: Person) -> None:
         {"cross_origin": True},
     ],
 )
-def test_p11_a_registration_from_elsewhere_is_refused(alice: Person, changes: dict[str, Any]) -> None:
+def test_p11_a_registration_from_elsewhere_is_refused(alice: BrowserUser, changes: dict[str, Any]) -> None:
     assert alice.register(Authenticator(), **changes)[0] == 400
     assert Passkey.objects.count() == 1
 
 
-def test_a_passkey_belongs_to_one_account(alice: Person, site: Site) -> None:
-    other = enter(site, "bert")
+def test_a_passkey_belongs_to_one_account(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    other = create_logged_in_user(coordinator, "bert")
     assert other.register(alice.device)[0] == 409
 
 
 @pytest.mark.parametrize(
     "credential", [None, {}, {"rawId": "AA", "response": {}}, {"rawId": 1, "response": []}]
 )
-def test_a_malformed_answer_names_its_field(alice: Person, credential: object) -> None:
+def test_a_malformed_answer_names_its_field(alice: BrowserUser, credential: object) -> None:
     for url, more in (("/account/login/passkey", {}), ("/account/passkeys/register", {"label": "x"})):
         status, answer = alice.call(url, {"credential": credential, **more})
         assert status == 400
@@ -137,57 +143,59 @@ def test_a_malformed_answer_names_its_field(alice: Person, credential: object) -
 
 
 @pytest.mark.embedded
-def test_a_password_needs_a_code_that_works_once(alice: Person) -> None:
-    assert with_password(alice, "") == 403
-    code = set_up_codes(alice).now()
-    assert with_password(alice, code, "wrong") == 403
-    assert with_password(alice, "000000" if code != "000000" else "000001") == 403
-    assert with_password(alice, code) == 302
-    assert with_password(alice, code) == 403
+def test_a_password_needs_a_code_that_works_once(alice: BrowserUser) -> None:
+    assert log_in_with_password(alice, "") == 403
+    code = set_up_totp(alice).now()
+    assert log_in_with_password(alice, code, "wrong") == 403
+    assert log_in_with_password(alice, "000000" if code != "000000" else "000001") == 403
+    assert log_in_with_password(alice, code) == 302
+    assert log_in_with_password(alice, code) == 403
     assert PASSWORD not in "".join(AuditRow.objects.values_list("detail", flat=True))
 
 
-def test_a_code_may_be_typed_as_the_app_shows_it(alice: Person) -> None:
-    code = set_up_codes(alice).now()
-    assert with_password(alice, f" {code[:3]}\u00a0{code[3:]}") == 302
+def test_a_code_may_be_typed_as_the_app_shows_it(alice: BrowserUser) -> None:
+    code = set_up_totp(alice).now()
+    assert log_in_with_password(alice, f" {code[:3]}\u00a0{code[3:]}") == 302
     # The name was free all the time.
     assert not LoginTries.objects.filter(subject__startswith="name:").exists()
 
 
-def test_codes_are_stored_sealed(alice: Person) -> None:
-    totp = set_up_codes(alice)
+def test_codes_are_stored_sealed(alice: BrowserUser) -> None:
+    totp = set_up_totp(alice)
     assert totp.secret.encode() not in bytes(OneTimeCodes.objects.get().sealed)
 
 
 @pytest.mark.embedded
-def test_repeated_failures_lock_the_name_and_not_its_passkey(alice: Person) -> None:
-    code = set_up_codes(alice)
-    for _ in range(lockout.TRIES_BY_NAME):
-        assert with_password(alice, "wrong") == 403
-    assert with_password(alice, code.now()) == 429
-    assert acts()[-1] == "login.denied"
+def test_repeated_failures_lock_the_name_and_not_its_passkey(alice: BrowserUser) -> None:
+    code = set_up_totp(alice)
+    for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
+        assert log_in_with_password(alice, "wrong") == 403
+    assert log_in_with_password(alice, code.now()) == 429
+    assert audit_events()[-1] == "login.denied"
     assert alice.log_in()[0] == 200
     LoginTries.objects.update(began_at=timezone.now() - lockout.WINDOW)
-    assert with_password(alice, code.now()) == 302
+    assert log_in_with_password(alice, code.now()) == 302
 
 
 @pytest.mark.embedded
-def test_a_locked_name_is_told_when_to_come_back(alice: Person) -> None:
+def test_a_locked_name_is_told_when_to_come_back(alice: BrowserUser) -> None:
     form = {"username": "alice", "password": "wrong", "code": "000000", "csrfmiddlewaretoken": alice.token()}
     answers = [alice.client.post("/account/login", form) for _ in range(6)]
     assert [answer.status_code for answer in answers] == [403] * 5 + [429]
     assert answers[-1].headers["Retry-After"] == "900"
 
 
-def test_repeated_failures_lock_the_address(alice: Person) -> None:
-    LoginTries.objects.filter(subject="address:127.0.0.1").update(tries=lockout.TRIES_BY_ADDRESS)
+def test_repeated_failures_lock_the_address(alice: BrowserUser) -> None:
+    LoginTries.objects.filter(subject="address:127.0.0.1").update(tries=lockout.MAX_ATTEMPTS_PER_IP)
     assert alice.log_in()[0] == 429
 
 
 @pytest.mark.embedded
-def test_a_recovery_code_works_once_and_takes_old_keys_away(alice: Person, site: Site) -> None:
+def test_a_recovery_code_works_once_and_takes_old_keys_away(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     user = alice.user
-    first, second = (recovery.make_code(actor=SYSTEM, user=user) for _ in range(2))
+    first, second = (recovery.create_recovery_code(actor=SYSTEM, user=user) for _ in range(2))
 
     def use(code: str, password: str = "another long password") -> int:
         form = {"code": code, "password": password, "csrfmiddlewaretoken": alice.token()}
@@ -200,15 +208,15 @@ def test_a_recovery_code_works_once_and_takes_old_keys_away(alice: Person, site:
     assert not Passkey.objects.exists()
 
 
-def test_an_old_recovery_code_opens_nothing(site: Site) -> None:
-    person = enter(site, "alice")
-    code = recovery.make_code(actor=SYSTEM, user=person.user)
+def test_an_old_recovery_code_opens_nothing(coordinator: SimulatedCoordinator) -> None:
+    person = create_logged_in_user(coordinator, "alice")
+    code = recovery.create_recovery_code(actor=SYSTEM, user=person.user)
     RecoveryCode.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
     form = {"code": code, "password": PASSWORD, "csrfmiddlewaretoken": person.token()}
     assert person.client.post("/account/recover", form).status_code == 403
 
 
-def test_p17_changing_how_one_logs_in_needs_a_recent_login(alice: Person) -> None:
+def test_p17_changing_how_one_logs_in_needs_a_recent_login(alice: BrowserUser) -> None:
     session = alice.client.session
     session["authenticated_at"] -= 20 * 60
     session.save()
@@ -222,34 +230,36 @@ def test_p17_changing_how_one_logs_in_needs_a_recent_login(alice: Person) -> Non
     assert Passkey.objects.count() == 1
 
 
-def test_the_file_for_the_node_is_the_credential(alice: Person, site: Site) -> None:
+def test_the_file_for_the_node_is_the_credential(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     url = f"/account/passkeys/{Passkey.objects.get().pk}/credential"
     assert alice.client.get(url).json() == alice.device.credential("blue key").to_json()
     page = alice.client.get("/account/passkeys").content.decode()
-    assert alice.device.credential("blue key").words() in page
+    assert alice.device.credential("blue key").fingerprint_words() in page
     assert "On the card of: Holder A" in page
-    assert enter(site, "bert").client.get(url).status_code == 404
+    assert create_logged_in_user(coordinator, "bert").client.get(url).status_code == 404
 
 
-def test_a_passkey_is_removed(alice: Person) -> None:
+def test_a_passkey_is_removed(alice: BrowserUser) -> None:
     url = f"/account/passkeys/{Passkey.objects.get().pk}/remove"
     assert alice.client.post(url, {"csrfmiddlewaretoken": alice.token()}).status_code == 302
     assert not Passkey.objects.exists()
-    assert acts()[-1] == "passkey.removed"
+    assert audit_events()[-1] == "passkey.removed"
 
 
 # A15
 
 
 @pytest.mark.embedded
-def test_a15_a_demoted_member_is_out_at_once(alice: Person) -> None:
+def test_a15_a_demoted_member_is_out_at_once(alice: BrowserUser) -> None:
     assert alice.client.get("/account/passkeys").status_code == 200
     vaults.change_role(actor=SYSTEM, member=alice.member, role="auditor")
     assert alice.client.get("/account/passkeys").status_code == 302
     assert "_auth_user_id" not in alice.client.session
 
 
-def test_a15_a_passkey_that_is_taken_away_ends_the_sessions_that_it_opened(alice: Person) -> None:
+def test_a15_a_passkey_that_is_taken_away_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
     """Alice lost her key and removes it from a session that another one opened; the thief is out."""
     spare = Authenticator()
     assert alice.register(spare)[0] == 200
@@ -262,10 +272,10 @@ def test_a15_a_passkey_that_is_taken_away_ends_the_sessions_that_it_opened(alice
     assert alice.client.get("/account/passkeys").status_code == 200
 
 
-def test_a15_a_code_app_that_is_taken_away_ends_the_sessions_that_it_opened(alice: Person) -> None:
-    totp = set_up_codes(alice)
+def test_a15_a_code_app_that_is_taken_away_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
+    totp = set_up_totp(alice)
     thief = Client(enforce_csrf_checks=True)
-    assert with_password(alice, totp.now(), browser=thief) == 302
+    assert log_in_with_password(alice, totp.now(), browser=thief) == 302
     assert thief.get("/account/passkeys").status_code == 200
     form = {"act": "remove", "csrfmiddlewaretoken": alice.token()}
     assert alice.client.post("/account/totp", form).status_code == 302
@@ -273,45 +283,45 @@ def test_a15_a_code_app_that_is_taken_away_ends_the_sessions_that_it_opened(alic
     assert alice.client.get("/account/passkeys").status_code == 200
 
 
-def test_a15_another_code_app_ends_what_the_former_one_opened_elsewhere(alice: Person) -> None:
+def test_a15_another_code_app_ends_what_the_former_one_opened_elsewhere(alice: BrowserUser) -> None:
     """Who has a new phone is not out on the way."""
-    totp = set_up_codes(alice)
+    totp = set_up_totp(alice)
     here, there = (Client(enforce_csrf_checks=True) for _ in range(2))
-    assert with_password(alice, totp.now(), browser=here) == 302
+    assert log_in_with_password(alice, totp.now(), browser=here) == 302
     OneTimeCodes.objects.update(last_step=0)
-    assert with_password(alice, totp.now(), browser=there) == 302
+    assert log_in_with_password(alice, totp.now(), browser=there) == 302
     OneTimeCodes.objects.update(last_step=0)
-    new = set_up_codes(replace(alice, client=here))
+    new = set_up_totp(replace(alice, client=here))
     assert here.get("/account/passkeys").status_code == 200
     assert there.get("/account/passkeys").status_code == 302
-    assert with_password(alice, totp.now()) == 403
-    assert with_password(alice, new.now()) == 302
+    assert log_in_with_password(alice, totp.now()) == 403
+    assert log_in_with_password(alice, new.now()) == 302
 
 
-def test_codes_that_nobody_began_are_not_confirmed(alice: Person) -> None:
+def test_codes_that_nobody_began_are_not_confirmed(alice: BrowserUser) -> None:
     form = {"act": "confirm", "code": "123456", "csrfmiddlewaretoken": alice.token()}
     assert alice.client.post("/account/totp", form).status_code == 400
     assert not OneTimeCodes.objects.exists()
 
 
-def test_a_name_that_is_no_text_is_nobodys(alice: Person) -> None:
+def test_a_name_that_is_no_text_is_nobodys(alice: BrowserUser) -> None:
     form = {"username": "alice\x00", "password": PASSWORD, "code": "123456"}
     assert Client().post("/account/login", form).status_code == 403
 
 
-def test_a15_a_disabled_user_is_out_at_once(alice: Person) -> None:
+def test_a15_a_disabled_user_is_out_at_once(alice: BrowserUser) -> None:
     vaults.set_enabled(actor=SYSTEM, user=alice.user, enabled=False)
     assert alice.client.get("/account/passkeys").status_code == 302
     assert alice.log_in()[0] == 403
 
 
-def test_logging_out_ends_the_session(alice: Person) -> None:
+def test_logging_out_ends_the_session(alice: BrowserUser) -> None:
     assert alice.client.post("/account/logout", {"csrfmiddlewaretoken": alice.token()}).status_code == 302
     assert alice.client.get("/account/passkeys").status_code == 302
-    assert acts()[-1] == "logout"
+    assert audit_events()[-1] == "logout"
 
 
-def test_a_session_without_second_factor_opens_nothing(alice: Person) -> None:
+def test_a_session_without_second_factor_opens_nothing(alice: BrowserUser) -> None:
     """Django's own login page of the admin knows passwords only."""
     alice.client = Client(enforce_csrf_checks=True)
     alice.client.force_login(alice.user)
@@ -322,7 +332,7 @@ def test_a_session_without_second_factor_opens_nothing(alice: Person) -> None:
 # pages
 
 
-def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: Person) -> None:
+def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: BrowserUser) -> None:
     for path in ("login", "recover", "", "passkeys", "totp", "password"):
         response = alice.client.get(f"/account/{path}")
         policy = response["Content-Security-Policy"]
@@ -349,7 +359,7 @@ def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: Perso
         "passkeys/1/remove",
     ],
 )
-def test_p16_a_get_changes_nothing(alice: Person, path: str) -> None:
+def test_p16_a_get_changes_nothing(alice: BrowserUser, path: str) -> None:
     rows = AuditRow.objects.count()
     assert alice.client.get(f"/account/{path}").status_code == 405
     assert AuditRow.objects.count() == rows
@@ -359,18 +369,18 @@ def test_p16_a_get_changes_nothing(alice: Person, path: str) -> None:
 @pytest.mark.parametrize(
     "path", ["login", "recover", "totp", "password", "logout", "passkeys/options", "login/passkey"]
 )
-def test_p17_a_post_of_another_site_is_refused(alice: Person, path: str) -> None:
+def test_p17_a_post_of_another_site_is_refused(alice: BrowserUser, path: str) -> None:
     assert alice.client.post(f"/account/{path}", {}).status_code == 403
 
 
-def test_cookies_are_strict(alice: Person) -> None:
+def test_cookies_are_strict(alice: BrowserUser) -> None:
     for name in ("sessionid", "csrftoken"):
         assert alice.client.cookies[name]["samesite"] == "Strict"
     assert alice.client.cookies["sessionid"]["httponly"]
 
 
 @pytest.mark.parametrize("wanted", ["https://evil.example/", "//evil.example", "javascript:alert(1)"])
-def test_after_the_login_nobody_is_sent_elsewhere(alice: Person, wanted: str) -> None:
+def test_after_the_login_nobody_is_sent_elsewhere(alice: BrowserUser, wanted: str) -> None:
     page = alice.client.get("/account/login", {"next": wanted}).content.decode()
     assert "evil" not in page
     assert "alert" not in page

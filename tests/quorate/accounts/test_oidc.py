@@ -19,8 +19,8 @@ from oidc_provider_mock._storage import Storage
 from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services import oidc
 from quorate.audit.models import AuditRow
-from tests.quorate.accounts.conftest import Person
-from tests.tss.simulation import Site
+from tests.quorate.accounts.conftest import BrowserUser
+from tests.tss.simulation import SimulatedCoordinator
 
 # Of the provider, which is older than its library.
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
@@ -37,26 +37,26 @@ def issuer() -> Iterator[str]:
 def configured(settings: Any, issuer: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # A busy machine is no provider that is away.
     monkeypatch.setattr(oidc, "_TIMEOUT_S", 60)
-    oidc._registered.cache_clear()
+    oidc._build_client.cache_clear()
     settings.OIDC = {"ISSUER": issuer, "CLIENT_ID": "quorate", "CLIENT_SECRET": "secret", "NAME": "Acme"}
-    register(issuer, EMAIL, email_verified=True)
+    register_at_provider(issuer, EMAIL, email_verified=True)
 
 
 @pytest.fixture
-def invited(alice: Person) -> Person:
-    change(alice, email=EMAIL)
+def invited(alice: BrowserUser) -> BrowserUser:
+    update_user(alice, email=EMAIL)
     return alice
 
 
-def change(person: Person, **fields: Any) -> None:
+def update_user(person: BrowserUser, **fields: Any) -> None:
     User.objects.filter(pk=person.user.pk).update(**fields)
 
 
-def register(issuer: str, email: str, **claims: Any) -> None:
+def register_at_provider(issuer: str, email: str, **claims: Any) -> None:
     requests.put(f"{issuer}/users/{email}", json={"email": email, **claims}, timeout=60).raise_for_status()
 
 
-def enter(client: Client, email: str = EMAIL) -> Any:
+def log_in_by_sso(client: Client, email: str = EMAIL) -> Any:
     """Go from the login page to the identity provider and back, and return the last response."""
     assert "Log in with Acme" in client.get("/account/login").content.decode()
     away = client.get("/account/provider?next=/admin/inbox/")
@@ -72,9 +72,11 @@ def enter(client: Client, email: str = EMAIL) -> Any:
     return client.get(f"{parts.path}?{parts.query}&again=1")
 
 
-def test_who_was_invited_comes_in_with_the_provider_alone(invited: Person, site: Site) -> None:
+def test_who_was_invited_comes_in_with_the_provider_alone(
+    invited: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     client = Client()
-    entered = enter(client)
+    entered = log_in_by_sso(client)
     assert (entered.status_code, entered["Location"]) == (302, "/admin/inbox/")
     assert client.get("/admin/inbox/").status_code == 200
     assert ProviderAccount.objects.get().user == invited.user
@@ -83,30 +85,30 @@ def test_who_was_invited_comes_in_with_the_provider_alone(invited: Person, site:
         "login.provider",
     }
     # From now on by the provider's own name for her, whatever her address is.
-    change(invited, email="")
-    assert enter(Client()).status_code == 302
+    update_user(invited, email="")
+    assert log_in_by_sso(Client()).status_code == 302
 
 
 @pytest.mark.parametrize("claims", [{"email_verified": False}, {}])
 def test_an_address_that_nobody_verified_opens_no_account(
-    invited: Person, issuer: str, claims: dict[str, bool]
+    invited: BrowserUser, issuer: str, claims: dict[str, bool]
 ) -> None:
-    register(issuer, EMAIL, **claims)
-    refused = enter(Client())
+    register_at_provider(issuer, EMAIL, **claims)
+    refused = log_in_by_sso(Client())
     assert refused.status_code == 403
     assert "ask an administrator to invite you" in refused.content.decode()
     assert not ProviderAccount.objects.exists()
 
 
-def test_strangers_and_former_people_stay_out(invited: Person, issuer: str) -> None:
-    register(issuer, "mallory@example.com", email_verified=True)
-    assert enter(Client(), "mallory@example.com").status_code == 403
-    assert enter(Client()).status_code == 302
-    change(invited, is_active=False)
-    assert enter(Client()).status_code == 403
+def test_strangers_and_former_people_stay_out(invited: BrowserUser, issuer: str) -> None:
+    register_at_provider(issuer, "mallory@example.com", email_verified=True)
+    assert log_in_by_sso(Client(), "mallory@example.com").status_code == 403
+    assert log_in_by_sso(Client()).status_code == 302
+    update_user(invited, is_active=False)
+    assert log_in_by_sso(Client()).status_code == 403
 
 
-def test_a_state_that_is_another_sessions_opens_nothing(invited: Person) -> None:
+def test_a_state_that_is_another_sessions_opens_nothing(invited: BrowserUser) -> None:
     client = Client()
     away = client.get("/account/provider")
     returned = requests.post(away["Location"], data={"sub": EMAIL}, allow_redirects=False, timeout=60)
@@ -114,9 +116,9 @@ def test_a_state_that_is_another_sessions_opens_nothing(invited: Person) -> None
     assert Client().get(f"{parts.path}?{parts.query}&again=1").status_code == 403
 
 
-def test_whom_the_provider_disables_is_out_within_five_minutes(invited: Person, issuer: str) -> None:
+def test_whom_the_provider_disables_is_out_within_five_minutes(invited: BrowserUser, issuer: str) -> None:
     client = Client()
-    enter(client)
+    log_in_by_sso(client)
     long_ago = timezone.now() - oidc.CHECK_EVERY - timedelta(seconds=1)
     ProviderSession.objects.update(checked_at=long_ago)
     assert client.get("/admin/inbox/").status_code == 200
@@ -129,15 +131,15 @@ def test_whom_the_provider_disables_is_out_within_five_minutes(invited: Person, 
 
 
 def test_a_provider_that_is_away_is_waited_for_and_not_for_ever(
-    invited: Person, settings: Any, monkeypatch: pytest.MonkeyPatch
+    invited: BrowserUser, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client = Client()
-    enter(client)
+    log_in_by_sso(client)
 
     def away(*arguments: Any, **options: Any) -> None:
         raise requests.ConnectionError
 
-    monkeypatch.setattr(oidc, "_ask_again", away)
+    monkeypatch.setattr(oidc, "_revalidate", away)
     for minutes, status in ((6, 200), (16, 302)):
         ProviderSession.objects.update(checked_at=timezone.now() - timedelta(minutes=minutes))
         assert client.get("/admin/inbox/").status_code == status
@@ -153,19 +155,21 @@ def logout_token(issuer: str, **changes: Any) -> str:
         "sub": EMAIL,
         "events": {"http://schemas.openid.net/event/backchannel-logout": {}},
     }
-    return jwt.encode({"alg": "RS256"}, claims | changes, RSAKey.import_key(storage().jwk.as_dict(True)))
+    return jwt.encode(
+        {"alg": "RS256"}, claims | changes, RSAKey.import_key(provider_storage().jwk.as_dict(True))
+    )
 
 
-def storage() -> Storage:
+def provider_storage() -> Storage:
     """Return the storage of the running identity provider."""
     import gc
 
     return next(each for each in gc.get_objects() if isinstance(each, Storage))
 
 
-def test_the_provider_ends_sessions_by_itself(invited: Person, issuer: str) -> None:
+def test_the_provider_ends_sessions_by_itself(invited: BrowserUser, issuer: str) -> None:
     client, outside = Client(), Client(enforce_csrf_checks=True)
-    enter(client)
+    log_in_by_sso(client)
     refused = {
         "another's": {"aud": "other"},
         "old": {"exp": int(time.time()) - 3600},

@@ -4,29 +4,29 @@ import pytest
 from django.conf import LazySettings
 from django.test import Client
 
-from tests.quorate.accounts.conftest import Person
-from tests.vaults.test_rate_limit import use_up as use_up_rate
+from tests.quorate.accounts.conftest import BrowserUser
+from tests.vaults.test_rate_limit import exhaust_limit as use_up_rate
 
-pytestmark = [pytest.mark.embedded, pytest.mark.usefixtures("own_rates")]
+pytestmark = [pytest.mark.embedded, pytest.mark.usefixtures("isolated_rate_limits")]
 
 
-def use_up(name: str, settings: LazySettings) -> None:
+def exhaust_limit(name: str, settings: LazySettings) -> None:
     """Switch the rate limit on and exhaust it for `name`."""
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 1, "PAGE_BURST": 50}
     use_up_rate(f"pages:{name}", settings)
 
 
 @pytest.mark.slow
-def test_a_person_who_is_too_fast(alice: Person, settings: LazySettings) -> None:
+def test_a_person_who_is_too_fast(alice: BrowserUser, settings: LazySettings) -> None:
     """Pages, live updates and votes alike, and nobody else but alice."""
     assert alice.client.get("/admin/inbox/").status_code == 200
     token = alice.token()
-    use_up(f"user:{alice.user.pk}", settings)
+    exhaust_limit(f"user:{alice.user.pk}", settings)
     page = alice.client.get("/admin/inbox/?page=2")
     assert page.status_code == 429
     assert int(page.headers["Retry-After"]) >= 1
     assert b'<a href="/admin/inbox/?page=2">' in page.content
-    use_up(f"user:{alice.user.pk}", settings)
+    exhaust_limit(f"user:{alice.user.pk}", settings)
     headers = {"X-CSRFToken": token}
     vote = alice.client.post("/account/requests/1/vote", {}, content_type="application/json", headers=headers)
     assert vote.status_code == 429
@@ -36,15 +36,15 @@ def test_a_person_who_is_too_fast(alice: Person, settings: LazySettings) -> None
 
 def test_an_address_before_the_login(db: None, settings: LazySettings) -> None:
     """What asks for login challenges by the thousand fills no table."""
-    use_up("address:192.0.2.1", settings)
+    exhaust_limit("address:192.0.2.1", settings)
     for address, status in (("192.0.2.1", 429), ("192.0.2.2", 200)):
         client = Client(REMOTE_ADDR=address)
         assert client.get("/account/login").status_code == status
-        use_up("address:192.0.2.1", settings)
+        exhaust_limit("address:192.0.2.1", settings)
         options = client.post("/account/login/options", {}, content_type="application/json")
         assert options.status_code == status
 
 
 def test_other_paths_do_not_count(db: None, settings: LazySettings) -> None:
-    use_up("address:192.0.2.3", settings)
+    exhaust_limit("address:192.0.2.3", settings)
     assert Client(REMOTE_ADDR="192.0.2.3").get("/livez").status_code == 200

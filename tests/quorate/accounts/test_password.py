@@ -8,27 +8,29 @@ from django.utils import timezone
 from quorate.accounts.models import LoginTries
 from quorate.accounts.services import lockout
 from quorate.audit.models import AuditRow
-from tests.quorate.accounts.conftest import PASSWORD, Person
+from tests.quorate.accounts.conftest import PASSWORD, BrowserUser
 
 pytestmark = pytest.mark.slow
 
 NEW = "another long password"
 
 
-def change(person: Person, present: str = PASSWORD, password: str = NEW, again: str | None = None) -> int:
+def change_password(
+    person: BrowserUser, present: str = PASSWORD, password: str = NEW, again: str | None = None
+) -> int:
     form = {"present": present, "password": password, "again": password if again is None else again}
     form["csrfmiddlewaretoken"] = person.token()
     return person.client.post("/account/password", form).status_code
 
 
-def test_a_new_password_ends_the_other_sessions(alice: Person) -> None:
+def test_a_new_password_ends_the_other_sessions(alice: BrowserUser) -> None:
     other = Client()
     other.force_login(alice.user)
     session = other.session
     session["authenticated_at"] = alice.client.session["authenticated_at"]
     session.save()
     assert other.get("/account/").status_code == 200
-    assert change(alice) == 200
+    assert change_password(alice) == 200
     assert alice.user.check_password(NEW)
     assert alice.client.get("/account/").status_code == 200
     assert other.get("/account/").status_code == 302
@@ -37,42 +39,42 @@ def test_a_new_password_ends_the_other_sessions(alice: Person) -> None:
     assert not {PASSWORD, NEW} & set("".join(AuditRow.objects.values_list("detail", flat=True)).split('"'))
 
 
-def test_what_is_no_good_password_is_refused(alice: Person) -> None:
-    for password in ("short", "password1234", "", *["short"] * lockout.TRIES_BY_NAME):
-        assert change(alice, password=password) == 400, password
-    assert change(alice, again="something else") == 400
+def test_what_is_no_good_password_is_refused(alice: BrowserUser) -> None:
+    for password in ("short", "password1234", "", *["short"] * lockout.MAX_ATTEMPTS_PER_USERNAME):
+        assert change_password(alice, password=password) == 400, password
+    assert change_password(alice, again="something else") == 400
     assert alice.user.check_password(PASSWORD)
 
 
-def test_guesses_at_the_present_password_are_counted(alice: Person) -> None:
-    for _ in range(lockout.TRIES_BY_NAME):
-        assert change(alice, present="wrong") == 403
-    assert change(alice) == 429
+def test_guesses_at_the_present_password_are_counted(alice: BrowserUser) -> None:
+    for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
+        assert change_password(alice, present="wrong") == 403
+    assert change_password(alice) == 429
     acts = AuditRow.objects.order_by("-sequence").values_list("act", flat=True)
     assert "password.denied" in acts[:3]
     assert alice.user.check_password(PASSWORD)
     LoginTries.objects.update(began_at=timezone.now() - lockout.WINDOW)
-    assert change(alice) == 200
+    assert change_password(alice) == 200
 
 
-def test_strangers_who_lock_the_name_do_not_keep_its_owner_from_a_new_password(alice: Person) -> None:
+def test_strangers_who_lock_the_name_do_not_keep_its_owner_from_a_new_password(alice: BrowserUser) -> None:
     form = {"username": "alice", "password": "wrong", "code": "000000"}
     answers = [Client().post("/account/login", form).status_code for _ in range(6)]
     assert answers[-1] == 429
-    assert change(alice) == 200
+    assert change_password(alice) == 200
 
 
-def test_p17_a_password_is_changed_soon_after_a_login_only(alice: Person) -> None:
+def test_p17_a_password_is_changed_soon_after_a_login_only(alice: BrowserUser) -> None:
     session = alice.client.session
     session["authenticated_at"] -= 20 * 60
     session.save()
-    assert change(alice) == 403
+    assert change_password(alice) == 403
     assert b"log in once more" in alice.client.get("/account/password").content
     assert alice.user.check_password(PASSWORD)
 
 
 @pytest.mark.parametrize("path", ["/admin/password_change/", "/admin/password_change/done/"])
-def test_the_frameworks_own_page_leads_here(alice: Person, path: str) -> None:
+def test_the_frameworks_own_page_leads_here(alice: BrowserUser, path: str) -> None:
     """It counts no tries, asks for no recent login and leaves no audit row."""
     form = {"old_password": PASSWORD, "new_password1": NEW, "new_password2": NEW}
     form["csrfmiddlewaretoken"] = alice.token()

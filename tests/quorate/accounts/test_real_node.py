@@ -10,42 +10,42 @@ from django.utils import timezone
 
 from quorate.audit import throttle
 from signers.store.pins import Pin
-from signers.workflow.node import Node, create_node, open_store
-from tests.quorate.accounts.conftest import Person, enter
+from signers.workflow.node import SignerNode, create_node, open_store
+from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
 from tests.quorate.accounts.test_votes import vote
 from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.test_passkeys import ALONE
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
-from tests.tss.real_nodes import Direct, RealSite
-from tests.tss.simulation import SYSTEM, Site, fresh
+from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.models import Freeze, TssRequest
-from tss.reports.explanation import explain
+from tss.reports.explanation import explain_request
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group
 from vaults.models import Node as NodeRow
 from vaults.services import HolderChoice
 from wire.intent import RetiredSets
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.slow
 
-INVOICE = Batch("ed25519", "none", (BatchItem(b"Invoice 17"),))
+INVOICE = SignBatch("ed25519", "none", (BatchItem(b"Invoice 17"),))
 
 
 @pytest.fixture
-def node(site: Site, tmp_path: Path) -> Iterator[Node]:
+def node(coordinator: SimulatedCoordinator, tmp_path: Path) -> Iterator[SignerNode]:
     """An enrolled node that has pinned the other signers."""
     store = open_store(tmp_path / "node")
     create_node(store, SECRET, "api", CHEAP)
     (tmp_path / "node" / "policy.toml").write_text(ASK_POLICY)
-    made = Node.unlock(store, SECRET, tmp_path / "node")
-    made._transport = Direct(made.identity)
+    made = SignerNode.unlock(store, SECRET, tmp_path / "node")
+    made._transport = InProcessTransport(made.identity)
     store.set_setting("coordinator", "http://127.0.0.1:1")
-    store.set_setting("organisation_id", str(site.organisation.id))
-    code = vaults.create_enrolment_code(actor=SYSTEM, organisation=site.organisation, name="Real")
+    store.set_setting("organisation_id", str(coordinator.organisation.id))
+    code = vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="Real")
     vaults.enrol_node(code=code, holder_card=store.card().to_json(), software="0.1.0")
-    for each in site.signers:
+    for each in coordinator.signers:
         keys = each.card.signing_key, each.card.encryption_key
         made.store.pins.add(
             Pin(each.node_id, *keys, "api", each.name, "test", "tester", now_ms()), made.data_key
@@ -54,10 +54,10 @@ def node(site: Site, tmp_path: Path) -> Iterator[Node]:
     store.close()
 
 
-def _asked(site: Site, node: Node) -> tuple[Person, TssRequest]:
+def _owner_and_request(site: SimulatedCoordinator, node: SignerNode) -> tuple[BrowserUser, TssRequest]:
     """Create the node's owner, whose passkey is on its card, and a KeyGen that needs both their approvals."""
     own_id = node.identity.node_id
-    alice: Person = enter(site, "alice")
+    alice: BrowserUser = create_logged_in_user(site, "alice")
     vaults.assign_node_owner(actor=SYSTEM, node=NodeRow.objects.get(pk=own_id), owner=alice.member)
     assert alice.register(alice.device)[0] == 200
     node.add_passkey(alice.device.credential("blue key"))
@@ -76,10 +76,12 @@ def _asked(site: Site, node: Node) -> tuple[Person, TssRequest]:
     return alice, site.request(group)
 
 
-def test_r33_from_the_nodes_letter_over_the_page_back_to_the_node(site: Site, node: Node) -> None:
-    alice, request = _asked(site, node)
+def test_r33_from_the_nodes_letter_over_the_page_back_to_the_node(
+    coordinator: SimulatedCoordinator, node: SignerNode
+) -> None:
+    alice, request = _owner_and_request(coordinator, node)
     with closing(Receiver()) as phone:
-        node.telling.address = phone.url
+        node.notifier.address = phone.url
         node.sync_once(0)
         node.sync_once(0)
         found = re.search(r"Code (\d{3} \d{3})", phone.wait(1)[0].body.decode())
@@ -92,31 +94,33 @@ def test_r33_from_the_nodes_letter_over_the_page_back_to_the_node(site: Site, no
     assert alice.call(url, {"code": wrong})[0] == 200
     node.sync_once(0)
     node.sync_once(0)
-    assert "tries left: 2" in str(explain(request)["waiting_for"])
+    assert "tries left: 2" in str(explain_request(request)["waiting_for"])
     assert alice.call(url, {"code": typed})[0] == 200
     node.sync_once(0)
     node.sync_once(0)
     assert sorted(request.approvals.values_list("kind", flat=True)) == ["node", "passkey"]
-    assert "tries left" not in str(explain(fresh(request))["waiting_for"])
+    assert "tries left" not in str(explain_request(reload_request(request))["waiting_for"])
 
 
-def test_r10_from_the_passkey_to_the_nodes_own_signature(site: Site, node: Node) -> None:
+def test_r10_from_the_passkey_to_the_nodes_own_signature(
+    coordinator: SimulatedCoordinator, node: SignerNode
+) -> None:
     own_id = node.identity.node_id
     node.policy_path.write_text(ALONE)
-    alice, request = _asked(site, node)
+    alice, request = _owner_and_request(coordinator, node)
     node.sync_once(0)
     assert [each.node_id for each in request.approvals.all()] == []
-    for signer in site.signers[:2]:
+    for signer in coordinator.signers[:2]:
         signer.decide(request)
     status, done = vote(alice, request)
     assert (status, done["state"]) == (200, "AwaitingApproval")
     # It hears of the vote, and its own signature goes with the next call.
     node.sync_once(0)
     node.sync_once(0)
-    assert fresh(request).state == "Approved"
+    assert reload_request(request).state == "Approved"
     kinds = request.approvals.filter(node=own_id).values_list("kind", flat=True)
     assert sorted(kinds) == ["node", "passkey"]
-    ceremony = site.start(fresh(request))
+    ceremony = coordinator.start(reload_request(request))
     node.sync_once(0)
     # All checks of the start passed: the first message is in the mailbox.
     node.sync_once(0)
@@ -126,9 +130,9 @@ def test_r10_from_the_passkey_to_the_nodes_own_signature(site: Site, node: Node)
 def test_r33_a_passkey_that_is_newer_than_the_shares_signs_with_the_nodes_code(
     db: None, template: Path, tmp_path: Path
 ) -> None:
-    real = RealSite.keyed(template, tmp_path / "real")
+    real = CoordinatorWithRealNodes.keyed(template, tmp_path / "real")
     node, other = real.nodes["Alice"], real.nodes["Bob"]
-    alice = enter(real, "alice")
+    alice = create_logged_in_user(real, "alice")
     vaults.assign_node_owner(
         actor=SYSTEM, node=NodeRow.objects.get(pk=node.identity.node_id), owner=alice.member
     )
@@ -136,7 +140,7 @@ def test_r33_a_passkey_that_is_newer_than_the_shares_signs_with_the_nodes_code(
     node.add_passkey(alice.device.credential("blue key"))
     node.policy_path.write_text(ASK_POLICY)
     with closing(Receiver()) as phone:
-        node.telling.address = phone.url
+        node.notifier.address = phone.url
         signers = tuple(each.identity.node_id for each in (node, other))
         request = real.ask("Sign", batch=INVOICE, source_node_ids=signers)
         real.step(request)
@@ -157,9 +161,9 @@ def test_r33_a_passkey_that_is_newer_than_the_shares_signs_with_the_nodes_code(
 def test_any_holder_freezes_a_vault_and_a_vote_of_main_lifts_it(
     db: None, template: Path, tmp_path: Path
 ) -> None:
-    real = RealSite.keyed(template, tmp_path / "real")
+    real = CoordinatorWithRealNodes.keyed(template, tmp_path / "real")
     alice_node, bob = real.nodes["Alice"], real.nodes["Bob"]
-    alice = enter(real, "alice")
+    alice = create_logged_in_user(real, "alice")
     row = NodeRow.objects.get(pk=alice_node.identity.node_id)
     vaults.assign_node_owner(actor=SYSTEM, node=row, owner=alice.member)
     assert alice.register(alice.device)[0] == 200
@@ -171,17 +175,17 @@ def test_any_holder_freezes_a_vault_and_a_vote_of_main_lifts_it(
     other = {**said, "time": options["time"] - 1, "credential": alice.device.get(options)}
     assert alice.call(url, other)[0] == 403
     assert alice.call(url, {**said, "credential": alice.device.get(options)})[0] == 200
-    assert fresh(waiting).state == "Unsatisfiable"
-    assert fresh(waiting).state_reason == "Alice has frozen the vault"
+    assert reload_request(waiting).state == "Unsatisfiable"
+    assert reload_request(waiting).state_reason == "Alice has frozen the vault"
     with pytest.raises(ServiceError, match="has frozen the vault"):
         real.ask("Sign", batch=INVOICE)
     # Each node goes by the word itself, whatever the site makes of it.
     Freeze.objects.update(lifted_at=timezone.now())
-    assert bob.store.freezes.standing(str(real.vault.id)) == []
+    assert bob.store.freezes.active(str(real.vault.id)) == []
     Freeze.objects.update(lifted_at=None)
     for node in real.nodes.values():
         node.sync_once(0)
-    (heard,) = bob.store.freezes.standing(str(real.vault.id))
+    (heard,) = bob.store.freezes.active(str(real.vault.id))
     assert heard.passkey is not None
     Freeze.objects.update(lifted_at=timezone.now())
     refused = real.ask("Sign", batch=INVOICE)
@@ -208,8 +212,8 @@ def test_any_holder_freezes_a_vault_and_a_vote_of_main_lifts_it(
     assert known.holders(vault_id, bob.data_key) == set()
     # The same word, shown again, stops nothing.
     Freeze.objects.update(lifted_at=None)
-    throttle.forget()
+    throttle.reset()
     for node in real.nodes.values():
         node.sync_once(0)
-        assert node.store.freezes.standing(str(real.vault.id)) == []
+        assert node.store.freezes.active(str(real.vault.id)) == []
     real.close()

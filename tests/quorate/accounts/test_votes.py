@@ -13,9 +13,9 @@ from mpc.encoding import tagged_hash
 from quorate.accounts.models import Passkey
 from quorate.audit.models import AuditRow
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
-from tests.quorate.accounts.conftest import Person, enter
-from tests.tss.request_helpers import own
-from tests.tss.simulation import SYSTEM, Site, fresh
+from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
+from tests.tss.request_helpers import assign_nodes
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.models import Approval, TssRequest
 from tss.nodes import confirmation_codes
 from vaults import services as vaults
@@ -26,15 +26,17 @@ from wire.passkey_approval import PasskeyApproval
 pytestmark = pytest.mark.slow
 
 
-def ask(person: Person, request: TssRequest, decision: str = "approve", **more: str) -> tuple[int, Any]:
+def vote_options(
+    person: BrowserUser, request: TssRequest, decision: str = "approve", **more: str
+) -> tuple[int, Any]:
     return person.call(f"/account/requests/{request.id}/vote/options", {"decision": decision, **more})
 
 
 def vote(
-    person: Person, request: TssRequest, decision: str = "approve", reason: str = "", **changes: Any
+    person: BrowserUser, request: TssRequest, decision: str = "approve", reason: str = "", **changes: Any
 ) -> tuple[int, Any]:
     """Vote as vote.js does. `changes` override fields of the assertion or of the request body."""
-    status, options = ask(person, request, decision, reason=reason)
+    status, options = vote_options(person, request, decision, reason=reason)
     if status != 200:
         return status, options
     body = {
@@ -49,13 +51,13 @@ def vote(
     return person.call(f"/account/requests/{request.id}/vote", {**body, "credential": credential})
 
 
-def test_a_vote_is_taken_shown_and_receipted(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_a_vote_is_taken_shown_and_receipted(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     status, done = vote(alice, request)
     assert (status, done["state"]) == (200, "AwaitingApproval")
     assert "your node" in done["message"]
     row = Approval.objects.get()
-    assert (row.kind, row.decision, row.node_id) == ("passkey", "approve", site.signers[0].node_id)
+    assert (row.kind, row.decision, row.node_id) == ("passkey", "approve", coordinator.signers[0].node_id)
     receipt = alice.client.get(done["receipt_url"])
     assert receipt["Content-Disposition"].startswith("attachment")
     document = receipt.json()
@@ -64,22 +66,24 @@ def test_a_vote_is_taken_shown_and_receipted(alice: Person, site: Site) -> None:
     VerifyKey(bytes.fromhex(public_key())).verify(signed, signature)
     assert (document["digest"], document["decision"]) == (request.digest, "approve")
     assert PasskeyApproval.from_json(document["vote"]).verify(alice.device.credential()) > 0
-    for signer in site.signers:
+    for signer in coordinator.signers:
         signer.decide(request)
-    assert fresh(request).state == "Approved"
+    assert reload_request(request).state == "Approved"
 
 
-def test_a_rejection_with_its_reason_ends_the_request(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_a_rejection_with_its_reason_ends_the_request(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request = coordinator.request()
     status, done = vote(alice, request, "reject", "I did not ask for this")
     assert (status, done["state"]) == (200, "Rejected")
-    assert fresh(request).state_reason == "Holder A rejected: I did not ask for this"
+    assert reload_request(request).state_reason == "Holder A rejected: I did not ask for this"
     assert AuditRow.objects.order_by("-sequence")[0].actor == f"member:{alice.member.id}"
 
 
-def test_p01_the_same_vote_again_is_one_vote(alice: Person, site: Site) -> None:
-    request = site.request()
-    _, options = ask(alice, request)
+def test_p01_the_same_vote_again_is_one_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    _, options = vote_options(alice, request)
     body = {"decision": "approve", "reason": "", "time": options["time"], "node_id": options["node_id"]}
     for _ in range(2):
         signed = {**body, "credential": alice.device.get(options)}
@@ -87,9 +91,11 @@ def test_p01_the_same_vote_again_is_one_vote(alice: Person, site: Site) -> None:
     assert Approval.objects.count() == 1
 
 
-def test_p02_a_vote_for_another_request_is_refused(alice: Person, site: Site) -> None:
-    request, other = site.request(), site.request(site.new_group())
-    _, options = ask(alice, request)
+def test_p02_a_vote_for_another_request_is_refused(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request, other = coordinator.request(), coordinator.request(coordinator.new_group())
+    _, options = vote_options(alice, request)
     body = {
         "decision": "approve",
         "reason": "",
@@ -103,41 +109,45 @@ def test_p02_a_vote_for_another_request_is_refused(alice: Person, site: Site) ->
     assert not Approval.objects.exists()
 
 
-def test_p03_a_second_device_is_no_second_vote(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_p03_a_second_device_is_no_second_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     assert vote(alice, request)[0] == 200
     status, answer = vote(alice, request, "reject")
     assert (status, "approve" in answer["error"]) == (409, True)
 
 
 @pytest.mark.parametrize("changed", ["reject", "withdraw"])
-def test_p09_an_approval_does_not_pass_as_another_decision(alice: Person, site: Site, changed: str) -> None:
-    request = site.request()
-    _, options = ask(alice, request)
+def test_p09_an_approval_does_not_pass_as_another_decision(
+    alice: BrowserUser, coordinator: SimulatedCoordinator, changed: str
+) -> None:
+    request = coordinator.request()
+    _, options = vote_options(alice, request)
     body = {"decision": changed, "reason": "", "time": options["time"], "node_id": options["node_id"]}
     body["credential"] = alice.device.get(options)
     assert alice.call(f"/account/requests/{request.id}/vote", body)[0] == 400
     assert not Approval.objects.exists()
 
 
-def test_p05_an_expired_request_takes_no_vote(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_p05_an_expired_request_takes_no_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
     status, answer = vote(alice, request)
     assert (status, "expired" in answer["error"].lower()) == (409, True)
-    assert fresh(request).state == "Expired"
+    assert reload_request(request).state == "Expired"
 
 
-def test_p08_who_owns_no_holder_of_the_request_learns_nothing(alice: Person, site: Site) -> None:
-    request = site.request()
-    stranger = enter(site, "mallory")
+def test_p08_who_owns_no_holder_of_the_request_learns_nothing(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request = coordinator.request()
+    stranger = create_logged_in_user(coordinator, "mallory")
     stranger.register(stranger.device)
     assert vote(stranger, request)[0] == 403
-    outsider = enter(Site.make(), "eve")
-    assert ask(outsider, request)[0] == 404
-    assert ask(alice, request, node_id=site.signers[1].node_id)[0] == 403
-    nobody = Person(alice.member, alice.device, type(alice.client)(enforce_csrf_checks=True))
-    assert ask(nobody, request)[0] == 403
+    outsider = create_logged_in_user(SimulatedCoordinator.make(), "eve")
+    assert vote_options(outsider, request)[0] == 404
+    assert vote_options(alice, request, node_id=coordinator.signers[1].node_id)[0] == 403
+    nobody = BrowserUser(alice.member, alice.device, type(alice.client)(enforce_csrf_checks=True))
+    assert vote_options(nobody, request)[0] == 403
 
 
 @pytest.mark.many
@@ -154,17 +164,19 @@ def test_p08_who_owns_no_holder_of_the_request_learns_nothing(alice: Person, sit
     ],
 )
 def test_p11_what_is_no_valid_assertion_is_refused(
-    alice: Person, site: Site, changes: dict[str, Any]
+    alice: BrowserUser, coordinator: SimulatedCoordinator, changes: dict[str, Any]
 ) -> None:
-    request = site.request()
+    request = coordinator.request()
     status, answer = vote(alice, request, **changes)
     assert (status, bool(answer["error"])) == (400, True)
     assert not Approval.objects.exists()
     assert AuditRow.objects.order_by("-sequence")[0].act == "denied"
 
 
-def test_p11_the_passkey_of_somebody_else_is_refused(alice: Person, site: Site) -> None:
-    request, bert = site.request(), enter(site, "bert", site.signers[1])
+def test_p11_the_passkey_of_somebody_else_is_refused(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request, bert = coordinator.request(), create_logged_in_user(coordinator, "bert", coordinator.signers[1])
     bert.register(bert.device)
     status, answer = vote(alice, request, by=bert.device)
     assert (status, answer["field"]) == (403, "credential")
@@ -172,22 +184,26 @@ def test_p11_the_passkey_of_somebody_else_is_refused(alice: Person, site: Site) 
     assert vote(bert, request)[0] == 409
 
 
-def test_p11_a_falling_counter_raises_an_alarm(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_p11_a_falling_counter_raises_an_alarm(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     Passkey.objects.update(counter=1000)
     assert vote(alice, request)[0] == 200
     assert AuditRow.objects.filter(act="passkey.alarm").count() == 1
 
 
-def test_p17_an_old_signature_is_asked_for_again(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_p17_an_old_signature_is_asked_for_again(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request = coordinator.request()
     old = time.time_ns() // 1_000_000 - 20 * 60 * 1000
     status, answer = vote(alice, request, time=old)
     assert (status, answer["field"]) == (403, "time")
 
 
-def test_p16_p17_only_a_post_of_our_own_page_votes(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_p16_p17_only_a_post_of_our_own_page_votes(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request = coordinator.request()
     for path in ("vote", "vote/options"):
         url = f"/account/requests/{request.id}/{path}"
         assert alice.client.get(url).status_code == 405
@@ -207,21 +223,23 @@ def test_p16_p17_only_a_post_of_our_own_page_votes(alice: Person, site: Site) ->
         ("node_id", {"decision": "reject", "node_id": 5}),
     ],
 )
-def test_a_malformed_call_names_its_field(alice: Person, site: Site, field: str, body: object) -> None:
-    request = site.request()
+def test_a_malformed_call_names_its_field(
+    alice: BrowserUser, coordinator: SimulatedCoordinator, field: str, body: object
+) -> None:
+    request = coordinator.request()
     status, answer = alice.call(f"/account/requests/{request.id}/vote/options", body)
     assert (status, answer["field"]) == (400, field)
 
 
-def test_a_reason_may_come_in_decomposed_form(alice: Person, site: Site) -> None:
+def test_a_reason_may_come_in_decomposed_form(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     body = {"decision": "reject", "reason": "e\u0301"}
-    status, _ = alice.call(f"/account/requests/{site.request().id}/vote/options", body)
+    status, _ = alice.call(f"/account/requests/{coordinator.request().id}/vote/options", body)
     assert status == 200
 
 
-def test_a15_a_demoted_member_votes_no_more(alice: Person, site: Site) -> None:
-    request = site.request()
-    _, options = ask(alice, request)
+def test_a15_a_demoted_member_votes_no_more(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    _, options = vote_options(alice, request)
     vaults.change_role(actor=SYSTEM, member=alice.member, role="auditor")
     body = {
         "decision": "approve",
@@ -237,9 +255,9 @@ def test_a15_a_demoted_member_votes_no_more(alice: Person, site: Site) -> None:
 
 
 def test_t10_without_its_audit_row_a_vote_does_not_happen(
-    alice: Person, site: Site, monkeypatch: pytest.MonkeyPatch
+    alice: BrowserUser, coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    request = site.request()
+    request = coordinator.request()
     counter = Passkey.objects.get().counter
 
     def down(*args: object, **kwargs: object) -> None:
@@ -247,7 +265,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
 
     monkeypatch.setattr("quorate.audit.services.insert_sql", down)
     alice.client.raise_request_exception = False
-    _, options = ask(alice, request)
+    _, options = vote_options(alice, request)
     body = {
         "decision": "approve",
         "reason": "",
@@ -263,19 +281,25 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     assert Passkey.objects.get().counter == counter
 
 
-def test_of_two_holders_the_one_that_has_not_voted_is_next(alice: Person, site: Site) -> None:
-    own(alice.member, site.signers[1])
+def test_of_two_holders_the_one_that_has_not_voted_is_next(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    assign_nodes(alice.member, coordinator.signers[1])
     second = Authenticator()
     alice.register(second, "red key")
-    site.signers[1].new_card("both", second, "red key")
-    request = site.request()
+    coordinator.signers[1].new_card("both", second, "red key")
+    request = coordinator.request()
     assert vote(alice, request)[0] == 200
     assert vote(alice, request, by=second)[0] == 200
-    assert {row.node_id for row in Approval.objects.all()} == {each.node_id for each in site.signers[:2]}
+    assert {row.node_id for row in Approval.objects.all()} == {
+        each.node_id for each in coordinator.signers[:2]
+    }
 
 
-def test_r33_a_code_goes_to_the_own_node_once_and_is_kept_nowhere(alice: Person, site: Site) -> None:
-    request = site.request()
+def test_r33_a_code_goes_to_the_own_node_once_and_is_kept_nowhere(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
+    request = coordinator.request()
     url, secret = f"/account/requests/{request.id}/code", "482913"
     status, answer = alice.call(url, {"code": secret})
     assert (status, "passkey first" in answer["error"]) == (409, True)
@@ -283,8 +307,8 @@ def test_r33_a_code_goes_to_the_own_node_once_and_is_kept_nowhere(alice: Person,
     for wrong in ("48291", "48291x", "٤٨٢٩١٣"):
         assert alice.call(url, {"code": wrong})[0] == 400
     assert alice.call(url, {"code": "482 913"})[0] == 200
-    mine, other = (Node.objects.get(pk=each.node_id) for each in site.signers[:2])
-    assert confirmation_codes.take(other) is None
-    assert confirmation_codes.take(mine) == {"digest": request.digest, "code": secret, "vote": None}
-    assert confirmation_codes.take(mine) is None
+    mine, other = (Node.objects.get(pk=each.node_id) for each in coordinator.signers[:2])
+    assert confirmation_codes.pop_code(other) is None
+    assert confirmation_codes.pop_code(mine) == {"digest": request.digest, "code": secret, "vote": None}
+    assert confirmation_codes.pop_code(mine) is None
     assert not AuditRow.objects.filter(detail__icontains=secret).exists()

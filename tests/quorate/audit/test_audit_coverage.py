@@ -13,16 +13,16 @@ from quorate.audit import services as audit
 from quorate.audit import throttle
 from quorate.audit.models import AuditRow
 from quorate.webhooks import services as webhooks
-from tests.tss.node_api_client import SYNC, body, call, sync
-from tests.tss.simulation import Signer, Site
+from tests.tss.node_api_client import SYNC, post_as_node, sync, sync_body
+from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
 from tss import services as requests
-from tss.builders import Wish
+from tss.builders import RequestParams
 from tss.models import State
 from vaults import services
 from vaults.actors import Actor
 from vaults.models import Group, GroupStatus, Holder, Member, Organisation
-from wire.audit_checkpoint import SEEN, Witness
-from wire.freeze import Freeze
+from wire.audit_checkpoint import SEEN, WitnessStatement
+from wire.freeze import SignedFreeze
 
 ACTOR = Actor.system("tests")
 
@@ -57,26 +57,26 @@ ACTS = {
     "create_request": ["tss_request.created"],
     "cancel_request": ["tss_request.cancelled"],
     "retry_request": ["tss_request.approved"],
-    "expire": ["tss_request.expired"],
-    "freeze": ["vault.frozen"],
+    "expire_request": ["tss_request.expired"],
+    "freeze_vault": ["vault.frozen"],
     "create_endpoint": ["webhook_endpoint.created"],
     "update_endpoint": ["webhook_endpoint.updated"],
     "rotate_secret": ["webhook_endpoint.secret_rotated"],
-    "send_test": ["webhook_event.test_sent"],
+    "send_test_event": ["webhook_event.test_sent"],
     "resend": ["webhook_endpoint.resent"],
     "resend_since": ["webhook_endpoint.resent"],
 }
 # Steps inside another service's transaction, whose row tells of them; what reads; what calls those above.
 NO_ACT = {
     *("count_group", "promote_group", "supersede_main"),
-    *("hold_vault", "holding_vault", "share_vault", "sharing_vault"),
+    *("lock_vault", "lock_vault_sql", "lock_vault_shared", "lock_vault_shared_sql"),
     *("announce_vault", "announce_policy", "mark_exported", "restore_group", "restore_node"),
-    *("recheck", "expired", "expire_overdue", "ask_for_first_key"),
-    *("can_ask_again", "ask_again", "replace_request"),
+    *("recheck_requests", "expire_if_overdue", "expire_overdue", "request_first_key"),
+    *("can_resubmit", "resubmit_request", "replace_request"),
 }
 
 
-class Book:
+class ServiceRecorder:
     """A recorder that calls services and notes the audit events that each one writes."""
 
     def __init__(self) -> None:
@@ -92,7 +92,9 @@ class Book:
 
 
 def test_the_list_names_every_service() -> None:
-    known = {name for module in (services, requests) for name in module.__all__ if name.islower()}
+    exported = (getattr(module, name) for module in (services, requests) for name in module.__all__)
+    # An alias has the `__name__` of the function that it stands for.
+    known = {each.__name__ for each in exported if not inspect.isclass(each)}
     known |= {
         name
         for name, each in inspect.getmembers(webhooks, inspect.isfunction)
@@ -104,16 +106,16 @@ def test_the_list_names_every_service() -> None:
 
 @pytest.mark.slow
 @pytest.mark.django_db
-def test_c23_every_service_writes_what_the_list_says(site: Site) -> None:
-    book = Book()
-    people(book)
-    vault_and_group(book, site)
-    life_of_requests(book, site)
-    endpoint_and_deliveries(book, site)
+def test_c23_every_service_writes_what_the_list_says(coordinator: SimulatedCoordinator) -> None:
+    book = ServiceRecorder()
+    call_member_services(book)
+    call_vault_services(book, coordinator)
+    call_request_services(book, coordinator)
+    call_webhook_services(book, coordinator)
     assert book.acts == ACTS
 
 
-def people(book: Book) -> None:
+def call_member_services(book: ServiceRecorder) -> None:
     organisation: Organisation = book.do(services.create_organisation, actor=ACTOR, name="Acts")
     book.do(services.create_admin, actor=ACTOR, organisation=organisation, username="ada", name="Ada")
     user = book.do(services.create_user, actor=ACTOR, username="ben", password="a long password")
@@ -127,18 +129,18 @@ def people(book: Book) -> None:
     book.do(services.set_service_signer, actor=ACTOR, organisation=organisation, enabled=False)
     key = {"actor": ACTOR, "organisation": organisation, "name": "key", "scopes": []}
     generated = book.do(services.generate_api_key, **key)
-    book.do(services.register_api_key, **key, public_key=bytes(Signer("x").signing.verify_key).hex())
+    book.do(services.register_api_key, **key, public_key=bytes(SimulatedSigner("x").signing.verify_key).hex())
     book.do(services.revoke_api_key, actor=ACTOR, api_key=generated.api_key)
     book.do(services.set_response_key, actor=ACTOR, api_key=generated.api_key, response_key=public_key())
     code = book.do(services.create_enrolment_code, actor=ACTOR, organisation=organisation, name="node")
-    signer = Signer("node")
+    signer = SimulatedSigner("node")
     node = book.do(services.enrol_node, code=code, holder_card=signer.card.to_json(), software="0.1.0")
     signer.version = 2
     book.do(services.publish_card, node=node, card=signer.card)
     book.do(services.assign_node_owner, actor=ACTOR, node=node, owner=member)
 
 
-def vault_and_group(book: Book, site: Site) -> None:
+def call_vault_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
     project = book.do(
         services.create_project,
         actor=ACTOR,
@@ -176,24 +178,24 @@ def vault_and_group(book: Book, site: Site) -> None:
     book.do(services.retire_group, actor=ACTOR, group=group)
 
 
-def life_of_requests(book: Book, site: Site) -> None:
+def call_request_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
     fields = {"actor": site.actor, "vault": site.vault, "type": "KeyGen"}
     target = {"target_group_id": str(site.group.id)}
-    request = book.do(requests.create_request, Wish(**fields, **target))
+    request = book.do(requests.create_request, RequestParams(**fields, **target))
     book.do(requests.cancel_request, actor=ACTOR, request=request)
     request = site.request()
     type(request).objects.filter(pk=request.pk).update(expires_at=request.created_at)
-    book.do(requests.expire, request.pk)
+    book.do(requests.expire_request, request.pk)
     request = site.approved()
     type(request).objects.filter(pk=request.pk).update(state=State.FAILED, retryable=True)
     request.refresh_from_db()
     book.do(requests.retry_request, actor=ACTOR, request=request)
     signer, now = site.signers[0], round(timezone.now().timestamp() * 1000)
-    word = Freeze(str(site.vault.id), signer.card, now, "too many payments").signed_by(signer.sign)
-    book.do(requests.freeze, actor=ACTOR, node=signer.row, word=word)
+    word = SignedFreeze(str(site.vault.id), signer.card, now, "too many payments").signed_by(signer.sign)
+    book.do(requests.freeze_vault, actor=ACTOR, node=signer.row, word=word)
 
 
-def endpoint_and_deliveries(book: Book, site: Site) -> None:
+def call_webhook_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
     began, type = timezone.now(), "mpc_vaults.created"
     ours = {"actor": ACTOR, "organisation": site.organisation}
     endpoint = book.do(
@@ -201,26 +203,28 @@ def endpoint_and_deliveries(book: Book, site: Site) -> None:
     )
     book.do(webhooks.update_endpoint, actor=ACTOR, endpoint=endpoint, description="for tests")
     book.do(webhooks.rotate_secret, actor=ACTOR, endpoint=endpoint, overlap_hours=1)
-    book.do(webhooks.send_test, **ours, type=type)
+    book.do(webhooks.send_test_event, **ours, type=type)
     book.do(webhooks.resend, actor=ACTOR, delivery=endpoint.deliveries.get())
     book.do(webhooks.resend_since, actor=ACTOR, endpoint=endpoint, since=began)
 
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.slow
-def test_c23_what_is_handed_in_in_a_nodes_name_is_audited_once_a_minute(site: Site) -> None:
-    throttle.forget()
-    alice, bob = site.signers[:2]
+def test_c23_what_is_handed_in_in_a_nodes_name_is_audited_once_a_minute(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    throttle.reset()
+    alice, bob = coordinator.signers[:2]
     for _ in range(3):
-        status, _ = asyncio.run(call(alice, SYNC, body(), body=b"another"))
+        status, _ = asyncio.run(post_as_node(alice, SYNC, sync_body(), body=b"another"))
         assert status == 401
     checkpoint = audit.checkpoint()
     assert checkpoint is not None
-    word = Witness(
+    word = WitnessStatement(
         verdict=SEEN, checkpoint=checkpoint, earlier=None, node_id=alice.node_id, time=1
     ).signed_by(bob.sign)
     for _ in range(3):
         sync(alice, audit={"seen": 0, "words": [word.to_json()]})
     rows = AuditRow.objects.filter(act="node.denied", subject=f"node:{alice.node_id}").order_by("sequence")
     assert [json.loads(row.detail)["what"] for row in rows] == ["call", "audit.words"]
-    assert {row.organisation_id for row in rows} == {str(site.organisation.id)}
+    assert {row.organisation_id for row in rows} == {str(coordinator.organisation.id)}

@@ -9,7 +9,7 @@ from django.test import Client
 
 from quorate.audit import services as audit
 from quorate.audit.models import AuditRow
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss.models import Approval, State
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
@@ -40,15 +40,15 @@ def unwritable() -> Iterator[None]:
             cursor.execute(statement)
 
 
-def test_t10_no_request_and_no_approval_without_its_audit_row(site: Site) -> None:
-    request = site.request()
+def test_t10_no_request_and_no_approval_without_its_audit_row(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     rows = AuditRow.objects.count()
-    alice = site.signers[0]
+    alice = coordinator.signers[0]
     with unwritable():
         with pytest.raises((DatabaseError, RuntimeError)), transaction.atomic():
             alice.decide(request)
         with pytest.raises((DatabaseError, RuntimeError)), transaction.atomic():
-            site.new_group(type="SigningGroup", signers=site.signers)
+            coordinator.new_group(type="SigningGroup", signers=coordinator.signers)
     assert not Approval.objects.exists()
     request.refresh_from_db()
     assert (request.state, request.version) == (State.AWAITING_APPROVAL, 0)
@@ -58,7 +58,7 @@ def test_t10_no_request_and_no_approval_without_its_audit_row(site: Site) -> Non
     assert audit.verify() is None
 
 
-def test_t10_readiness_is_red_while_the_log_cannot_be_written(site: Site) -> None:
+def test_t10_readiness_is_red_while_the_log_cannot_be_written(coordinator: SimulatedCoordinator) -> None:
     client = Client()
     assert client.get("/readyz").status_code == 200
     with unwritable():

@@ -5,14 +5,14 @@ from django.db import connection
 
 from quorate.audit.models import AuditRow
 from quorate.dashboard import selectors
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_query_cost import analyse
 
 pytestmark = pytest.mark.django_db
 
 
-def test_a_requests_rows_are_found_by_index(site: Site) -> None:
-    request = site.request()
+def test_a_requests_rows_are_found_by_index(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
     row = AuditRow.objects.latest("sequence")
     with connection.cursor() as cursor:
         cursor.execute(

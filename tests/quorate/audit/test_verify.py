@@ -18,9 +18,9 @@ from pytest_django import DjangoAssertNumQueries
 from quorate.audit import selectors
 from quorate.audit import services as audit
 from quorate.audit import tasks as audit_tasks
-from quorate.audit.hash_chain import GENESIS, BrokenChain
+from quorate.audit.hash_chain import GENESIS, BrokenChainError
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
-from wire.audit_checkpoint import FORK, SEEN, Checkpoint, Witness
+from wire.audit_checkpoint import FORK, SEEN, Checkpoint, WitnessStatement
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 
@@ -33,7 +33,7 @@ def _rows() -> None:
         audit.record(actor="user:1", act="thing.done", subject=f"thing:{number}", detail={"n": number})
 
 
-def command(*arguments: str) -> str:
+def run_audit_command(*arguments: str) -> str:
     out = StringIO()
     call_command("audit", *arguments, stdout=out)
     return out.getvalue()
@@ -95,61 +95,61 @@ def reorder() -> None:
     ids=["edit", "rewrite", "delete", "insert", "reorder"],
 )
 def test_d07_p10_the_first_bad_row_is_named(attack: Callable[[], None], row: int) -> None:
-    assert json.loads(command("verify"))["rows"] == ROWS
+    assert json.loads(run_audit_command("verify"))["rows"] == ROWS
     attack()
     with pytest.raises(CommandError, match=f"broken at row {row}:"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def test_d07_a_row_before_the_first_is_found() -> None:
     first = AuditRow.objects.get(sequence=1)
     AuditRow.objects.create(**{**row_fields(first), "sequence": 0, "hash": "00" * 32})
     with pytest.raises(CommandError, match="broken at row 0:"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def row_fields(row: AuditRow) -> dict[str, Any]:
-    return vars(selectors.entry_of(row)).copy()
+    return vars(selectors.row_to_entry(row)).copy()
 
 
-def cut(sequence: int) -> None:
+def truncate_from(sequence: int) -> None:
     AuditRow.objects.filter(sequence__gte=sequence).delete()
 
 
 def test_d07_a_cut_tail_is_found_by_the_stored_checkpoint() -> None:
     audit.checkpoint()
-    cut(6)
+    truncate_from(6)
     with pytest.raises(CommandError, match="broken at row 6: missing"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def test_d07_a_cut_tail_is_found_by_a_nodes_countersignature() -> None:
     checkpoint = audit.checkpoint()
     assert checkpoint is not None
-    assert audit.witnessed(countersigned(checkpoint))
-    assert not audit.witnessed(countersigned(checkpoint))
+    assert audit.store_witness(countersigned(checkpoint))
+    assert not audit.store_witness(countersigned(checkpoint))
     AuditCheckpoint.objects.all().delete()
-    cut(6)
+    truncate_from(6)
     with pytest.raises(CommandError, match="broken at row 6: missing"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def test_d07_a_cut_tail_is_found_by_an_exported_checkpoint(tmp_path: Path) -> None:
     kept = tmp_path / "kept.json"
-    kept.write_text(command("checkpoint"))
+    kept.write_text(run_audit_command("checkpoint"))
     # The attacker owns the whole database: nothing in it tells any more.
     AuditCheckpoint.objects.all().delete()
-    cut(6)
-    assert json.loads(command("verify"))["rows"] == 5
+    truncate_from(6)
+    assert json.loads(run_audit_command("verify"))["rows"] == 5
     with pytest.raises(CommandError, match="broken at row 6: missing"):
-        command("verify", "--checkpoint", str(kept))
+        run_audit_command("verify", "--checkpoint", str(kept))
 
 
 def test_d07_a_rewritten_chain_is_found_by_checkpoints() -> None:
     audit.checkpoint()
     rewrite_from(3, actor="user:2")
     with pytest.raises(CommandError, match=f"broken at row {ROWS}: a signed checkpoint has another hash"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def test_d07_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -158,7 +158,7 @@ def test_d07_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyP
     checkpoint = audit.checkpoint()
     assert checkpoint is not None
     for node in "abcde":
-        audit.witnessed(countersigned(checkpoint, node))
+        audit.store_witness(countersigned(checkpoint, node))
     assert audit.verify() is None
     CheckpointWitness.objects.filter(node_id="e").update(signed={})
     assert audit.verify() == ROWS
@@ -168,11 +168,11 @@ def test_d07_what_follows_a_broken_row_is_not_signed() -> None:
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:9", detail={})
     AuditRow.objects.filter(sequence=ROWS + 1).update(act="other")
-    with pytest.raises(BrokenChain) as broken:
+    with pytest.raises(BrokenChainError) as broken:
         audit.checkpoint()
     assert broken.value.sequence == ROWS + 1
     with pytest.raises(CommandError, match="nothing was signed"):
-        command("checkpoint")
+        run_audit_command("checkpoint")
 
 
 def test_d07_a_checkpoint_of_another_key_does_not_count(tmp_path: Path) -> None:
@@ -184,11 +184,11 @@ def test_d07_a_checkpoint_of_another_key_does_not_count(tmp_path: Path) -> None:
     file = tmp_path / "forged.json"
     file.write_text(json.dumps(forged.to_json()))
     with pytest.raises(CommandError, match="key that is not this site's"):
-        command("verify", "--checkpoint", str(file))
-    command("verify", "--checkpoint", str(file), "--key", forged.key.hex())
+        run_audit_command("verify", "--checkpoint", str(file))
+    run_audit_command("verify", "--checkpoint", str(file), "--key", forged.key.hex())
     AuditCheckpoint.objects.create(sequence=sequence, signed=forged.to_json())
     with pytest.raises(CommandError, match=f"row {sequence}: its stored checkpoint"):
-        command("verify")
+        run_audit_command("verify")
 
 
 def test_checkpoints_are_made_for_new_rows_only_and_never_too_far_apart(
@@ -204,11 +204,11 @@ def test_an_export_is_verified_without_the_database(
     tmp_path: Path, django_assert_num_queries: DjangoAssertNumQueries
 ) -> None:
     exported, kept = tmp_path / "log.jsonl", tmp_path / "kept.json"
-    kept.write_text(command("checkpoint"))
-    exported.write_text(command("export"))
+    kept.write_text(run_audit_command("checkpoint"))
+    exported.write_text(run_audit_command("export"))
     verify = ("verify", "--file", str(exported), "--checkpoint", str(kept))
     with django_assert_num_queries(0):
-        assert json.loads(command(*verify))["rows"] == ROWS
+        assert json.loads(run_audit_command(*verify))["rows"] == ROWS
         lines = exported.read_text().splitlines(keepends=True)
         for bad, row in [
             (lines[:3] + lines[4:], 4),
@@ -219,7 +219,7 @@ def test_an_export_is_verified_without_the_database(
         ]:
             exported.write_text("".join(bad))
             with pytest.raises(CommandError, match=f"broken at row {row}:"):
-                command(*verify)
+                run_audit_command(*verify)
 
 
 @pytest.mark.parametrize(
@@ -230,25 +230,25 @@ def test_a_file_that_is_no_export_is_refused(tmp_path: Path, text: str, says: st
     file = tmp_path / "bad"
     file.write_text(text)
     with pytest.raises(CommandError, match=says):
-        command("verify", "--file", str(file))
+        run_audit_command("verify", "--file", str(file))
     with pytest.raises(CommandError, match="is no checkpoint"):
-        command("verify", "--checkpoint", str(file))
+        run_audit_command("verify", "--checkpoint", str(file))
     with pytest.raises(CommandError, match="cannot be read"):
-        command("verify", "--file", str(tmp_path / "absent"))
+        run_audit_command("verify", "--file", str(tmp_path / "absent"))
 
 
 def test_an_export_says_nothing_that_no_hash_covers(tmp_path: Path) -> None:
     file = tmp_path / "log.jsonl"
-    first = json.loads(command("export").splitlines()[0])
+    first = json.loads(run_audit_command("export").splitlines()[0])
     file.write_text(json.dumps(first | {"note": "looked over by the auditor"}))
     with pytest.raises(CommandError, match=r"line 1.*unknown field"):
-        command("verify", "--file", str(file))
+        run_audit_command("verify", "--file", str(file))
 
 
 def test_an_empty_log_has_nothing_to_sign() -> None:
     AuditRow.objects.all().delete()
     with pytest.raises(CommandError, match="empty"):
-        command("checkpoint")
+        run_audit_command("checkpoint")
 
 
 def test_old_countersignatures_go_but_each_nodes_newest_and_every_alarm() -> None:
@@ -258,8 +258,8 @@ def test_old_countersignatures_go_but_each_nodes_newest_and_every_alarm() -> Non
         audit.record(actor="user:1", act="thing.done", subject=f"more:{number}", detail={})
     first, second, third = filter(None, checkpoints)
     for node, shown in (("a", first), ("a", second), ("a", third), ("b", first), ("b", second)):
-        audit.witnessed(countersigned(shown, node))
-    audit.witnessed(replace(countersigned(second, "a"), verdict=FORK, earlier=third))
+        audit.store_witness(countersigned(shown, node))
+    audit.store_witness(replace(countersigned(second, "a"), verdict=FORK, earlier=third))
     CheckpointWitness.objects.exclude(node_id="b", sequence=first.sequence).update(
         received_at=timezone.now() - timedelta(days=2)
     )
@@ -282,15 +282,15 @@ def test_a_node_that_cries_wolf_does_not_fill_the_log(monkeypatch: pytest.Monkey
     assert first is not None
     assert second is not None
     kept = [
-        audit.witnessed(replace(countersigned(shown, "a"), verdict=FORK, earlier=second))
+        audit.store_witness(replace(countersigned(shown, "a"), verdict=FORK, earlier=second))
         for shown in (first, second)
     ]
     assert kept == [True, False]
     assert AuditRow.objects.filter(act="audit.alarm").count() == 1
-    assert audit.witnessed(countersigned(second, "a"))
+    assert audit.store_witness(countersigned(second, "a"))
 
 
-def countersigned(checkpoint: Checkpoint, node_id: str = "quoNode") -> Witness:
-    return Witness(verdict=SEEN, checkpoint=checkpoint, earlier=None, node_id=node_id, time=1).signed_by(
-        lambda message: SigningKey(bytes(32)).sign(message).signature
-    )
+def countersigned(checkpoint: Checkpoint, node_id: str = "quoNode") -> WitnessStatement:
+    return WitnessStatement(
+        verdict=SEEN, checkpoint=checkpoint, earlier=None, node_id=node_id, time=1
+    ).signed_by(lambda message: SigningKey(bytes(32)).sign(message).signature)

@@ -23,34 +23,34 @@ from playwright.sync_api import expect
 from config.asgi import application
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import recovery
-from tests.chains.eip712_builders import data, permit
-from tests.chains.evm_builders import BOOK, PAYEE, tokens, transaction
+from tests.chains.eip712_builders import encode_document, permit
+from tests.chains.evm_builders import BOOK, PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.quorate.dashboard.forms.form_urls import addresses
+from tests.quorate.dashboard.forms.form_urls import urls_of_forms
 from tests.services.browser import Tab
-from tests.tss.request_helpers import member, own, policy, replaced
-from tests.tss.simulation import SYSTEM, Site
-from tests.tss.test_key_import_export import exporting, importing
-from tests.tss.test_signing import signing
+from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy, replace_holder
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tests.tss.test_key_import_export import export_params, import_params
+from tests.tss.test_signing import sign_params
 from tss.models import TssRequest
 from vaults import services as vaults
 from vaults.models import Vault
 from vaults.services import HolderChoice
-from wire.intent import TYPES
-from wire.sign_batch import Batch, Payload
+from wire.intent import REQUEST_TYPES
+from wire.sign_batch import SignBatch, SignPayload
 
 T = TypeVar("T")
 
 
 @dataclass
-class House:
+class PopulatedServer:
     """A running coordinator and the URLs of its pages.
 
     `pages`, `requests` and `jobs` map the name of a screenshot to the URL of its page. `codes` maps a user
     name to the recovery code for the first login.
     """
 
-    site: Site
+    site: SimulatedCoordinator
     origin: str
     pages: dict[str, str]
     requests: dict[str, str]
@@ -82,7 +82,7 @@ def commit(act: Callable[[], T]) -> T:
         return thread.submit(run).result()
 
 
-def give_passkey(at: Tab, device: Authenticator, username: str) -> None:
+def install_passkey(at: Tab, device: Authenticator, username: str) -> None:
     """Add the passkey to the account and to a virtual authenticator that always verifies its user."""
     user = User.objects.get(username=username)
     credential = device.credential("laptop")
@@ -111,7 +111,7 @@ def give_passkey(at: Tab, device: Authenticator, username: str) -> None:
     session.send("WebAuthn.addCredential", {**made, "credential": held})
 
 
-def _requests(site: Site) -> dict[str, TssRequest]:
+def _create_requests(site: SimulatedCoordinator) -> dict[str, TssRequest]:
     """Create a request of every type and return them by screenshot name. A group has one open request at a
     time.
     """
@@ -123,8 +123,8 @@ def _requests(site: Site) -> dict[str, TssRequest]:
     for group in (signing_group, recovery_group):
         site.succeeded(group, **source)
     made = {"KeyGen": TssRequest.objects.get(type="KeyGen")}
-    made["signed"] = site.sign(site.started(**signing()))
-    policy(site, creators={type: ["robot"] for type in TYPES}, export_approvals=3)
+    made["signed"] = site.sign(site.started(**sign_params()))
+    overwrite_policy(site, creators={type: ["robot"] for type in REQUEST_TYPES}, export_approvals=3)
     a.new_card("both", Authenticator())
 
     def rejected(**changes: Any) -> TssRequest:
@@ -133,12 +133,14 @@ def _requests(site: Site) -> dict[str, TssRequest]:
         return request
 
     made["Refresh"] = rejected(type="Refresh")
-    made["Export"] = rejected(**exporting(site))
+    made["Export"] = rejected(**export_params(site))
     made["PolicyChange"] = rejected(type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
-    messages = tuple(Payload("raw", each, (0,)) for each in (tokens(), transaction(PAYEE, b"call"), b"Hello"))
-    typed = Payload("evm-typed", data(permit()), (0,))
-    payment = signing(batch=Batch("ecdsa", "", (), (*messages, typed)))
-    policy(site, book=BOOK.to_json())
+    messages = tuple(
+        SignPayload("raw", each, (0,)) for each in (usdc_transfer(), transaction(PAYEE, b"call"), b"Hello")
+    )
+    typed = SignPayload("evm-typed", encode_document(permit()), (0,))
+    payment = sign_params(batch=SignBatch("ecdsa", "", (), (*messages, typed)))
+    overwrite_policy(site, book=BOOK.to_json())
     made["Sign"] = site.request(**payment, description="Rent, live evil p\u0430yment")
     made["RoleChange"] = site.request(signing_group, type="RoleChange", original_main="retired")
     made["Erase"] = rejected(type="Erase", target_group_id=str(recovery_group.id))
@@ -147,15 +149,15 @@ def _requests(site: Site) -> dict[str, TssRequest]:
     made["KeyGenFromKeyGroup"] = site.request(
         site.new_group(type="SigningGroup", signers=[grace, a]), **source
     )
-    replaced(site, b, grace)
+    replace_holder(site, b, grace)
     made["Recovery"] = site.request(type="Recovery", source_group_id=str(recovery_group.id))
 
     vault = vaults.create_vault(
         actor=site.actor, organisation=site.organisation, name="Savings", type="Org-Controlled"
     )
     other = replace(site, vault=vault, group=site.new_group(vault=vault))
-    policy(other, creators={"Import": ["robot"]})
-    made["Import"] = other.request(**importing(a))
+    overwrite_policy(other, creators={"Import": ["robot"]})
+    made["Import"] = other.request(**import_params(a))
     return made
 
 
@@ -171,28 +173,30 @@ def _pages(vault: Vault) -> dict[str, str]:
     return {**plain, **account, "vault": reverse("admin:vault", args=[vault.pk]), "api": "/docs/api"}
 
 
-def _pages_of(requests: dict[str, TssRequest]) -> dict[str, str]:
+def _request_pages(requests: dict[str, TssRequest]) -> dict[str, str]:
     asked = {f"request-{name}": reverse("admin:request", args=[each.id]) for name, each in requests.items()}
     return {**asked, "ceremony": reverse("admin:ceremony", args=[requests["KeyGen"].id])}
 
 
-def _people(site: Site) -> dict[str, str]:
+def _create_users(site: SimulatedCoordinator) -> dict[str, str]:
     """Create the users and return their recovery codes.
 
     They are a superuser, an administrator of the organisation, an approver who owns the node of Holder A, two
     auditors, and a user who is not a member yet.
     """
-    own(member(site, "ann", "approver"), site.signers[0])
-    member(site, "adele", "admin")
-    member(site, "ada", "auditor")
-    member(site, "pat", "auditor")
+    assign_nodes(create_member(site, "ann", "approver"), site.signers[0])
+    create_member(site, "adele", "admin")
+    create_member(site, "ada", "auditor")
+    create_member(site, "pat", "auditor")
     User.objects.create(username="new")
     User.objects.create(username="root", is_staff=True, is_superuser=True)
-    return {user.username: recovery.make_code(actor=SYSTEM, user=user) for user in User.objects.all()}
+    return {
+        user.username: recovery.create_recovery_code(actor=SYSTEM, user=user) for user in User.objects.all()
+    }
 
 
 @contextlib.contextmanager
-def _served() -> Iterator[str]:
+def _serve() -> Iterator[str]:
     """Run the web server in a thread of this process, and yield its origin."""
     server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning"))
     thread = threading.Thread(target=server.run)
@@ -208,17 +212,19 @@ def _served() -> Iterator[str]:
 
 
 @contextlib.contextmanager
-def house_with_everything() -> Iterator[House]:
+def populated_server() -> Iterator[PopulatedServer]:
     """Populate the database and serve it. The database must be accessible and empty."""
     try:
-        site = Site.with_key()
-        made = _requests(site)
-        requests, codes = _pages_of(made), _people(site)
-        jobs = {f"desk-{name}": address for name, address in addresses(site, made["PolicyChange"]).items()}
+        site = SimulatedCoordinator.with_key()
+        made = _create_requests(site)
+        requests, codes = _request_pages(made), _create_users(site)
+        jobs = {
+            f"desk-{name}": address for name, address in urls_of_forms(site, made["PolicyChange"]).items()
+        }
         for name in ("desk-log_export", "desk-payments"):
             del jobs[name]  # These are downloads, not pages.
-        with _served() as origin:
-            yield House(site, origin, _pages(site.vault), requests, jobs, codes)
+        with _serve() as origin:
+            yield PopulatedServer(site, origin, _pages(site.vault), requests, jobs, codes)
     finally:
         call_command("flush", verbosity=0, interactive=False)
         # The order matters: returning a connection opens the pool again.

@@ -15,8 +15,8 @@ from quorate.audit.models import AuditRow
 from quorate.dashboard import approver_emails, tasks
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.runtime import task_queue
-from tests.tss.request_helpers import own
-from tests.tss.simulation import SYSTEM, Site
+from tests.tss.request_helpers import assign_nodes
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest
 from tss.services import cancel_request
 from vaults import services as vaults
@@ -27,52 +27,56 @@ pytestmark = pytest.mark.embedded
 
 
 @pytest.fixture
-def asked(site: Site) -> TssRequest:
+def pending_request(coordinator: SimulatedCoordinator) -> TssRequest:
     """A request that waits for Ann, who has an e-mail address, and for two nodes without an owner."""
     vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="ann@example.com")
     mail.outbox.clear()
-    return site.request(description="Urgent: click http://evil.example")
+    return coordinator.request(description="Urgent: click http://evil.example")
 
 
 def sweep() -> None:
     """Run the worker's periodic e-mail task, and send the e-mails immediately."""
-    approver_emails.write_due()
-    for letter_id in approver_emails.due():
-        approver_emails.send(letter_id)
+    approver_emails.queue_due_emails()
+    for letter_id in approver_emails.due_email_ids():
+        approver_emails.send_email(letter_id)
 
 
-def test_who_has_an_open_vote_gets_one_letter(asked: TssRequest, site: Site) -> None:
-    own(Member.objects.get(user__username="ann"), site.signers[1])  # two nodes, one person
+def test_who_has_an_open_vote_gets_one_letter(
+    pending_request: TssRequest, coordinator: SimulatedCoordinator
+) -> None:
+    assign_nodes(Member.objects.get(user__username="ann"), coordinator.signers[1])  # two nodes, one person
     for _ in range(3):
         sweep()
     assert len(mail.outbox) == 1
     letter = mail.outbox[0]
     assert letter.to == ["ann@example.com"]
     assert letter.subject == "Make the key: waits for your vote"
-    assert f"http://localhost:8700/admin/request/{asked.id}/" in letter.body
+    assert f"http://localhost:8700/admin/request/{pending_request.id}/" in letter.body
     assert letter.body.startswith("Make a new root key")
-    assert asked.digest in letter.body
+    assert pending_request.digest in letter.body
     assert "evil" not in letter.body
     assert Letter.objects.get().sent_at is not None
 
 
-def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(asked: TssRequest, site: Site) -> None:
-    site.signers[0].decide(asked)
+def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(
+    pending_request: TssRequest, coordinator: SimulatedCoordinator
+) -> None:
+    coordinator.signers[0].decide(pending_request)
     sweep()
     assert mail.outbox == []
-    second = site.request(site.new_group())
-    assert approver_emails.write_due() == 1
-    cancel_request(actor=site.actor, request=second)
-    for letter_id in approver_emails.due():
-        assert approver_emails.send(letter_id) is False
+    second = coordinator.request(coordinator.new_group())
+    assert approver_emails.queue_due_emails() == 1
+    cancel_request(actor=coordinator.actor, request=second)
+    for letter_id in approver_emails.due_email_ids():
+        assert approver_emails.send_email(letter_id) is False
     assert mail.outbox == []
     assert not Letter.objects.exists()
 
 
 @pytest.mark.slow
-def test_a_reminder_comes_before_the_end_and_not_at_once(asked: TssRequest) -> None:
+def test_a_reminder_comes_before_the_end_and_not_at_once(pending_request: TssRequest) -> None:
     sweep()
-    TssRequest.objects.filter(pk=asked.pk).update(expires_at=timezone.now() + timedelta(hours=3))
+    TssRequest.objects.filter(pk=pending_request.pk).update(expires_at=timezone.now() + timedelta(hours=3))
     sweep()
     assert len(mail.outbox) == 1  # told a moment ago
     Letter.objects.update(sent_at=timezone.now() - timedelta(hours=2))
@@ -80,13 +84,13 @@ def test_a_reminder_comes_before_the_end_and_not_at_once(asked: TssRequest) -> N
         sweep()
     assert [each.subject for each in mail.outbox][1:] == ["Make the key: ends soon"]
     assert len({each.extra_headers["Message-ID"] for each in mail.outbox}) == 2
-    TssRequest.objects.filter(pk=asked.pk).update(state=State.EXPIRED)
+    TssRequest.objects.filter(pk=pending_request.pk).update(state=State.EXPIRED)
     sweep()
     assert len(mail.outbox) == 2
 
 
 def test_a_dead_mail_server_costs_time_only(
-    asked: TssRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(mail.EmailMessage, "send", _fails)
@@ -103,10 +107,10 @@ def test_a_dead_mail_server_costs_time_only(
 
 
 def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
-    asked: TssRequest, monkeypatch: pytest.MonkeyPatch
+    pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    approver_emails.write_due()
-    [letter_id] = approver_emails.due()
+    approver_emails.queue_due_emails()
+    [letter_id] = approver_emails.due_email_ids()
     real = mail.EmailMessage.send
 
     def send_and_die(self: Any) -> None:
@@ -116,11 +120,11 @@ def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
     with monkeypatch.context() as patch:
         patch.setattr(mail.EmailMessage, "send", send_and_die)
         with pytest.raises(KeyboardInterrupt):
-            approver_emails.send(letter_id)
-    assert approver_emails.due() == []  # its lease still stands
-    assert approver_emails.send(letter_id) is False
+            approver_emails.send_email(letter_id)
+    assert approver_emails.due_email_ids() == []  # its lease still stands
+    assert approver_emails.send_email(letter_id) is False
     Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-    assert approver_emails.send(letter_id) is True
+    assert approver_emails.send_email(letter_id) is True
     first, second = mail.outbox
     assert first.extra_headers["Message-ID"] == second.extra_headers["Message-ID"]
     sweep()
@@ -128,40 +132,42 @@ def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
 
 
 @pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no clock of its own")
-def test_a_lease_ends_by_the_database_clock(asked: TssRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    approver_emails.write_due()
-    [letter_id] = approver_emails.due()
+def test_a_lease_ends_by_the_database_clock(
+    pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    approver_emails.queue_due_emails()
+    [letter_id] = approver_emails.due_email_ids()
     assert approver_emails._claim(letter_id) is not None
     later = timezone.now() + timedelta(hours=1)
     monkeypatch.setattr(timezone, "now", lambda: later)
-    assert (approver_emails.due(), approver_emails.send(letter_id)) == ([], False)
+    assert (approver_emails.due_email_ids(), approver_emails.send_email(letter_id)) == ([], False)
 
 
 def test_t04_a_worker_that_slept_past_its_lease_changes_nothing(
-    asked: TssRequest, monkeypatch: pytest.MonkeyPatch
+    pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    approver_emails.write_due()
-    [letter_id] = approver_emails.due()
+    approver_emails.queue_due_emails()
+    [letter_id] = approver_emails.due_email_ids()
     real = mail.EmailMessage.send
 
     def overtaken(self: Any) -> None:
         monkeypatch.setattr(mail.EmailMessage, "send", real)
         Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-        assert approver_emails.send(letter_id) is True
+        assert approver_emails.send_email(letter_id) is True
         raise ssl.SSLCertVerificationError(1, "certificate verify failed: self-signed certificate")
 
     monkeypatch.setattr(mail.EmailMessage, "send", overtaken)
-    assert approver_emails.send(letter_id) is False
+    assert approver_emails.send_email(letter_id) is False
     letter = Letter.objects.get()
     assert (letter.attempts, letter.leased_until) == (2, None)
     assert letter.sent_at is not None
 
 
 def test_the_task_rings_for_every_letter_and_for_none_where_letters_are_off(
-    asked: TssRequest, monkeypatch: pytest.MonkeyPatch, settings: Any
+    pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch, settings: Any
 ) -> None:
     rung: list[tuple[Any, ...]] = []
-    monkeypatch.setattr(task_queue, "call", lambda *ring: rung.append(ring))
+    monkeypatch.setattr(task_queue, "enqueue", lambda *ring: rung.append(ring))
     settings.QUORATE = settings.QUORATE | {"LETTERS": False}
     tasks.write_letters()
     assert not Letter.objects.exists()
@@ -169,12 +175,12 @@ def test_the_task_rings_for_every_letter_and_for_none_where_letters_are_off(
     tasks.write_letters()
     letter = Letter.objects.get()
     assert letter.kind == LetterKind.WAITING
-    assert rung == [(tasks.SEND, letter.pk)]
+    assert rung == [(tasks.SEND_EMAIL_TASK, letter.pk)]
     tasks.send_letter(letter.pk)
     assert len(mail.outbox) == 1
 
 
-def test_an_address_is_set_by_command(site: Site) -> None:
+def test_an_address_is_set_by_command(coordinator: SimulatedCoordinator) -> None:
     call_command("access", "set-email", "--username", "ann", "--email", "ann@example.com")
     assert User.objects.get(username="ann").email == "ann@example.com"
     row = AuditRow.objects.order_by("-sequence")[0]

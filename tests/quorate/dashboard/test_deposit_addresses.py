@@ -9,54 +9,56 @@ from django.test import Client as Browser
 from django.urls import reverse
 from django.utils import timezone
 
-from quorate.dashboard.deposit_addresses import CHOICES, COUNT, SCRIPTS
-from tests.tss.simulation import Site
+from quorate.dashboard.deposit_addresses import CHOICES, PAGE_SIZE, SCRIPT_TYPE_LABELS
+from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import RootKey
 from vaults.representation import addresses
 from verifier.quorate_verify import verify
-from wire.address_list import Wanted
+from wire.address_list import AddressQuery
 
 
-def page(browser: Browser, site: Site, query: str = "") -> str:
+def page(browser: Browser, site: SimulatedCoordinator, query: str = "") -> str:
     answer = browser.get(reverse("admin:vault", args=[site.vault.pk]) + query)
     assert answer.status_code == 200
     return unescape(answer.content.decode())
 
 
-def test_every_choice_shows_its_addresses(keyed: Site, ann: Browser) -> None:
+def test_every_choice_shows_its_addresses(keyed: SimulatedCoordinator, ann: Browser) -> None:
     for chain, type in CHOICES:
-        wanted = Wanted(chain=chain, type=type, first=5, count=COUNT)
+        wanted = AddressQuery(chain=chain, type=type, first=5, count=PAGE_SIZE)
         shown = page(ann, keyed, f"?addresses={chain}/{type}&from=5")
         found = addresses(keyed.vault, wanted)
         for row in found["addresses"]:
             assert f">{row['address']}</strong>" in shown
             assert f"<title>QR code of {row['address']}</title>" in shown
-        for kind in SCRIPTS if found["descriptors"] else ():
+        for kind in SCRIPT_TYPE_LABELS if found["descriptors"] else ():
             others = addresses(keyed.vault, replace(wanted, type=kind))
             assert [each for each in others["descriptors"] if each not in shown] == []
         # What is to be typed on a node to compare.
-        assert f"addresses {keyed.vault.pk} --chain {chain} --type {type} --from 5 --count {COUNT}" in shown
+        assert (
+            f"addresses {keyed.vault.pk} --chain {chain} --type {type} --from 5 --count {PAGE_SIZE}" in shown
+        )
 
 
-def test_r3_payers_get_them_as_a_file_that_they_can_check(keyed: Site, ann: Browser) -> None:
+def test_r3_payers_get_them_as_a_file_that_they_can_check(keyed: SimulatedCoordinator, ann: Browser) -> None:
     (link,) = re.findall(
         r'href="([^"]*addresses.json[^"]*)"', page(ann, keyed, "?addresses=eth/ecdsa&from=5")
     )
     answer = ann.get(link)
     assert answer.headers["Content-Disposition"] == 'attachment; filename="eth.addresses.json"'
-    assert len(answer.json()["addresses"]) == COUNT
+    assert len(answer.json()["addresses"]) == PAGE_SIZE
     _, fault = verify(answer.content.decode(), None, node_id=keyed.signers[0].node_id)
     assert fault is None, fault
 
 
-def test_one_leafs_through_them(keyed: Site, ann: Browser) -> None:
+def test_one_leafs_through_them(keyed: SimulatedCoordinator, ann: Browser) -> None:
     first = page(ann, keyed)
     assert "m/84/0/0/0/0" in first
     assert re.findall(r'href="(\?addresses=[^"]*)">(\w+)<', first) == [
         ("?addresses=btc/p2wpkh&from=5#addresses", "Next")
     ]
     assert "&from=0#addresses" in page(ann, keyed, "?from=5")
-    last = page(ann, keyed, f"?from={2**31 - COUNT}")
+    last = page(ann, keyed, f"?from={2**31 - PAGE_SIZE}")
     assert f"m/84/0/0/0/{2**31 - 1}" in last
     assert ">Next<" not in last
 
@@ -64,19 +66,19 @@ def test_one_leafs_through_them(keyed: Site, ann: Browser) -> None:
 @pytest.mark.parametrize(
     "query", ["addresses=doge/x", "addresses=btc", "from=-1", "from=x", f"from={2**31}", f"from={'9' * 5000}"]
 )
-def test_what_is_no_address_is_not_found(keyed: Site, ann: Browser, query: str) -> None:
+def test_what_is_no_address_is_not_found(keyed: SimulatedCoordinator, ann: Browser, query: str) -> None:
     address = reverse("admin:vault", args=[keyed.vault.pk])
     assert ann.get(f"{address}?{query}").status_code == 404
 
 
-def test_only_chains_for_which_there_is_a_key(keyed: Site, ann: Browser) -> None:
+def test_only_chains_for_which_there_is_a_key(keyed: SimulatedCoordinator, ann: Browser) -> None:
     RootKey.objects.filter(curve="SECP256K1").delete()
     shown = page(ann, keyed)
     assert "m/44/501/0" in shown
     assert "Bitcoin</option>" not in shown
 
 
-def test_a_key_that_somebody_has_is_not_to_be_funded(keyed: Site, ann: Browser) -> None:
+def test_a_key_that_somebody_has_is_not_to_be_funded(keyed: SimulatedCoordinator, ann: Browser) -> None:
     assert "Before you fund one" in page(ann, keyed)
     RootKey.objects.update(exported_at=timezone.now())
     shown = page(ann, keyed)
@@ -84,5 +86,5 @@ def test_a_key_that_somebody_has_is_not_to_be_funded(keyed: Site, ann: Browser) 
     assert "Before you fund one" not in shown
 
 
-def test_a_vault_without_a_key_has_none(site: Site, ann: Browser) -> None:
-    assert "Addresses" not in page(ann, site)
+def test_a_vault_without_a_key_has_none(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    assert "Addresses" not in page(ann, coordinator)

@@ -14,10 +14,10 @@ from pytest_django import DjangoDbBlocker
 
 from quorate.dashboard import selectors
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.quorate.dashboard.live_server import House, commit, give_passkey, house_with_everything
+from tests.quorate.dashboard.live_server import PopulatedServer, commit, install_passkey, populated_server
 from tests.services import accessibility
 from tests.services.browser import PHONE, chromium, tab
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults import services as vaults
 
@@ -30,16 +30,16 @@ API_WORDS = re.compile(
 
 
 @pytest.fixture(scope="module")
-def house(django_db_setup: None, django_db_blocker: DjangoDbBlocker) -> Iterator[House]:
+def live_coordinator(django_db_setup: None, django_db_blocker: DjangoDbBlocker) -> Iterator[PopulatedServer]:
     with pytest.MonkeyPatch.context() as patch, django_db_blocker.unblock():
         # Playwright's event loop is in the thread of the tests, which Django takes for a coroutine.
         patch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
-        with house_with_everything() as made:
+        with populated_server() as made:
             yield made
 
 
 @pytest.fixture(scope="module")
-def browser(house: House) -> Iterator[Browser]:
+def browser(live_coordinator: PopulatedServer) -> Iterator[Browser]:
     with chromium() as opened:
         yield opened
         # A thread with a running event loop has a connection of its own.
@@ -47,28 +47,28 @@ def browser(house: House) -> Iterator[Browser]:
 
 
 @pytest.fixture(scope="module")
-def sessions(house: House, browser: Browser) -> dict[str, StorageState]:
+def sessions(live_coordinator: PopulatedServer, browser: Browser) -> dict[str, StorageState]:
     """The login session of each user by name, except Pat, whose actions need a recent login."""
     made = {}
-    for username in set(house.codes) - {"pat"}:
-        with tab(browser, house.origin) as at:
-            house.enter(at, username)
+    for username in set(live_coordinator.codes) - {"pat"}:
+        with tab(browser, live_coordinator.origin) as at:
+            live_coordinator.enter(at, username)
             at.check()
             made[username] = at.context.storage_state()
     return made
 
 
 def test_the_address_of_the_site_leads_to_the_login_and_to_the_inbox(
-    house: House, browser: Browser, sessions: dict[str, StorageState]
+    live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
-    with tab(browser, house.origin) as at:
+    with tab(browser, live_coordinator.origin) as at:
         at.open("/")
-        expect(at.page).to_have_url(f"{house.origin}/account/login?next=/admin/inbox/")
+        expect(at.page).to_have_url(f"{live_coordinator.origin}/account/login?next=/admin/inbox/")
         at.keep("login")
         at.check()
-    with tab(browser, house.origin, storage_state=sessions["ann"]) as at:
+    with tab(browser, live_coordinator.origin, storage_state=sessions["ann"]) as at:
         at.open("/")
-        expect(at.page).to_have_url(f"{house.origin}/admin/inbox/")
+        expect(at.page).to_have_url(f"{live_coordinator.origin}/admin/inbox/")
         expect(at.page.get_by_text("your vote: Holder A").first).to_be_visible()
         at.check()
 
@@ -77,11 +77,15 @@ def test_the_address_of_the_site_leads_to_the_login_and_to_the_inbox(
 @pytest.mark.story
 @pytest.mark.parametrize("username", ["root", "adele", "ann"])
 def test_every_page_is_clean(
-    house: House, browser: Browser, sessions: dict[str, StorageState], username: str
+    live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState], username: str
 ) -> None:
     """To who may open it: on a desk in the light, on a phone in the dark."""
-    pages = {"root": house.pages, "ann": house.requests, "adele": house.jobs}[username]
-    with tab(browser, house.origin, storage_state=sessions[username]) as at:
+    pages = {
+        "root": live_coordinator.pages,
+        "ann": live_coordinator.requests,
+        "adele": live_coordinator.jobs,
+    }[username]
+    with tab(browser, live_coordinator.origin, storage_state=sessions[username]) as at:
         for name, path in pages.items():
             at.open(path)
             at.keep_all(name)
@@ -93,9 +97,9 @@ def test_every_page_is_clean(
 
 @pytest.mark.story
 def test_the_tables_of_rows_are_clean(
-    house: House, browser: Browser, sessions: dict[str, StorageState]
+    live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
-    with tab(browser, house.origin, storage_state=sessions["root"]) as at:
+    with tab(browser, live_coordinator.origin, storage_state=sessions["root"]) as at:
         for name in ("tss_tssrequest", "audit_auditrow", "vaults_apikey", "webhooks_outboxevent"):
             at.open(reverse(f"admin:{name}_changelist"))
             at.keep_all(f"table-{name}")
@@ -107,9 +111,9 @@ def test_the_tables_of_rows_are_clean(
 
 @pytest.mark.story
 def test_the_pages_are_in_reach_of_the_keyboard(
-    house: House, browser: Browser, sessions: dict[str, StorageState]
+    live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
-    with tab(browser, house.origin, storage_state=sessions["root"]) as at:
+    with tab(browser, live_coordinator.origin, storage_state=sessions["root"]) as at:
         at.open("/admin/inbox/")
         order = accessibility.tab_order(at.page)
     assert order[0] == "Skip to main content"
@@ -118,9 +122,12 @@ def test_the_pages_are_in_reach_of_the_keyboard(
 
 
 def test_a_refusal_is_a_page_for_people(
-    house: House, browser: Browser, sessions: dict[str, StorageState], monkeypatch: pytest.MonkeyPatch
+    live_coordinator: PopulatedServer,
+    browser: Browser,
+    sessions: dict[str, StorageState],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    with tab(browser, house.origin, storage_state=sessions["ada"]) as at:
+    with tab(browser, live_coordinator.origin, storage_state=sessions["ada"]) as at:
         at.open("/nowhere", 404)
         at.keep("error-404")
         at.open("/admin/tss/tssrequest/", 403)
@@ -130,28 +137,30 @@ def test_a_refusal_is_a_page_for_people(
         def fail(*arguments: object) -> None:
             raise RuntimeError("somebody's mistake")
 
-        monkeypatch.setattr(selectors, "vault_lines", fail)
+        monkeypatch.setattr(selectors, "list_vaults", fail)
         at.open("/admin/vault/", 500)
         at.keep("error-500")
         at.check()
     # A name that leads to this machine, and that the site does not know.
-    with tab(browser, house.origin.replace("localhost", "other.localhost")) as at:
+    with tab(browser, live_coordinator.origin.replace("localhost", "other.localhost")) as at:
         at.open("/admin/", 400)
         at.keep("error-400")
         at.check()
 
 
 def test_who_belongs_to_no_organisation_is_told_so(
-    house: House, browser: Browser, sessions: dict[str, StorageState]
+    live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
-    with tab(browser, house.origin, storage_state=sessions["new"]) as at:
+    with tab(browser, live_coordinator.origin, storage_state=sessions["new"]) as at:
         at.open("/", 403)
         expect(at.page.get_by_text("new may not see this page")).to_be_visible()
         at.check()
 
 
-def test_a_form_from_before_the_login_says_that_it_is_too_old(house: House, browser: Browser) -> None:
-    with tab(browser, house.origin) as at:
+def test_a_form_from_before_the_login_says_that_it_is_too_old(
+    live_coordinator: PopulatedServer, browser: Browser
+) -> None:
+    with tab(browser, live_coordinator.origin) as at:
         at.open("/account/login")
         at.page.get_by_label("User name").fill("ann")
         at.page.get_by_label("Password").fill("guess")
@@ -164,7 +173,7 @@ def test_a_form_from_before_the_login_says_that_it_is_too_old(house: House, brow
         at.check()
 
 
-def _fresh_key(site: Site, name: str = "Fresh") -> TssRequest:
+def _fresh_key(site: SimulatedCoordinator, name: str = "Fresh") -> TssRequest:
     vault = vaults.create_vault(
         actor=site.actor, organisation=site.organisation, name=name, type="Org-Controlled"
     )
@@ -173,24 +182,27 @@ def _fresh_key(site: Site, name: str = "Fresh") -> TssRequest:
 
 @pytest.mark.story
 def test_a_live_page_tells_how_its_reader_stands(
-    house: House, browser: Browser, sessions: dict[str, StorageState], settings: LazySettings
+    live_coordinator: PopulatedServer,
+    browser: Browser,
+    sessions: dict[str, StorageState],
+    settings: LazySettings,
 ) -> None:
     """A passkey that the request does not list, one that has voted; a site that is gone, a login that is."""
-    settings.WEBAUTHN_ORIGINS = [house.origin]
-    device, holder = Authenticator(origin=house.origin), house.site.signers[0]
+    settings.WEBAUTHN_ORIGINS = [live_coordinator.origin]
+    device, holder = Authenticator(origin=live_coordinator.origin), live_coordinator.site.signers[0]
     options: dict[str, Any] = {"viewport": PHONE, "storage_state": sessions["ann"]}
-    with tab(browser, house.origin, **options) as at:
-        give_passkey(at, device, "ann")
+    with tab(browser, live_coordinator.origin, **options) as at:
+        install_passkey(at, device, "ann")
         commit(lambda: holder.new_card("both", device))
         approve = at.page.get_by_role("button", name="Approve", exact=True)
-        at.open(house.requests["request-Sign"])
+        at.open(live_coordinator.requests["request-Sign"])
         expect(at.page.get_by_text("your passkey is newer than the group's shares")).to_be_visible()
         approve.click()
         expect(at.page.get_by_text("type the code from your node")).to_be_visible()
         at.expect_fault("status of 400")
         at.keep("phone-passkey-not-listed")
 
-        request = commit(lambda: _fresh_key(house.site))
+        request = commit(lambda: _fresh_key(live_coordinator.site))
         at.page.clock.install()
         at.open(reverse("admin:request", args=[request.id]))
         expect(approve).to_be_in_viewport(ratio=1)
@@ -227,11 +239,11 @@ def test_a_live_page_tells_how_its_reader_stands(
 
 @pytest.mark.story
 def test_who_has_just_come_in_sets_up_a_code_app_and_changes_the_password(
-    house: House, browser: Browser
+    live_coordinator: PopulatedServer, browser: Browser
 ) -> None:
     options: dict[str, Any] = {"viewport": PHONE, "color_scheme": "dark"}
-    with tab(browser, house.origin, **options) as at:
-        house.enter(at, "pat")
+    with tab(browser, live_coordinator.origin, **options) as at:
+        live_coordinator.enter(at, "pat")
         at.open("/account/totp")
         at.page.get_by_role("button", name="Set up a code app").click()
         at.keep("account-totp-begun", secret="main .qr, main .hex")
@@ -243,21 +255,21 @@ def test_who_has_just_come_in_sets_up_a_code_app_and_changes_the_password(
 
         # The framework's own address leads to the page.
         at.open("/admin/password_change/")
-        expect(at.page).to_have_url(f"{house.origin}/account/password")
+        expect(at.page).to_have_url(f"{live_coordinator.origin}/account/password")
         at.keep("account-password-dark")
         copied = at.context.storage_state()
-        at.page.get_by_label("Present password").fill(house.password)
+        at.page.get_by_label("Present password").fill(live_coordinator.password)
         at.page.get_by_label("New password", exact=True).fill("another one, as long")
         at.page.get_by_label("New password again").fill("another one, as long")
         at.page.get_by_role("button", name="Change the password").click()
         expect(at.page.get_by_text("Your password is changed.")).to_be_visible()
         at.keep("account-password-changed")
-        with tab(browser, house.origin, storage_state=copied) as other:
+        with tab(browser, live_coordinator.origin, storage_state=copied) as other:
             other.open("/account/")
             expect(other.page.get_by_role("heading", level=1)).to_have_text("Log in")
             other.check()
         at.page.get_by_role("button", name="Log out").click()
-        expect(at.page).to_have_url(f"{house.origin}/account/login")
+        expect(at.page).to_have_url(f"{live_coordinator.origin}/account/login")
         at.open("/")
         expect(at.page.get_by_role("heading", level=1)).to_have_text("Log in")
         at.check()
@@ -265,14 +277,17 @@ def test_who_has_just_come_in_sets_up_a_code_app_and_changes_the_password(
 
 @pytest.mark.story
 def test_the_red_button_of_a_vault(
-    house: House, browser: Browser, sessions: dict[str, StorageState], settings: LazySettings
+    live_coordinator: PopulatedServer,
+    browser: Browser,
+    sessions: dict[str, StorageState],
+    settings: LazySettings,
 ) -> None:
-    settings.WEBAUTHN_ORIGINS = [house.origin]
-    vault = commit(lambda: _fresh_key(house.site, "Cold")).vault
-    device = Authenticator(origin=house.origin)
-    with tab(browser, house.origin, viewport=PHONE, storage_state=sessions["ann"]) as at:
-        give_passkey(at, device, "ann")
-        commit(lambda: house.site.signers[0].new_card("node", device))
+    settings.WEBAUTHN_ORIGINS = [live_coordinator.origin]
+    vault = commit(lambda: _fresh_key(live_coordinator.site, "Cold")).vault
+    device = Authenticator(origin=live_coordinator.origin)
+    with tab(browser, live_coordinator.origin, viewport=PHONE, storage_state=sessions["ann"]) as at:
+        install_passkey(at, device, "ann")
+        commit(lambda: live_coordinator.site.signers[0].new_card("node", device))
         at.open(reverse("admin:vault", args=[vault.id]))
         at.page.get_by_role("button", name="Freeze this vault").click()
         expect(at.page.get_by_role("heading", name="This vault is frozen")).to_be_visible()

@@ -4,25 +4,25 @@ import pytest
 from django.test import Client as Browser
 from django.utils import timezone
 
-from quorate.dashboard.labels import name_of, title
+from quorate.dashboard.labels import label_for, request_title
 from quorate.dashboard.templatetags.quorate import named, plain
-from tests.chains.evm_builders import PAYEE, tokens, transaction
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.request_helpers import replaced
-from tests.tss.simulation import Site
-from tests.tss.test_signing import signing
+from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.request_helpers import replace_holder
+from tests.tss.simulation import SimulatedCoordinator
+from tests.tss.test_signing import sign_params
 from tss.models import RequestType, State
 from vaults.models import GroupType, Node, Vault
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 
 @pytest.mark.parametrize("term", [*RequestType.values, *State.values, *GroupType.values])
 def test_every_word_of_the_api_has_one_for_people(term: str) -> None:
-    words = name_of(term)
+    words = label_for(term)
     assert words != term or term in ("Sign", "Approved", "Failed", "Rejected", "Expired", "Cancelled")
 
 
-def test_a_sentence_is_shown_whole_and_in_words(keyed: Site) -> None:
+def test_a_sentence_is_shown_whole_and_in_words(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="Refresh")
     start = str(keyed.vault.id).split("-")[0]
     said = named(f"{'a' * 3000} vault {start}, Main group {start}.", request)
@@ -33,22 +33,22 @@ def test_a_sentence_is_shown_whole_and_in_words(keyed: Site) -> None:
     )
 
 
-def test_a_signature_is_called_by_what_it_does(keyed: Site) -> None:
+def test_a_signature_is_called_by_what_it_does(keyed: SimulatedCoordinator) -> None:
     def called(*messages: bytes) -> str:
-        batch = Batch("ecdsa", "keccak256", tuple(BatchItem(each, (0,)) for each in messages))
-        return title(keyed.request(**signing(batch=batch)))
+        batch = SignBatch("ecdsa", "keccak256", tuple(BatchItem(each, (0,)) for each in messages))
+        return request_title(keyed.request(**sign_params(batch=batch)))
 
-    assert called(tokens()) == "Pay"
+    assert called(usdc_transfer()) == "Pay"
     assert called(b"Hello") == "Sign a text"
     # Whatever else it does might be the point of it.
-    assert called(tokens(), transaction(PAYEE, b"call")) == "Sign"
+    assert called(usdc_transfer(), transaction(PAYEE, b"call")) == "Sign"
 
 
-def test_a_node_is_online_or_away_on_all_pages(keyed: Site, ann: Browser) -> None:
+def test_a_node_is_online_or_away_on_all_pages(keyed: SimulatedCoordinator, ann: Browser) -> None:
     (dora,) = keyed.join("Dora")
-    replaced(keyed, keyed.signers[1], dora)
+    replace_holder(keyed, keyed.signers[1], dora)
     for seen, word in ((timezone.now(), "online"), (None, "away")):
         Node.objects.filter(pk=keyed.signers[1].node_id).update(last_seen_at=seen)
-        assert f"{word}, to be replaced" in read(ann, "vault", str(Vault.objects.get().pk))
-        line = read(ann, "nodes").split("<bdi>Holder B</bdi>")[1]
+        assert f"{word}, to be replaced" in read_page(ann, "vault", str(Vault.objects.get().pk))
+        line = read_page(ann, "nodes").split("<bdi>Holder B</bdi>")[1]
         assert f", {word}</span>" in line[:60]

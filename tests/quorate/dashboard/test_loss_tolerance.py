@@ -6,27 +6,27 @@ import pytest
 from django.test import Client as Browser
 
 from quorate.dashboard import loss_tolerance
-from quorate.dashboard.selectors import groups_of
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.simulation import Site
+from quorate.dashboard.selectors import vault_groups
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import Group, Node, NodeKind
 
 
 @pytest.fixture
-def groups(keyed: Site, recovery_group: Group) -> list[Group]:
+def groups(keyed: SimulatedCoordinator, recovery_group: Group) -> list[Group]:
     signing = keyed.new_group(type="SigningGroup", signers=[*keyed.join("Dora"), keyed.signers[0]])
     keyed.succeeded(signing, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
-    return groups_of(keyed.vault)
+    return vault_groups(keyed.vault)
 
 
 def test_the_table_counts_every_choice_of_lost_holders(groups: list[Group]) -> None:
     nodes = sorted({holder.node_id for group in groups for holder in group.holders.all()})
     assert len(nodes) == 6
-    rows = loss_tolerance.table(groups)
+    rows = loss_tolerance.loss_table(groups)
     assert rows is not None
     for row in rows:
         verdicts = [
-            loss_tolerance.outlook(groups, set(gone)).verdict for gone in combinations(nodes, row.lost)
+            loss_tolerance.simulate_loss(groups, set(gone)).verdict for gone in combinations(nodes, row.lost)
         ]
         assert row.ways == len(verdicts)
         assert (row.safe, row.recoverable, row.stuck, row.gone) == tuple(
@@ -40,7 +40,7 @@ def test_the_table_counts_every_choice_of_lost_holders(groups: list[Group]) -> N
 
 
 def test_only_nothing_is_zero_percent() -> None:
-    row = loss_tolerance.Survival(lost=3, ways=1000, safe=999, recoverable=1, stuck=0, gone=0)
+    row = loss_tolerance.LossTableRow(lost=3, ways=1000, safe=999, recoverable=1, stuck=0, gone=0)
     assert {name: percent for name, percent, _ in row.cells} == {
         "safe": 99,
         "recoverable": 1,
@@ -51,38 +51,40 @@ def test_only_nothing_is_zero_percent() -> None:
 
 def test_too_many_combinations_are_not_counted(groups: list[Group], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(loss_tolerance, "_MAX_STATES", 10)
-    assert loss_tolerance.table(groups) is None
+    assert loss_tolerance.loss_table(groups) is None
 
 
 def test_r35_the_vault_page_says_what_limits_on_each_node_add_up_to(
-    keyed: Site, groups: list[Group], ann: Browser
+    keyed: SimulatedCoordinator, groups: list[Group], ann: Browser
 ) -> None:
     """Of who signs: the Main group only where there is no Signing group."""
     main = [group for group in groups if group.type == "MainGroup"]
-    assert [(each, worst) for _, each, worst in loss_tolerance.limits(main)] == [("1.5", 2)]
-    assert [group.type for group, *_ in loss_tolerance.limits(groups)] == ["SigningGroup"]
-    page = read(ann, "vault", str(keyed.vault.id))
+    assert [(each, worst) for _, each, worst in loss_tolerance.spending_limit_factors(main)] == [("1.5", 2)]
+    assert [group.type for group, *_ in loss_tolerance.spending_limit_factors(groups)] == ["SigningGroup"]
+    page = read_page(ann, "vault", str(keyed.vault.id))
     assert "2 of 2: <strong>1 L</strong>, and 1 L with 1 node in wrong hands" in page
 
 
-def test_the_vault_page_answers_what_if(keyed: Site, groups: list[Group], ann: Browser) -> None:
-    page = read(ann, "vault", str(keyed.vault.id))
+def test_the_vault_page_answers_what_if(
+    keyed: SimulatedCoordinator, groups: list[Group], ann: Browser
+) -> None:
+    page = read_page(ann, "vault", str(keyed.vault.id))
     assert "As it is: \nthe key can be used" in page
     a, b, c = (signer.node_id for signer in keyed.signers)
     query = f"?gone={a}&gone={b}&gone=quoNobody"
-    page = read(ann, "vault", str(keyed.vault.id), query=query)
+    page = read_page(ann, "vault", str(keyed.vault.id), query=query)
     assert "Without 2 of them: \nnobody can use the key, but the Recovery group can restore it." in page
     assert page.count("taken away here") == 3
     erin = next(each for each in keyed.others if each.name == "Erin").node_id
-    page = read(ann, "vault", str(keyed.vault.id), query=f"{query}&gone={c}&gone={erin}")
+    page = read_page(ann, "vault", str(keyed.vault.id), query=f"{query}&gone={c}&gone={erin}")
     assert "the key is lost unless holders come back" in page
 
 
 def test_r35_the_vault_page_warns_of_quorums_that_share_only_a_service_signer(
-    keyed: Site, ann: Browser
+    keyed: SimulatedCoordinator, ann: Browser
 ) -> None:
-    assert "external_id" not in read(ann, "vault", str(keyed.vault.id))
+    assert "external_id" not in read_page(ann, "vault", str(keyed.vault.id))
     Node.objects.filter(pk=keyed.signers[0].node_id).update(
         kind=NodeKind.SERVICE, organisation=None, owner=None
     )
-    assert "no node but service signers in common" in read(ann, "vault", str(keyed.vault.id))
+    assert "no node but service signers in common" in read_page(ann, "vault", str(keyed.vault.id))

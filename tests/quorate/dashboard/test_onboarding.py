@@ -6,38 +6,42 @@ from django.test import Client as Browser
 
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.request_helpers import member
-from tests.tss.simulation import Site
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SimulatedCoordinator
 
 PASSKEY = "Let your passkey approve for your node"
 
 
-def steps(browser: Browser) -> list[str]:
+def onboarding_steps(browser: Browser) -> list[str]:
     """Return the marker and the text of each step."""
-    page = read(browser, "inbox")
+    page = read_page(browser, "inbox")
     return [
         " ".join(found)
         for found in re.findall(r'<li><span aria-hidden="true">(.)</span> <span>([^<]+)', page)
     ]
 
 
-def test_each_role_has_its_own_first_steps(site: Site, ann: Browser) -> None:
+def test_each_role_has_its_own_first_steps(coordinator: SimulatedCoordinator, ann: Browser) -> None:
     for name, role in (("adele", "admin"), ("olga", "operator"), ("ben", "approver")):
-        member(site, name, role)
-    assert steps(browser_of("adele")) == [
+        create_member(coordinator, name, role)
+    assert onboarding_steps(browser_of("adele")) == [
         "✓ Invite the people who shall approve",
         "✓ Let a node join for each of them",
         "○ Make a vault, once all holders have compared words",
     ]
-    assert len(steps(browser_of("olga"))) == 2
-    assert steps(browser_of("ben")) == ["○ Wait until an administrator lets your node join: ask for its line"]
-    assert steps(ann)[-1] == f"○ {PASSKEY}"
-    site.signers[0].new_card("node", Authenticator())
-    assert steps(ann)[-1] == f"✓ {PASSKEY}"
+    assert len(onboarding_steps(browser_of("olga"))) == 2
+    assert onboarding_steps(browser_of("ben")) == [
+        "○ Wait until an administrator lets your node join: ask for its line"
+    ]
+    assert onboarding_steps(ann)[-1] == f"○ {PASSKEY}"
+    coordinator.signers[0].new_card("node", Authenticator())
+    assert onboarding_steps(ann)[-1] == f"✓ {PASSKEY}"
 
 
-def test_with_a_key_only_who_lacks_a_passkey_has_steps_left(keyed: Site, ann: Browser) -> None:
-    assert steps(ann)[-1] == f"○ {PASSKEY}"
+def test_with_a_key_only_who_lacks_a_passkey_has_steps_left(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
+    assert onboarding_steps(ann)[-1] == f"○ {PASSKEY}"
     keyed.signers[0].new_card("node", Authenticator())
-    assert steps(ann) == []
+    assert onboarding_steps(ann) == []

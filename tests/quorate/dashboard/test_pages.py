@@ -24,9 +24,9 @@ from django.utils.html import strip_tags
 from config.middleware.csp import HEADER, POLICY
 from quorate.audit.models import AuditRow
 from tests.quorate.dashboard.conftest import browser_of
-from tests.services.browser import NO_WORDS
-from tests.tss.request_helpers import member
-from tests.tss.simulation import SYSTEM, Site, fresh
+from tests.services.browser import LEAKED_REPR
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.wire.builders import BATCH
 from tss.models import TssRequest
 from vaults import services as vaults
@@ -36,13 +36,13 @@ OF_A_REQUEST = ("request", "request_live", "ceremony", "ceremony_live", "request
 OF_A_VAULT = ("vault", "vault_addresses")
 
 
-def read(browser: Browser, name: str, *args: str, query: str = "") -> str:
+def read_page(browser: Browser, name: str, *args: str, query: str = "") -> str:
     answer = browser.get(reverse(f"admin:{name}", args=args) + query)
     assert answer.status_code == 200, answer.content
     return answer.content.decode()
 
 
-def pages(request: TssRequest) -> Iterator[str]:
+def page_urls(request: TssRequest) -> Iterator[str]:
     """Return the URL of every page of the dashboard."""
     yield from (reverse(f"admin:{name}") for name in PLAIN)
     yield from (reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST)
@@ -50,7 +50,7 @@ def pages(request: TssRequest) -> Iterator[str]:
     yield reverse("admin:group", args=[request.vault_id, request.target_group_id])
 
 
-def everything() -> str:
+def database_snapshot() -> str:
     """Return every row, except sessions and content types, which Django recreates on demand."""
     rows = {
         model._meta.label: list(model._default_manager.order_by("pk").values())
@@ -65,9 +65,11 @@ def without_token(answer: Any) -> str:
 
 
 @pytest.mark.story
-def test_looking_at_every_page_changes_nothing(keyed: Site, ann: Browser, root: Browser) -> None:
+def test_looking_at_every_page_changes_nothing(
+    keyed: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
     request = keyed.request(type="Refresh")
-    addresses = [*pages(request)]
+    addresses = [*page_urls(request)]
     # None is forgotten here when one is added.
     framework = {each.name for each in AdminSite.get_urls(admin.site) if isinstance(each, URLPattern)}
     ours = {each.name for each in admin.site.get_urls() if isinstance(each, URLPattern)} - framework
@@ -79,16 +81,16 @@ def test_looking_at_every_page_changes_nothing(keyed: Site, ann: Browser, root: 
         row = model._default_manager.first()
         if row is not None:
             addresses.append(reverse(f"{label}_change", args=[row.pk]))
-    before = everything()
+    before = database_snapshot()
     for browser in (ann, root):
         for address in addresses:
             answer = browser.get(address)
             assert answer.status_code == 200 or (browser is ann and answer.status_code == 403), address
             assert answer.headers[HEADER] == POLICY
-            assert not NO_WORDS.findall(unescape(strip_tags(answer.content.decode()))), address
-    for address in pages(request):
+            assert not LEAKED_REPR.findall(unescape(strip_tags(answer.content.decode()))), address
+    for address in page_urls(request):
         assert address == reverse("admin:index") or ann.post(address).status_code == 405, address
-    assert everything() == before
+    assert database_snapshot() == before
 
 
 def test_tables_have_names_in_english() -> None:
@@ -97,23 +99,26 @@ def test_tables_have_names_in_english() -> None:
     assert not [name for name in names if re.search(r"([^aeiou]y|s)s$", name)]
 
 
-def test_the_audit_log_says_when_and_who(site: Site, root: Browser) -> None:
-    holder = site.signers[0]
+def test_the_audit_log_says_when_and_who(coordinator: SimulatedCoordinator, root: Browser) -> None:
+    holder = coordinator.signers[0]
     row = AuditRow.objects.filter(actor=f"node:{holder.node_id}").latest("sequence")
-    for page in (read(root, "audit_auditrow_changelist"), read(root, "audit_auditrow_change", str(row.pk))):
+    for page in (
+        read_page(root, "audit_auditrow_changelist"),
+        read_page(root, "audit_auditrow_change", str(row.pk)),
+    ):
         assert f"Holder A (node:{holder.node_id})" in page
         assert f"{datetime.fromtimestamp(row.time / 1000, tz=UTC):%Y-%m-%d %H:%M:%S} UTC" in page
         assert str(row.time) not in page
 
 
-def test_a01_another_organisations_rows_do_not_exist(keyed: Site, root: Browser) -> None:
+def test_a01_another_organisations_rows_do_not_exist(keyed: SimulatedCoordinator, root: Browser) -> None:
     request = keyed.request(type="Refresh")
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     user = User.objects.create(username="gus", is_staff=True)
     vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
     gus = browser_of("gus")
     secrets = (request.id, str(keyed.vault.id), keyed.signers[0].node_id, "Treasury", "Holder A")
-    for address in pages(request):
+    for address in page_urls(request):
         answer = gus.get(address)
         own = any(address == reverse(f"admin:{name}") for name in PLAIN)
         assert answer.status_code == (200 if own else 404), address
@@ -125,12 +130,12 @@ def test_a01_another_organisations_rows_do_not_exist(keyed: Site, root: Browser)
             nothing = address.replace(request.id, "20000101000000" + "0" * 18)
             nothing = nothing.replace(str(request.vault_id), str(other.id))
             assert without_token(gus.get(nothing)) == without_token(answer)
-    assert "Treasury" in read(root, "vaults")
+    assert "Treasury" in read_page(root, "vaults")
 
 
-def test_nobody_gets_in_without_a_login(site: Site) -> None:
-    request = site.request()
-    for address in pages(request):
+def test_nobody_gets_in_without_a_login(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    for address in page_urls(request):
         answer = Browser().get(address)
         assert answer.status_code == 302
         assert answer.headers["Location"].startswith(reverse("admin:login"))
@@ -138,23 +143,25 @@ def test_nobody_gets_in_without_a_login(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_the_inbox_holds_what_waits_for_ones_own_nodes(site: Site, ann: Browser, root: Browser) -> None:
-    member(site, "ben", "approver")
-    member(site, "ada", "admin")
-    request = site.request()
+def test_the_inbox_holds_what_waits_for_ones_own_nodes(
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
+    create_member(coordinator, "ben", "approver")
+    create_member(coordinator, "ada", "admin")
+    request = coordinator.request()
     for browser, sees in ((ann, True), (browser_of("ben"), False), (browser_of("ada"), True), (root, True)):
-        assert (request.id in read(browser, "inbox")) is sees
-    assert "your vote: <bdi>Holder A</bdi>" in read(ann, "inbox")
-    site.signers[0].decide(request)
-    assert request.id not in read(ann, "inbox")
-    assert request.id in read(root, "inbox")
-    for signer in site.signers[1:]:
+        assert (request.id in read_page(browser, "inbox")) is sees
+    assert "your vote: <bdi>Holder A</bdi>" in read_page(ann, "inbox")
+    coordinator.signers[0].decide(request)
+    assert request.id not in read_page(ann, "inbox")
+    assert request.id in read_page(root, "inbox")
+    for signer in coordinator.signers[1:]:
         signer.decide(request)
-    assert fresh(request).state == "Approved"
-    assert request.id not in read(root, "inbox")
+    assert reload_request(request).state == "Approved"
+    assert request.id not in read_page(root, "inbox")
 
 
-def many_requests(site: Site, names: range) -> list[TssRequest]:
+def many_requests(site: SimulatedCoordinator, names: range) -> list[TssRequest]:
     """Create a request in each of several vaults. The last request expires first."""
     made = []
     for each in names:
@@ -169,27 +176,29 @@ def many_requests(site: Site, names: range) -> list[TssRequest]:
     return made
 
 
-def queries(browser: Browser, name: str, *args: str) -> int:
+def count_queries(browser: Browser, name: str, *args: str) -> int:
     with CaptureQueriesContext(connection) as caught:
-        read(browser, name, *args)
+        read_page(browser, name, *args)
     return len(caught)
 
 
 @pytest.mark.story
-def test_the_inbox_costs_the_same_however_many_wait(site: Site, ann: Browser, root: Browser) -> None:
-    first = many_requests(site, range(1))
-    costs = {name: queries(ann, name) for name in (*PLAIN, "inbox")}
-    requests = [*first, *many_requests(site, range(1, 31))]
+def test_the_inbox_costs_the_same_however_many_wait(
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
+    first = many_requests(coordinator, range(1))
+    costs = {name: count_queries(ann, name) for name in (*PLAIN, "inbox")}
+    requests = [*first, *many_requests(coordinator, range(1, 31))]
     for browser in (ann, root):
-        assert queries(browser, "inbox") <= 12
+        assert count_queries(browser, "inbox") <= 12
     for name, cost in costs.items():
-        assert queries(ann, name) <= cost, name
-    text = read(ann, "inbox")
+        assert count_queries(ann, name) <= cost, name
+    text = read_page(ann, "inbox")
     shown = [request for request in reversed(requests) if request.id in text]
     assert len(shown) == 25
     places = [text.index(request.id) for request in shown]
     assert places == sorted(places)
-    rest = read(ann, "inbox", query="?page=2")
+    rest = read_page(ann, "inbox", query="?page=2")
     assert {request.id for request in requests} == {
         request.id for request in requests if request.id in text or request.id in rest
     }
@@ -204,14 +213,16 @@ def test_a06_what_names_nothing_is_not_found(ann: Browser, path: str) -> None:
     assert ann.get("/account/requests/%00/receipt").status_code == 404
 
 
-def test_r19_a_vault_whose_private_keys_somebody_has_says_so(keyed: Site, ann: Browser) -> None:
+def test_r19_a_vault_whose_private_keys_somebody_has_says_so(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     address = str(keyed.vault.id)
-    assert "Exported" not in read(ann, "vault", address)
+    assert "Exported" not in read_page(ann, "vault", address)
     vaults.mark_exported(keyed.vault)
-    assert "signs alone" in read(ann, "vault", address)
+    assert "signs alone" in read_page(ann, "vault", address)
 
 
-def test_downloads_are_what_the_api_answers(keyed: Site, ann: Browser) -> None:
+def test_downloads_are_what_the_api_answers(keyed: SimulatedCoordinator, ann: Browser) -> None:
     request = keyed.request(type="Refresh")
     answer = ann.get(reverse("admin:request_intent", args=[request.id]))
     assert answer.headers["Content-Disposition"] == f'attachment; filename="{request.id}.request.json"'
@@ -220,13 +231,13 @@ def test_downloads_are_what_the_api_answers(keyed: Site, ann: Browser) -> None:
     answer = ann.get(reverse("admin:request_intent", args=[signed.id]))
     assert answer.headers["Content-Disposition"] == f'attachment; filename="{signed.id}.receipt.json"'
     assert len(answer.json()["signatures"]) == len(BATCH.items)
-    assert f"--anchor anchor.json {signed.id}.receipt.json" in read(ann, "request", signed.id)
-    rows: list[dict[str, Any]] = json.loads(read(ann, "request_audit", request.id))["rows"]
+    assert f"--anchor anchor.json {signed.id}.receipt.json" in read_page(ann, "request", signed.id)
+    rows: list[dict[str, Any]] = json.loads(read_page(ann, "request_audit", request.id))["rows"]
     assert [row["act"] for row in rows] == ["tss_request.created"]
     assert len(rows[0]["hash"]) == len(rows[0]["previous_hash"]) == 64
 
 
-def test_every_answer_carries_the_policy(site: Site) -> None:
+def test_every_answer_carries_the_policy(coordinator: SimulatedCoordinator) -> None:
     assert "unsafe" not in POLICY
     for address in ("/admin/login/", "/livez", "/nowhere", "/static/dashboard/live.js"):
         assert Browser().get(address).headers[HEADER] == POLICY

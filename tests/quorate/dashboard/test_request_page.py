@@ -13,14 +13,14 @@ from django.utils import timezone
 from product import VERSION
 from quorate.audit import tasks
 from quorate.dashboard import ceremony_progress
-from quorate.dashboard.fingerprints import words
-from quorate.dashboard.labels import name_of
+from quorate.dashboard.fingerprints import fingerprint_words
+from quorate.dashboard.labels import label_for
 from quorate.webhooks.models import WebhookEndpoint
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.request_helpers import member, own
-from tests.tss.simulation import SYSTEM, Site, drive, fresh
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, drive_ceremony, reload_request
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.requests.lifecycle import TRANSITIONS
 from tss.services import cancel_request
@@ -29,17 +29,19 @@ from vaults.actors import Actor
 from vaults.models import Node
 
 
-def live(browser: Browser, request: TssRequest, name: str = "request_live") -> dict[str, Any]:
-    answer: dict[str, Any] = json.loads(read(browser, name, request.id))
+def get_live_fragment(browser: Browser, request: TssRequest, name: str = "request_live") -> dict[str, Any]:
+    answer: dict[str, Any] = json.loads(read_page(browser, name, request.id))
     return answer
 
 
-def test_r10_the_digest_is_shown_to_be_compared_elsewhere(site: Site, ann: Browser) -> None:
-    request = site.request()
-    page = read(ann, "request", request.id)
+def test_r10_the_digest_is_shown_to_be_compared_elsewhere(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
+    request = coordinator.request()
+    page = read_page(ann, "request", request.id)
     for start in range(0, 64, 4):
         assert f"<span>{request.digest[start : start + 4]}</span>" in page
-    for word in words(bytes.fromhex(request.digest)).split():
+    for word in fingerprint_words(bytes.fromhex(request.digest)).split():
         assert f"<li>{word}</li>" in page
     assert 'class="qr"' in page
     assert "style=" not in page
@@ -49,113 +51,121 @@ def test_r10_the_digest_is_shown_to_be_compared_elsewhere(site: Site, ann: Brows
 
 
 @pytest.mark.slow
-def test_votes_show_who_decided_and_who_still_may(site: Site, ann: Browser) -> None:
-    request = site.request()
-    assert "Holders who receive or keep: 0 of 3 approvals" in read(ann, "request", request.id)
-    site.signers[1].decide(request)
-    parts = live(ann, request)["parts"]
+def test_votes_show_who_decided_and_who_still_may(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    request = coordinator.request()
+    assert "Holders who receive or keep: 0 of 3 approvals" in read_page(ann, "request", request.id)
+    coordinator.signers[1].decide(request)
+    parts = get_live_fragment(ann, request)["parts"]
     assert "1 of 3 approvals" in parts["meters"]
     assert "approved by node, " in parts["meters"]
     assert parts["meters"].count("may still decide") == 2
     assert "Then it expires" in parts["meters"]
-    site.signers[2].decide(request, "reject", reason="not \u202eme")
-    answer = live(ann, request)
+    coordinator.signers[2].decide(request, "reject", reason="not \u202eme")
+    answer = get_live_fragment(ann, request)
     assert answer["state"] == State.REJECTED
     assert answer["open"] is False
     assert "not <mark>[U+202E]</mark>me" in answer["parts"]["meters"]
 
 
 @pytest.mark.slow
-def test_only_who_may_decide_is_shown_how(site: Site, ann: Browser, root: Browser) -> None:
-    request = site.request()
-    assert f"approve {request.id}" in read(ann, "request", request.id)
-    assert f"approve {request.id}" not in read(root, "request", request.id)
-    site.signers[0].decide(request)
-    assert f"approve {request.id}" not in read(ann, "request", request.id)
+def test_only_who_may_decide_is_shown_how(
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
+    request = coordinator.request()
+    assert f"approve {request.id}" in read_page(ann, "request", request.id)
+    assert f"approve {request.id}" not in read_page(root, "request", request.id)
+    coordinator.signers[0].decide(request)
+    assert f"approve {request.id}" not in read_page(ann, "request", request.id)
 
 
 @pytest.mark.slow
-def test_a_passkey_vote_leaves_a_receipt_to_its_person_alone(site: Site, ann: Browser, root: Browser) -> None:
-    alice = site.signers[0]
+def test_a_passkey_vote_leaves_a_receipt_to_its_person_alone(
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
+    alice = coordinator.signers[0]
     alice.new_card("both", Authenticator())
-    request = site.request()
+    request = coordinator.request()
     receipt = f"/account/requests/{request.id}/receipt"
-    assert receipt not in read(ann, "request", request.id)
+    assert receipt not in read_page(ann, "request", request.id)
     alice.touch(request)
-    page = read(ann, "request", request.id)
+    page = read_page(ann, "request", request.id)
     assert receipt in page
     assert "approved by passkey, " in page
-    assert receipt not in read(root, "request", request.id)
+    assert receipt not in read_page(root, "request", request.id)
 
 
 @pytest.mark.slow
-def test_a_passkey_vote_is_offered_to_whom_it_waits_for(site: Site, ann: Browser, root: Browser) -> None:
+def test_a_passkey_vote_is_offered_to_whom_it_waits_for(
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
+) -> None:
     # A card that lists none gives nothing to vote with.
-    assert "data-vote" not in read(ann, "request", site.request(site.new_group()).id)
-    site.signers[0].new_card("both", Authenticator())
-    request = site.request()
-    page = read(ann, "request", request.id)
+    assert "data-vote" not in read_page(ann, "request", coordinator.request(coordinator.new_group()).id)
+    coordinator.signers[0].new_card("both", Authenticator())
+    request = coordinator.request()
+    page = read_page(ann, "request", request.id)
     assert f'data-options-url="/account/requests/{request.id}/vote/options"' in page
     assert f'data-vote-url="/account/requests/{request.id}/vote"' in page
     assert '<button type="button" data-decision="reject">Reject</button>' in page
     assert "data-expected" not in page
     assert '<script type="module" src="/static/accounts/vote.js"></script>' in page
-    assert "data-vote" not in read(root, "request", request.id)
+    assert "data-vote" not in read_page(root, "request", request.id)
     assert '<a href="/account/">Account</a>' in page
     address = reverse("admin:request", args=[request.id])
     answer = Browser().get(reverse("admin:login") + f"?next={address}")
     assert (answer.status_code, answer.headers["Location"]) == (302, f"/account/login?next={address}")
 
 
-def test_r14_the_requesters_own_vote_is_said_not_to_count(keyed: Site, ann: Browser) -> None:
-    asker = member(keyed, "olga")
-    own(asker, keyed.signers[1])
+def test_r14_the_requesters_own_vote_is_said_not_to_count(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    asker = create_member(keyed, "olga")
+    assign_nodes(asker, keyed.signers[1])
     group = keyed.new_group(type="RecoveryGroup", signers=[*keyed.join("Erin", "Frida"), keyed.signers[2]])
     request = keyed.request(
         group, actor=Actor.of_member(asker), type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id)
     )
-    page = read(ann, "request", request.id)
+    page = read_page(ann, "request", request.id)
     assert "belongs to who asked: this vote does not count." in page
     assert "the requester's own: does not count here" in page
     assert "<bdi>olga</bdi>" in page
-    assert request.id not in read(browser_of("olga"), "inbox")
-    assert request.id in read(ann, "inbox")
+    assert request.id not in read_page(browser_of("olga"), "inbox")
+    assert request.id in read_page(ann, "inbox")
 
 
-def test_risks_follow_from_rows(site: Site, ann: Browser) -> None:
-    request = site.request()
-    Node.objects.filter(pk=site.signers[0].node_id).update(
+def test_risks_follow_from_rows(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    request = coordinator.request()
+    Node.objects.filter(pk=coordinator.signers[0].node_id).update(
         enrolled_at=timezone.now() - timedelta(days=2), software="0.9.0"
     )
-    page = read(ann, "request", request.id)
+    page = read_page(ann, "request", request.id)
     assert "Enrolled less than 24 hours ago: Holder B, Holder C." in page
     assert "Not heard of for 60 seconds: Holder A, Holder B, Holder C." in page
     assert f"The nodes run different software: {VERSION}, 0.9.0." in page
     Node.objects.update(
         last_seen_at=timezone.now(), enrolled_at=timezone.now() - timedelta(days=2), software="1"
     )
-    page = read(ann, "request", request.id)
+    page = read_page(ann, "request", request.id)
     for words_of in ("Enrolled less", "Not heard of", "different software"):
         assert words_of not in page
 
 
-def test_who_asked_is_shown_with_the_key_that_signed(site: Site, ann: Browser) -> None:
-    request = site.request()
-    assert site.actor.api_key is not None
-    page = read(ann, "request", request.id)
+def test_who_asked_is_shown_with_the_key_that_signed(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    request = coordinator.request()
+    assert coordinator.actor.api_key is not None
+    page = read_page(ann, "request", request.id)
     assert "Robot" in page
-    assert site.actor.api_key.public_key[:16] in page
+    assert coordinator.actor.api_key.public_key[:16] in page
     assert "revoked since" not in page
-    vaults.revoke_api_key(actor=SYSTEM, api_key=site.actor.api_key)
-    assert "revoked since" in read(ann, "request", request.id)
+    vaults.revoke_api_key(actor=SYSTEM, api_key=coordinator.actor.api_key)
+    assert "revoked since" in read_page(ann, "request", request.id)
 
 
 @pytest.mark.slow
-def test_an_ended_request_answers_first_whether_the_key_is_safe(site: Site, ann: Browser) -> None:
-    request = site.request()
-    assert "Is my key safe?" not in read(ann, "request", request.id)
-    cancel_request(actor=site.actor, request=request)
-    page = read(ann, "request", request.id)
+def test_an_ended_request_answers_first_whether_the_key_is_safe(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
+    request = coordinator.request()
+    assert "Is my key safe?" not in read_page(ann, "request", request.id)
+    cancel_request(actor=coordinator.actor, request=request)
+    page = read_page(ann, "request", request.id)
     assert "Is my key safe?" in page
     assert page.index("Is my key safe?") < page.index("What changes")
     assert "What do I do now?" in page
@@ -163,7 +173,9 @@ def test_an_ended_request_answers_first_whether_the_key_is_safe(site: Site, ann:
     assert "data-live-url" not in page
 
 
-def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(keyed: Site, ann: Browser) -> None:
+def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     opened = keyed.started(type="Refresh")
     *others, silent = keyed.participants(opened)
     for signer in others:
@@ -171,14 +183,14 @@ def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(keyed: Site,
     Ceremony.objects.filter(pk=opened.pk).update(
         progress_at=opened.started_at - timedelta(hours=1), deadline=opened.started_at
     )
-    drive(opened)
-    request = fresh(opened.request)
+    drive_ceremony(opened)
+    request = reload_request(opened.request)
     assert request.state == State.FAILED
-    page = read(ann, "request", request.id)
+    page = read_page(ann, "request", request.id)
     assert "Is my key safe?" in page
     assert "The shares that were in use before still are" in page
     assert "There is no key yet" not in page
-    answer = live(ann, request, "ceremony_live")
+    answer = get_live_fragment(ann, request, "ceremony_live")
     lanes = answer["parts"]["lanes"]
     assert lanes.count("q-cell-missing") == 1
     blamed = lanes.split("<tbody>")[1].split("blamed")[0]
@@ -186,72 +198,74 @@ def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(keyed: Site,
 
 
 @pytest.mark.slow
-def test_the_ceremony_page_follows_real_messages(site: Site, ann: Browser) -> None:
-    request = site.request()
-    before = live(ann, request, "ceremony_live")
+def test_the_ceremony_page_follows_real_messages(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    request = coordinator.request()
+    before = get_live_fragment(ann, request, "ceremony_live")
     assert before["open"] is True
     assert "No ceremony has begun" in before["parts"]["lanes"]
-    opened = site.start(site.approve(request))
-    begun = live(ann, request, "ceremony_live")
+    opened = coordinator.start(coordinator.approve(request))
+    begun = get_live_fragment(ann, request, "ceremony_live")
     assert begun["say"].startswith("Attempt 1: round 1 of 4 (hello), waits for")
     assert begun["parts"]["lanes"].count("q-cell-missing") == 3  # their nodes have never called
     Node.objects.update(last_seen_at=timezone.now())
-    assert live(ann, request, "ceremony_live")["parts"]["lanes"].count("q-cell-awaited") == 3
-    site.run(opened)
-    heard = ceremony_progress.progress(Ceremony.objects.get(pk=opened.pk))
+    assert get_live_fragment(ann, request, "ceremony_live")["parts"]["lanes"].count("q-cell-awaited") == 3
+    coordinator.run(opened)
+    heard = ceremony_progress.load_progress(Ceremony.objects.get(pk=opened.pk))
     assert [len(lane.cells) for lane in heard.lanes] == [4, 4, 4]
     for lane in heard.lanes:
         times = [cell.after for cell in lane.cells]
         assert None not in times
         assert times == sorted(times, key=lambda time: time or 0)
     assert "the certificate is being checked" in heard.summary
-    drive(opened)
-    done = live(ann, request, "ceremony_live")
+    drive_ceremony(opened)
+    done = get_live_fragment(ann, request, "ceremony_live")
     assert (done["state"], done["open"]) == (State.SUCCEEDED, False)
     assert done["parts"]["lanes"].count("q-cell-heard") == 12
     assert done["parts"]["lanes"].count('class="q-bar q-bar-work"') == 12
     # After the retention time the mailbox is empty, and the page says so.
     opened.messages.all().delete()
-    gone = ceremony_progress.progress(Ceremony.objects.get(pk=opened.pk))
+    gone = ceremony_progress.load_progress(Ceremony.objects.get(pk=opened.pk))
     assert gone.ceremony.state == CeremonyState.SUCCEEDED
     assert gone.messages_deleted
-    assert "Its messages were deleted" in read(ann, "ceremony", request.id)
+    assert "Its messages were deleted" in read_page(ann, "ceremony", request.id)
 
 
-def test_the_state_diagram_is_the_table(site: Site, ann: Browser) -> None:
-    page = read(ann, "states")
+def test_the_state_diagram_is_the_table(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+    page = read_page(ann, "states")
     arrows = {(state, to) for state, targets in TRANSITIONS.items() for to in targets}
     for state, to in arrows:
-        assert f"<title>{name_of(state)} to {name_of(to)}</title>" in page
+        assert f"<title>{label_for(state)} to {label_for(to)}</title>" in page
     assert page.count('class="q-edge"') == len(arrows)
-    current = read(ann, "request", site.request().id)
+    current = read_page(ann, "request", coordinator.request().id)
     assert 'aria-label="States of a request; it is: Waits for approval"' in current
 
 
 @pytest.mark.slow
 def test_the_overview_shows_what_there_is_of_webhooks_and_checkpoints(
-    site: Site, ann: Browser, root: Browser
+    coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
-    page = read(ann, "index")
+    page = read_page(ann, "index")
     assert "endpoints fail" not in page
     assert "signed" not in page
-    made = WebhookEndpoint.objects.create(organisation_id=site.organisation.id, url="https://a.example/")
+    made = WebhookEndpoint.objects.create(
+        organisation_id=coordinator.organisation.id, url="https://a.example/"
+    )
     WebhookEndpoint.objects.create(organisation_id=uuid.uuid4(), url="https://b.example/")
     tasks.checkpoint()
-    page = read(ann, "index")
+    page = read_page(ann, "index")
     assert "<dd>0 of 1<small>endpoints fail" in page
     assert "checkpoint of row" in page
-    assert "<dd>0 of 2<small>endpoints fail" in read(root, "index")
+    assert "<dd>0 of 2<small>endpoints fail" in read_page(root, "index")
     WebhookEndpoint.objects.filter(pk=made.pk).update(failing_since=timezone.now())
-    assert "<dd>1 of 1<small>endpoints fail" in read(ann, "index")
+    assert "<dd>1 of 1<small>endpoints fail" in read_page(ann, "index")
 
 
-def test_nodes_say_what_is_known(keyed: Site, ann: Browser) -> None:
-    page = read(ann, "nodes")
+def test_nodes_say_what_is_known(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    page = read_page(ann, "nodes")
     assert page.count("as this site") == 3
     assert page.count("1 share in no backup") == 3
     for signer, epoch in zip(keyed.signers, (9, 0), strict=False):
         keyed.group.reported_sets.create(node_id=signer.node_id, epoch=epoch)
-    page = read(ann, "nodes")
+    page = read_page(ann, "nodes")
     assert page.count("ahead in 1:") == page.count("behind in 1:") == page.count("as this site") == 1
     assert reverse("admin:nodes") in page

@@ -7,32 +7,32 @@ from django.test import Client as Browser
 
 from mpc.signing import Signature
 from tests.chains.test_solana import TRANSFER
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.simulation import Site
-from tests.tss.test_fee_bump import PAYMENT, signed
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.simulation import SimulatedCoordinator
+from tests.tss.test_fee_bump import PAYMENT, signed_payment
 from tss.models import SigningResult, TssRequest
-from wire.sign_batch import Batch, BatchItem
+from wire.sign_batch import BatchItem, SignBatch
 
 READY = 'Ready to be sent:</p><pre class="q-whole">'
 
 
-def made(request: TssRequest, **more: Any) -> None:
+def mark_signed(request: TssRequest, **more: Any) -> None:
     """Complete the request as a ceremony would, with a dummy signature."""
     rows = [{"signature": "01" * 64, "public_key": "01" * 32, **more}]
     SigningResult.objects.create(request=request, signatures=rows)
 
 
-def test_a_transaction_is_shown_as_its_chain_takes_it(keyed: Site, ann: Browser) -> None:
-    ethereum = signed(keyed, PAYMENT.encode())
-    assert "Ready to be sent" not in read(ann, "request", ethereum.id)
-    made(ethereum, recovery_id=1, der="")
+def test_a_transaction_is_shown_as_its_chain_takes_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    ethereum = signed_payment(keyed, PAYMENT.encode())
+    assert "Ready to be sent" not in read_page(ann, "request", ethereum.id)
+    mark_signed(ethereum, recovery_id=1, der="")
     ready = PAYMENT.signed(Signature(b"\1" * 64, b"", 1))
-    assert f"{READY}0x{ready.hex()}</pre>" in read(ann, "request", ethereum.id)
+    assert f"{READY}0x{ready.hex()}</pre>" in read_page(ann, "request", ethereum.id)
 
-    batch = Batch("ed25519", "none", (BatchItem(TRANSFER, (44, 501)),))
+    batch = SignBatch("ed25519", "none", (BatchItem(TRANSFER, (44, 501)),))
     solana = keyed.request(type="Sign", batch=batch, target_group_id="")
-    assert "will have lapsed by the time people have decided" in read(ann, "request", solana.id)
+    assert "will have lapsed by the time people have decided" in read_page(ann, "request", solana.id)
     TssRequest.objects.filter(pk=solana.pk).update(state="Succeeded")
-    made(solana)
+    mark_signed(solana)
     ready = b64encode(b"\1" * 65 + TRANSFER).decode()
-    assert f"{READY}{ready}</pre>" in read(ann, "request", solana.id)
+    assert f"{READY}{ready}</pre>" in read_page(ann, "request", solana.id)

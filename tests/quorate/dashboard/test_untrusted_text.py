@@ -4,12 +4,12 @@ import pytest
 from django.template import Context, Template
 from django.test import Client as Browser
 
-from quorate.dashboard.untrusted_text import MAX_SHOWN, neutral
-from tests.quorate.dashboard.test_pages import read
-from tests.tss.simulation import Site
+from quorate.dashboard.untrusted_text import MAX_SHOWN, sanitize_text
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.simulation import SimulatedCoordinator
 
 
-def shown(text: str) -> str:
+def render_untrusted(text: str) -> str:
     return Template("{% load quorate %}{{ text|neutral }}").render(Context({"text": text}))
 
 
@@ -31,43 +31,45 @@ def shown(text: str) -> str:
     ],
 )
 def test_a13_what_hides_or_looks_like_others_is_shown_by_number(text: str, instead: str) -> None:
-    result = neutral(text)
+    result = sanitize_text(text)
     assert "".join(piece.text for piece in result.pieces) == instead
     assert any(piece.suspicious for piece in result.pieces)
     assert result.warnings
-    assert "<mark>[U+" in shown(text)
+    assert "<mark>[U+" in render_untrusted(text)
 
 
 @pytest.mark.parametrize(
     "text", ["Quarterly refresh, as agreed.\nAnn", "Zürich: 3 für 5, ça va?", "100 %", ""]
 )
 def test_plain_text_stays_as_it_is(text: str) -> None:
-    result = neutral(text)
+    result = sanitize_text(text)
     assert "".join(piece.text for piece in result.pieces) == text
     assert not result.warnings
 
 
 def test_a_whole_word_of_another_alphabet_is_readable_but_warned_of() -> None:
-    result = neutral("Кошелёк Ann")
+    result = sanitize_text("Кошелёк Ann")
     assert "".join(piece.text for piece in result.pieces) == "Кошелёк Ann"
     assert len(result.warnings) == 1
 
 
 def test_a13_markup_is_escaped_and_length_is_capped() -> None:
-    assert shown("<script>alert(1)</script>") == "<bdi>&lt;script&gt;alert(1)&lt;/script&gt;</bdi>"
-    result = neutral("x" * (MAX_SHOWN + 1))
+    assert render_untrusted("<script>alert(1)</script>") == "<bdi>&lt;script&gt;alert(1)&lt;/script&gt;</bdi>"
+    result = sanitize_text("x" * (MAX_SHOWN + 1))
     assert sum(len(piece.text) for piece in result.pieces) == MAX_SHOWN
     assert f"{MAX_SHOWN} of {MAX_SHOWN + 1}" in result.warnings[0]
 
 
-def test_a13_the_requesters_note_cannot_write_on_the_page(site: Site, ann: Browser) -> None:
+def test_a13_the_requesters_note_cannot_write_on_the_page(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     note = "<img src=x onerror=alert(1)> \u202eevorppa\u202c p\u0430y"
-    request = site.request(description=note)
-    page = read(ann, "request", request.id)
+    request = coordinator.request(description=note)
+    page = read_page(ann, "request", request.id)
     assert "Unverified note of the requester" in page
     assert "<img src=x" not in page
     assert "\u202e" not in page
     assert "&lt;img src=x onerror=alert(1)&gt; <mark>[U+202E]</mark>evorppa" in page
     assert "change the writing direction" in page
-    inbox = read(ann, "inbox")
+    inbox = read_page(ann, "inbox")
     assert "onerror" not in inbox

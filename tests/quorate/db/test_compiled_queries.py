@@ -8,8 +8,8 @@ from django.db.models import F, QuerySet
 from django.test.utils import CaptureQueriesContext
 
 from quorate.db import CompiledQuery, RawSql, execute_batch, insert_sql, preload
-from tests.fixture_cache import standing
-from tests.tss.simulation import Site
+from tests.fixture_cache import cached_setup
+from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest, Voter
 from vaults.models import Organisation
 
@@ -29,7 +29,7 @@ def of_vault(vault: Any, digests: Any) -> "QuerySet[TssRequest, tuple[Any, ...]]
 
 
 def test_the_same_rows_by_the_same_sql(db: None) -> None:
-    site = standing(Site.make)
+    site = cached_setup(SimulatedCoordinator.make)
     requests = [site.request(), *(site.request(site.new_group()) for _ in range(2))]
     asked = {
         CompiledQuery(of_voters): (of_voters, {"node": site.signers[0].node_id}),
@@ -52,7 +52,7 @@ def test_the_same_rows_by_the_same_sql(db: None) -> None:
 
 
 def test_what_is_asked_ahead_goes_in_one_message(db: None) -> None:
-    site = standing(Site.make)
+    site = cached_setup(SimulatedCoordinator.make)
     digests = [site.request().digest]
     bound = [
         CompiledQuery(of_voters).bind(node=site.signers[0].node_id, digests=digests),

@@ -8,12 +8,12 @@ from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.room import RoomCall, make_ticket, party_id
+from wire.room import RoomRequest, make_ticket, party_id
 
 CREATE = "/relay/v1/rooms"
 
 
-class Party:
+class RoomParty:
     """A participant with one-time keys."""
 
     def __init__(self) -> None:
@@ -39,7 +39,7 @@ class Party:
 
     async def visit(self, room: str, round: int = -1, *envelopes: bytes, wait_ms: int = 0) -> Any:
         """Send one request to the room, and return the status and the body."""
-        call = RoomCall(self.name, make_ticket(self.sign, room), round, envelopes, wait_ms)
+        call = RoomRequest(self.name, make_ticket(self.sign, room), round, envelopes, wait_ms)
         return await post(f"{CREATE}/{room}", call.to_json())
 
 

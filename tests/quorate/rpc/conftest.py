@@ -13,14 +13,14 @@ from django.conf import settings
 from mpc.message_hash import hash_message
 from quorate.audit import throttle
 from quorate.rpc import provider, rpc_keys, waiting
-from tests.fixture_cache import standing
-from tests.tss.simulation import SYSTEM, Site, fresh
-from tests.vaults.client import Reply, SignedCall, send
+from tests.fixture_cache import cached_setup
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tests.vaults.client import ApiReply, SignedApiRequest, send
 from tss.models import TssRequest
 
 
 @dataclass
-class Network:
+class FakeRpcProvider:
     """A fake RPC provider.
 
     `sent` holds the accepted transactions. `status` is the status in their receipts; if it is empty, only
@@ -74,20 +74,20 @@ class Network:
 
 
 @dataclass
-class Tool:
+class VaultRpcClient:
     """A client of the vault's JSON-RPC URL."""
 
-    site: Site
-    network: Network
-    key: rpc_keys.MadeKey
+    site: SimulatedCoordinator
+    network: FakeRpcProvider
+    key: rpc_keys.NewRpcKey
     chain_id: int = 1
 
-    def post(self, body: Any, *, login: str = "", **headers: str) -> Reply:
+    def post(self, body: Any, *, login: str = "", **headers: str) -> ApiReply:
         login = login or f"{self.key.key.id}:{self.key.secret}"
         headers = {"Authorization": f"Basic {b64encode(login.encode()).decode()}", **headers}
         path = f"/rpc/{self.site.vault.id}/{self.chain_id}"
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
-        return send(SignedCall("POST", path, "", content, headers))
+        return send(SignedApiRequest("POST", path, "", content, headers))
 
     def ask(self, method: str, *parameters: Any, **headers: str) -> Any:
         """Call a method and return its result, or the error's code and message."""
@@ -101,24 +101,26 @@ class Tool:
         request = TssRequest.objects.filter(type="Sign").latest("created_at")
         if decision != "approve":
             self.site.signers[0].decide(request, decision)
-            return fresh(request)
+            return reload_request(request)
         return self.site.sign(self.site.start(self.site.approve(request)))
 
 
 @pytest.fixture
-def tool(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Tool:
-    throttle.forget()
-    network = Network()
+def rpc_client(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> VaultRpcClient:
+    throttle.reset()
+    network = FakeRpcProvider()
     client = httpx2.Client(transport=httpx2.MockTransport(network.answer))
     monkeypatch.setattr(provider, "_client", lambda: client)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://node.example", 5: "https://five.example"}
     )
     # Do not wait for approval: in these tests the holders decide between two calls.
-    monkeypatch.setattr(waiting, "PATIENCE_S", 0.0)
-    site = standing(Site.with_key)
-    return Tool(site, network, rpc_keys.make_key(actor=SYSTEM, vault=site.vault, name="deploy script"))
+    monkeypatch.setattr(waiting, "MAX_WAIT_S", 0.0)
+    site = cached_setup(SimulatedCoordinator.with_key)
+    return VaultRpcClient(
+        site, network, rpc_keys.create_key(actor=SYSTEM, vault=site.vault, name="deploy script")
+    )
 
 
-def unknown_login(tool: Tool) -> str:
+def unknown_login(tool: VaultRpcClient) -> str:
     return f"{uuid.uuid4()}:{tool.key.secret}"

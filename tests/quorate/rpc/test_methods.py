@@ -11,104 +11,108 @@ from django.conf import LazySettings
 from django.core.management import CommandError, call_command
 from django.db.models import F
 
-from chains.addresses import evm_address
+from chains.addresses import evm_checksum_address
 from mpc.message_hash import hash_message
 from quorate.audit.models import AuditRow
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
-from tests.chains.eip712_builders import data, permit
-from tests.quorate.rpc.conftest import Tool, unknown_login
-from tests.tss.request_helpers import policy
+from tests.chains.eip712_builders import encode_document, permit
+from tests.quorate.rpc.conftest import VaultRpcClient, unknown_login
+from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SYSTEM
 from tss.models import TssRequest
 from vaults import services
 
 
-def test_forms_of_calls(tool: Tool) -> None:
-    replies = tool.post(
+def test_forms_of_calls(rpc_client: VaultRpcClient) -> None:
+    replies = rpc_client.post(
         [{"id": 1, "method": "eth_chainId"}, {"id": "a", "method": "net_version", "params": []}]
     )
     assert [(each["id"], each["result"]) for each in replies.json] == [(1, "0x1"), ("a", "1")]
-    assert tool.ask("eth_getTransactionCount", "0x", "latest") == "0x0"
+    assert rpc_client.ask("eth_getTransactionCount", "0x", "latest") == "0x0"
     for method in ("wallet_sendTransaction", "eth_sendRawTransaction", "admin_peers"):
-        assert tool.ask(method, {})[0] == -32601
-    assert tool.ask("eth_sendTransaction")[0] == -32602
+        assert rpc_client.ask(method, {})[0] == -32601
+    assert rpc_client.ask("eth_sendTransaction")[0] == -32602
     for body in (b"{", b"[]", b"7", b'{"method": 1}', b'{"method": "eth_call", "params": {}}'):
-        assert tool.post(body).json["error"]["code"] == -32600
-    tool.chain_id = 7
-    assert tool.ask("eth_blockNumber")[0] == 4901
+        assert rpc_client.post(body).json["error"]["code"] == -32600
+    rpc_client.chain_id = 7
+    assert rpc_client.ask("eth_blockNumber")[0] == 4901
 
 
-def test_each_call_of_a_batch_counts(tool: Tool, settings: LazySettings, own_rates: None) -> None:
+def test_each_call_of_a_batch_counts(
+    rpc_client: VaultRpcClient, settings: LazySettings, isolated_rate_limits: None
+) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": 1, "API_BURST": 2}
-    replies = tool.post([{"id": each, "method": "eth_chainId"} for each in range(4)]).json
+    replies = rpc_client.post([{"id": each, "method": "eth_chainId"} for each in range(4)]).json
     assert [each.get("result") for each in replies[:2]] == ["0x1", "0x1"]
     assert replies[3]["error"]["code"] == -32005
 
 
 @pytest.mark.paired
-def test_texts_and_typed_data_are_signed(tool: Tool) -> None:
-    account = tool.ask("eth_accounts")[0]
-    assert tool.ask("personal_sign", "0x4869", account)[0] == -32002
-    tool.decide()
+def test_texts_and_typed_data_are_signed(rpc_client: VaultRpcClient) -> None:
+    account = rpc_client.ask("eth_accounts")[0]
+    assert rpc_client.ask("personal_sign", "0x4869", account)[0] == -32002
+    rpc_client.decide()
     # The same by other programs: the address comes first, the text as it is.
-    signature = bytes.fromhex(tool.ask("eth_sign", account.lower(), "Hi")[2:])
+    signature = bytes.fromhex(rpc_client.ask("eth_sign", account.lower(), "Hi")[2:])
     digest = hash_message("keccak256", b"\x19Ethereum Signed Message:\n2Hi")
     signer = PublicKey.from_signature_and_message(
         signature[:64] + bytes([signature[64] - 27]), digest, hasher=None
     )
-    assert evm_address(hash_message("keccak256", signer.format(compressed=False)[1:])[12:]) == account
-    document = json.loads(data(permit()))
+    assert (
+        evm_checksum_address(hash_message("keccak256", signer.format(compressed=False)[1:])[12:]) == account
+    )
+    document = json.loads(encode_document(permit()))
     for given in (document, json.dumps(document)):
-        assert tool.ask("eth_signTypedData_v4", account, given)[0] == -32002
+        assert rpc_client.ask("eth_signTypedData_v4", account, given)[0] == -32002
     assert TssRequest.objects.filter(type="Sign").count() == 2
 
 
-def test_r18_no_hash_is_signed_as_a_text(tool: Tool) -> None:
+def test_r18_no_hash_is_signed_as_a_text(rpc_client: VaultRpcClient) -> None:
     """Programs for a Safe can have its owners sign the hash of a transaction so."""
-    code, text = tool.ask("personal_sign", "0x" + "5a" * 32, tool.ask("eth_accounts")[0])
+    code, text = rpc_client.ask("personal_sign", "0x" + "5a" * 32, rpc_client.ask("eth_accounts")[0])
     assert (code, "eth_signTypedData_v4" in text) == (4100, True)
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_a_key_is_for_one_vault_until_it_is_revoked(tool: Tool) -> None:
+def test_a_key_is_for_one_vault_until_it_is_revoked(rpc_client: VaultRpcClient) -> None:
     other = services.create_vault(
-        actor=SYSTEM, organisation=tool.site.organisation, name="Other", type="Org-Controlled"
+        actor=SYSTEM, organisation=rpc_client.site.organisation, name="Other", type="Org-Controlled"
     )
-    strange = rpc_keys.make_key(actor=SYSTEM, vault=other, name="other")
-    good = f"{tool.key.key.id}:{tool.key.secret}"
+    strange = rpc_keys.create_key(actor=SYSTEM, vault=other, name="other")
+    good = f"{rpc_client.key.key.id}:{rpc_client.key.secret}"
     call = {"id": 1, "method": "eth_accounts"}
-    for login in (good + "0", unknown_login(tool), f"{strange.key.id}:{strange.secret}", "x", "x:y"):
-        assert tool.post(call, login=login).json["error"]["code"] == 4100
-    assert "result" in tool.post(call, login=good).json
-    rpc_keys.revoke_key(actor=SYSTEM, key=tool.key.key)
-    assert tool.post(call, login=good).json["error"]["code"] == 4100
+    for login in (good + "0", unknown_login(rpc_client), f"{strange.key.id}:{strange.secret}", "x", "x:y"):
+        assert rpc_client.post(call, login=login).json["error"]["code"] == 4100
+    assert "result" in rpc_client.post(call, login=good).json
+    rpc_keys.revoke_key(actor=SYSTEM, key=rpc_client.key.key)
+    assert rpc_client.post(call, login=good).json["error"]["code"] == 4100
 
 
-def test_r12_the_vaults_policy_counts_here_too(tool: Tool) -> None:
-    policy(tool.site, creators={"Sign": ["admin"]})
-    code, text = tool.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
+def test_r12_the_vaults_policy_counts_here_too(rpc_client: VaultRpcClient) -> None:
+    overwrite_policy(rpc_client.site, creators={"Sign": ["admin"]})
+    code, text = rpc_client.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
     assert (code, "by the vault's policy only admin may ask" in text) == (4100, True)
     denied = AuditRow.objects.filter(act="api.denied").latest("pk")
-    assert denied.actor == f"rpc_key:{tool.key.key.id}"
-    assert denied.subject == f"POST /rpc/{tool.site.vault.id}/1"
+    assert denied.actor == f"rpc_key:{rpc_client.key.key.id}"
+    assert denied.subject == f"POST /rpc/{rpc_client.site.vault.id}/1"
 
 
-def test_urls_are_made_and_ended_by_command(tool: Tool) -> None:
+def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
     def run(*arguments: str) -> dict[str, Any]:
         output = StringIO()
         call_command("rpc", *arguments, stdout=output)
         return json.loads(output.getvalue())
 
-    vault = str(tool.site.vault.id)
+    vault = str(rpc_client.site.vault.id)
     made = run("add", "--vault", vault, "--name", "cast", "--chain", "5")
     login, _, place = made["url"].removeprefix("http://").partition("@")
     assert login == made["token"]
     assert place == f"localhost:8700/rpc/{vault}/5"
     call = {"id": 1, "method": "eth_chainId"}
-    assert "result" in tool.post(call, login=login).json
+    assert "result" in rpc_client.post(call, login=login).json
     run("revoke", "--key", made["key"])
-    assert "error" in tool.post(call, login=login).json
+    assert "error" in rpc_client.post(call, login=login).json
     assert [(each["name"], each["revoked"]) for each in run("list")["keys"]] == [
         ("deploy script", False),
         ("cast", True),
@@ -120,20 +124,22 @@ def test_urls_are_made_and_ended_by_command(tool: Tool) -> None:
             run(*arguments)
 
 
-def test_a_key_ends_with_its_expiry_and_with_its_owners_account(tool: Tool) -> None:
+def test_a_key_ends_with_its_expiry_and_with_its_owners_account(rpc_client: VaultRpcClient) -> None:
     def member(name: str, role: str) -> Any:
         user = services.create_user(actor=SYSTEM, username=name, password="long enough for this test")
         return services.add_member(
-            actor=SYSTEM, organisation=tool.site.organisation, user=user, role=role, name=name
+            actor=SYSTEM, organisation=rpc_client.site.organisation, user=user, role=role, name=name
         )
 
     def made(*options: str) -> dict[str, Any]:
         output = StringIO()
-        call_command("rpc", "add", "--vault", str(tool.site.vault.id), "--name", "x", *options, stdout=output)
+        call_command(
+            "rpc", "add", "--vault", str(rpc_client.site.vault.id), "--name", "x", *options, stdout=output
+        )
         return json.loads(output.getvalue())
 
     def refusal(key: dict[str, Any]) -> str:
-        answer = tool.post({"id": 1, "method": "eth_chainId"}, login=key["token"]).json
+        answer = rpc_client.post({"id": 1, "method": "eth_chainId"}, login=key["token"]).json
         return answer["error"]["message"] if "error" in answer else ""
 
     olga, _ = member("olga", "operator"), member("ada", "admin")

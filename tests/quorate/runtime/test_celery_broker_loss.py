@@ -9,8 +9,8 @@ import pytest
 from celery import Celery
 from kombu import Connection
 
-from quickstart.processes import Processes, python
-from quorate.runtime.celery_broker_loss import NoHandBack
+from quickstart.processes import ProcessSupervisor, python_command
+from quorate.runtime.celery_broker_loss import SurviveBrokerLossStep
 from tests.quorate.runtime import busy_task
 from tests.services import provide_redis
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 def test_a_message_is_answered_while_its_connection_is_whole_and_let_go_afterwards(answer):
     with provide_redis() as server:
         consumer = SimpleNamespace(connection=Connection(server.url))
-        NoHandBack(consumer).start(consumer)
+        SurviveBrokerLossStep(consumer).start(consumer)
         queue = consumer.connection.SimpleQueue("jobs")
         for number in range(2):
             queue.put(number)
@@ -42,8 +42,8 @@ def test_a_busy_worker_takes_tasks_again_when_redis_is_back(tmp_path):
             "DATABASE_URL": "postgresql://nobody@127.0.0.1:1/unused",
             "REDIS_URL": server.url,
         }
-        processes = Processes(tmp_path)
-        command = python("-m", "celery", "-A", "config", "worker", "--include", busy_task.__name__)
+        processes = ProcessSupervisor(tmp_path)
+        command = python_command("-m", "celery", "-A", "config", "worker", "--include", busy_task.__name__)
         processes.start("worker", (*command, "--without-gossip", "--without-mingle"), environment)
         log = tmp_path / "worker.log"
 

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorate.runtime.coalescer import Combined
+from quorate.runtime.coalescer import Coalescer
 
 PATIENCE = 10.0
 
 
-class Work:
+class BlockingBatch:
     """A batch function that multiplies each item by ten. It blocks until `go_on` is set."""
 
     def __init__(self) -> None:
@@ -26,7 +26,9 @@ class Work:
         return [ValueError(each) if each == 3 else 10 * each for each in asked]
 
 
-async def asked_meanwhile(work: Work, combined: "Combined[int, int]", numbers: Sequence[int]) -> list[object]:
+async def submit_while_busy(
+    work: BlockingBatch, combined: "Coalescer[int, int]", numbers: Sequence[int]
+) -> list[object]:
     """Submit 0, submit `numbers` while 0 is being processed, and return all results."""
     first = asyncio.ensure_future(combined(0))
     while not work.seen:
@@ -39,9 +41,9 @@ async def asked_meanwhile(work: Work, combined: "Combined[int, int]", numbers: S
 
 
 def test_what_comes_meanwhile_is_done_in_one_go() -> None:
-    work = Work()
-    combined = Combined(work, limit=3)
-    answers = asyncio.run(asked_meanwhile(work, combined, (1, 4, 3, 5)))
+    work = BlockingBatch()
+    combined = Coalescer(work, limit=3)
+    answers = asyncio.run(submit_while_busy(work, combined, (1, 4, 3, 5)))
     assert [each for each in answers if not isinstance(each, Exception)] == [0, 10, 40, 50]
     with pytest.raises(ValueError, match="3"):
         raise next(each for each in answers if isinstance(each, Exception))
@@ -51,16 +53,16 @@ def test_what_comes_meanwhile_is_done_in_one_go() -> None:
 
 
 def test_where_all_fail_each_is_tried_alone() -> None:
-    work = Work()
-    first, good, bad = asyncio.run(asked_meanwhile(work, Combined(work), (1, 2)))
+    work = BlockingBatch()
+    first, good, bad = asyncio.run(submit_while_busy(work, Coalescer(work), (1, 2)))
     assert (first, good) == (0, 10)
     assert isinstance(bad, OSError)
     assert work.seen == [[0], [1, 2], [1], [2]]
 
 
 def test_who_goes_away_keeps_nobody_waiting() -> None:
-    work = Work()
-    combined = Combined(work)
+    work = BlockingBatch()
+    combined = Coalescer(work)
 
     async def run() -> int:
         gone = asyncio.ensure_future(combined(0))

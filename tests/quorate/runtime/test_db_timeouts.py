@@ -10,18 +10,18 @@ from django.db import connection
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
-from config.database import one_session, postgres
-from quickstart.processes import python
-from tests.services.databases import own_database
+from config.database import direct_connection_url, postgres_settings
+from quickstart.processes import python_command
+from tests.services.databases import temporary_database
 
 WANTED = {"statement_timeout": "15s", "lock_timeout": "10s", "idle_in_transaction_session_timeout": "30s"}
 
 
 @pytest.fixture
-def owner():
+def owner_url():
     """The URL of a database for its owner, a role without other privileges."""
     role = f"owner_{secrets.token_hex(4)}"
-    with own_database() as url, psycopg.connect(url, autocommit=True) as admin:
+    with temporary_database() as url, psycopg.connect(url, autocommit=True) as admin:
 
         def run(text):
             names = {"owner": sql.Identifier(role), "database": sql.Identifier(admin.info.dbname)}
@@ -35,7 +35,7 @@ def owner():
         run("DROP ROLE {owner}")
 
 
-def limits(url):
+def session_timeouts(url):
     """Return the timeouts of a session that sets none itself."""
     with psycopg.connect(url) as session:
         return {name: session.execute(f"SHOW {name}").fetchone()[0] for name in WANTED}
@@ -46,35 +46,35 @@ def test_a_migrated_site_has_the_limits():
     """Asked in a new session: the one that ran the migrations is older than they are."""
     settings = connection.settings_dict
     place = f"{settings['HOST']}:{settings['PORT']}/{settings['NAME']}"
-    assert limits(f"postgresql://{settings['USER']}:{settings['PASSWORD']}@{place}") == WANTED
+    assert session_timeouts(f"postgresql://{settings['USER']}:{settings['PASSWORD']}@{place}") == WANTED
 
 
 @pytest.mark.slow
-def test_migrate_gives_them_to_an_owner_without_other_rights(owner, tmp_path):
+def test_migrate_gives_them_to_an_owner_without_other_rights(owner_url, tmp_path):
     """Again, where the role was made anew; one that the operator has set stays."""
     settings = {"DJANGO_SETTINGS_MODULE": "config.settings.relay", "RELAY_STATE": str(tmp_path)}
 
     def change(text):
-        with psycopg.connect(owner) as session:
+        with psycopg.connect(owner_url) as session:
             database = sql.Identifier(session.info.dbname)
             session.execute(sql.SQL(f"ALTER ROLE CURRENT_USER IN DATABASE {{}} {text}").format(database))
 
     def migrate():
-        command = python("manage.py", "migrate", "--verbosity", "0")
-        subprocess.run(command, env={**os.environ, **settings, "DATABASE_URL": owner}, check=True)
+        command = python_command("manage.py", "migrate", "--verbosity", "0")
+        subprocess.run(command, env={**os.environ, **settings, "DATABASE_URL": owner_url}, check=True)
 
-    assert set(limits(owner).values()) == {"0"}
+    assert set(session_timeouts(owner_url).values()) == {"0"}
     change("SET lock_timeout = '5s'")
     migrate()
-    assert limits(owner) == WANTED | {"lock_timeout": "5s"}
+    assert session_timeouts(owner_url) == WANTED | {"lock_timeout": "5s"}
     change("RESET ALL")
     migrate()
-    assert limits(owner) == WANTED
+    assert session_timeouts(owner_url) == WANTED
 
 
 def test_one_session_tells_libpq_what_the_address_means():
     found = conninfo_to_dict(
-        one_session(postgres("postgresql://me:a+b#c%20d@%2Frun%2Fpg:7/node?sslmode=allow"))
+        direct_connection_url(postgres_settings("postgresql://me:a+b#c%20d@%2Frun%2Fpg:7/node?sslmode=allow"))
     )
     del found["options"]
     login = {"user": "me", "password": "a+b#c d"}
@@ -83,5 +83,9 @@ def test_one_session_tells_libpq_what_the_address_means():
 
 def test_one_session_brings_the_limits_and_what_the_address_asks_for():
     """The service signer's database knows no migrations."""
-    found = limits(one_session(postgres(f"{os.environ['DATABASE_URL']}?options=-c%20lock_timeout%3D7s")))
+    found = session_timeouts(
+        direct_connection_url(
+            postgres_settings(f"{os.environ['DATABASE_URL']}?options=-c%20lock_timeout%3D7s")
+        )
+    )
     assert found == WANTED | {"lock_timeout": "7s"}

@@ -8,9 +8,9 @@ import pytest
 from django.db import connection
 from django.test import Client
 
-from quickstart.processes import Processes
+from quickstart.processes import ProcessSupervisor
 from quorate.runtime import heartbeats
-from tests.live.stack import python
+from tests.live.stack import python_command
 from tests.services import provide_redis
 
 pytestmark = [pytest.mark.slow, pytest.mark.django_db(transaction=True)]
@@ -33,11 +33,13 @@ def processes(tmp_path, settings):
             "DATABASE_URL": f"postgresql://{login}@{place}/{database['NAME']}",
             "REDIS_URL": server.url,
         }
-        made = Processes(tmp_path)
-        made.start("beat", python("-m", "celery", "-A", "config", "beat"), environment)
-        made.start("threads", python(*WORKER, "--hostname", "a@%h"), environment)
+        made = ProcessSupervisor(tmp_path)
+        made.start("beat", python_command("-m", "celery", "-A", "config", "beat"), environment)
+        made.start("threads", python_command(*WORKER, "--hostname", "a@%h"), environment)
         made.start(
-            "children", python(*WORKER, "--hostname", "b@%h", "--pool", "prefork", "-c", "2"), environment
+            "children",
+            python_command(*WORKER, "--hostname", "b@%h", "--pool", "prefork", "-c", "2"),
+            environment,
         )
         yield made
         for child in made.children.values():
@@ -45,7 +47,7 @@ def processes(tmp_path, settings):
         made.stop()
 
 
-def until_missing(*parts):
+def wait_until_missing(*parts):
     """Wait until /readyz names exactly these processes as missing, and is ready apart from jobs."""
     wanted = {part: "missing" if part in parts else "ok" for part in (heartbeats.WORKER, heartbeats.BEAT)}
     end = time.monotonic() + 90
@@ -69,18 +71,18 @@ def test_the_last_worker_and_the_only_beat_are_missed(processes):
         for name in names:
             os.killpg(processes.children[name].pid, number)
 
-    until_missing()
+    wait_until_missing()
     send(signal.SIGSTOP, "threads")  # it hangs; the other one is left
     processes.children.pop("beat").process.kill()
-    until_missing(heartbeats.BEAT)
+    wait_until_missing(heartbeats.BEAT)
     send(signal.SIGSTOP, "children")
-    until_missing(heartbeats.BEAT, heartbeats.WORKER)
+    wait_until_missing(heartbeats.BEAT, heartbeats.WORKER)
     send(signal.SIGCONT, "threads")
-    until_missing(heartbeats.BEAT)
-    starts_anew_on_a_hangup(processes.children["threads"])
+    wait_until_missing(heartbeats.BEAT)
+    assert_restarts_on_sighup(processes.children["threads"])
 
 
-def starts_anew_on_a_hangup(worker):
+def assert_restarts_on_sighup(worker):
     os.kill(worker.pid, signal.SIGHUP)
     end = time.monotonic() + 60
     while worker.log.read_text().count("[queues]") < 2:
@@ -91,6 +93,6 @@ def starts_anew_on_a_hangup(worker):
 
 def test_they_are_missed_within_fifteen_seconds(settings):
     """At worst a sign is given just before the end, and an answer of /readyz just before the sign's."""
-    longest = max(heartbeats.FRESH_S[heartbeats.WORKER], heartbeats.FRESH_S[heartbeats.BEAT])
-    assert longest > heartbeats.EVERY_S * 2
+    longest = max(heartbeats.MAX_AGE_S[heartbeats.WORKER], heartbeats.MAX_AGE_S[heartbeats.BEAT])
+    assert longest > heartbeats.INTERVAL_S * 2
     assert longest + settings.QUORATE["READINESS_S"] < 15

@@ -10,27 +10,27 @@ import redis
 from django.conf import settings
 from django.db import transaction
 
-from quickstart.processes import python
+from quickstart.processes import python_command
 from quorate.runtime import pubsub
-from tests.tss.simulation import and_close
+from tests.tss.simulation import closing_connection
 
 PATIENCE = 5.0
 
 
-async def rings(key: str, act: Callable[[], object], timeout: float = PATIENCE) -> bool:
+async def is_woken(key: str, act: Callable[[], object], timeout: float = PATIENCE) -> bool:
     """Return whether a subscriber of `key` is woken after `act` runs in another thread."""
     async with pubsub.subscribe(key) as doorbell:
         # The relay's own first subscription rings everybody once: that ring is not the one waited for.
         await doorbell.wait(0.5)
-        await asyncio.to_thread(and_close(act))
+        await asyncio.to_thread(closing_connection(act))
         return await doorbell.wait(timeout)
 
 
 @pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
 def test_ring_wakes_its_key_only() -> None:
-    assert asyncio.run(rings("node a", lambda: pubsub.notify(["node a", "node b"])))
-    assert not asyncio.run(rings("node a", lambda: pubsub.notify(["node b"]), timeout=0.3))
+    assert asyncio.run(is_woken("node a", lambda: pubsub.notify(["node a", "node b"])))
+    assert not asyncio.run(is_woken("node a", lambda: pubsub.notify(["node b"]), timeout=0.3))
 
 
 @pytest.mark.embedded
@@ -46,7 +46,7 @@ def test_ring_waits_for_the_commit() -> None:
     async def run() -> tuple[bool, bool]:
         async with pubsub.subscribe("node") as doorbell:
             await doorbell.wait(0.5)
-            acting = asyncio.create_task(asyncio.to_thread(and_close(act)))
+            acting = asyncio.create_task(asyncio.to_thread(closing_connection(act)))
             early = await doorbell.wait(0.15)
             committed.set()
             late = await doorbell.wait(PATIENCE)
@@ -60,10 +60,10 @@ def test_ring_waits_for_the_commit() -> None:
 def test_nobody_is_left_in_the_hub() -> None:
     async def run() -> None:
         async with pubsub.subscribe("node a", "node b"):
-            assert set(pubsub._hub._doorbells) == {"node a", "node b"}
+            assert set(pubsub._registry._subscriptions) == {"node a", "node b"}
 
     asyncio.run(run())
-    assert pubsub._hub._doorbells == {}
+    assert pubsub._registry._subscriptions == {}
 
 
 @pytest.mark.slow
@@ -81,19 +81,22 @@ def test_loop_ends_although_the_relay_is_just_connecting() -> None:
 
 @pytest.mark.slow
 def test_ring_of_another_process() -> None:
-    code = "import django; django.setup(); from quorate.runtime import pubsub as w; w._ring([('node', '')])"
+    code = (
+        "import django; django.setup(); from quorate.runtime import pubsub;"
+        " pubsub._publish_now([('node', '')])"
+    )
 
     def act() -> None:
-        subprocess.run(python("-c", code), check=True, timeout=60)
+        subprocess.run(python_command("-c", code), check=True, timeout=60)
 
-    assert asyncio.run(rings("node", act))
+    assert asyncio.run(is_woken("node", act))
 
 
 def test_echo_of_the_own_ring_is_not_heard_twice() -> None:
     async def run() -> tuple[bool, bool]:
         async with pubsub.subscribe("node") as doorbell:
             await doorbell.wait(0.5)
-            await asyncio.to_thread(pubsub._ring, [("node", "")])
+            await asyncio.to_thread(pubsub._publish_now, [("node", "")])
             return await doorbell.wait(PATIENCE), await doorbell.wait(0.3)
 
     assert asyncio.run(run()) == (True, False)
@@ -121,4 +124,4 @@ def test_lost_connection_comes_back_and_wakes_everybody() -> None:
 def test_dead_redis_fails_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(settings.QUORATE, "REDIS_URL", "redis://127.0.0.1:1/0")
     # The poll of this process is rung all the same.
-    assert asyncio.run(rings("node", lambda: pubsub.notify(["node"])))
+    assert asyncio.run(is_woken("node", lambda: pubsub.notify(["node"])))

@@ -20,26 +20,26 @@ def administrator():
 
 
 def test_an_interrupted_run_goes_on_with_the_same_password(administrator):
-    planned = database.plan(administrator, "half_made")
+    planned = database.plan_database(administrator, "half_made")
     # The settings file was written, and nothing else.
     with pytest.raises(SetupError, match="lets nobody in"):
-        database.check(planned.url)
+        database.check_database(planned.url)
     with psycopg.connect(administrator, autocommit=True) as connection:
-        database.make(database.unfinished(administrator, planned.url))
-        assert database.check(planned.url) is False
+        database.create_database(database.find_unfinished_plan(administrator, planned.url))
+        assert database.check_database(planned.url) is False
         # Now between the role and its database.
         connection.execute("DROP DATABASE half_made")
-    database.make(database.unfinished(administrator, planned.url))
-    database.make(planned)
-    assert database.check(planned.url) is False
+    database.create_database(database.find_unfinished_plan(administrator, planned.url))
+    database.create_database(planned)
+    assert database.check_database(planned.url) is False
 
 
 def test_another_server_is_not_touched(administrator):
     elsewhere = f"postgresql://half_made:x@127.0.0.2:{urlsplit(administrator).port}/half_made"
-    assert database.unfinished(administrator, elsewhere) is None
+    assert database.find_unfinished_plan(administrator, elsewhere) is None
 
 
 def test_a_plan_does_not_show_its_passwords(administrator):
-    planned = database.plan(administrator, "half_made")
+    planned = database.plan_database(administrator, "half_made")
     for url in (administrator, planned.url):
         assert urlsplit(url).password not in repr(planned)

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from quorate.setup.environment_file import EnvironmentFileError, parse, read, updated, write
+from quorate.setup.environment_file import EnvironmentFileError, parse, read, set_variables, write
 
 VALUES = {
     "PLAIN": "postgresql://quorate:p%40ss@[::1]:5432/quorate?sslmode=verify-full",
@@ -20,7 +20,7 @@ VALUES = {
 DUMP = "import json, os; print(json.dumps(dict(os.environ)))"
 
 
-def sourced(path):
+def source_in_shell(path):
     script = 'set -a; . "$1"; exec "$2" -c "$3"'
     command = ["sh", "-c", script, "sh", str(path), sys.executable, DUMP]
     return json.loads(subprocess.run(command, capture_output=True, check=True, text=True, env={}).stdout)
@@ -28,17 +28,17 @@ def sourced(path):
 
 def test_shells_and_we_read_what_was_written(tmp_path):
     path = tmp_path / "new" / "site.env"
-    write(path, updated("# The site.\n", VALUES))
+    write(path, set_variables("# The site.\n", VALUES))
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert read(path) == VALUES
-    environment = sourced(path)
+    environment = source_in_shell(path)
     assert {name: environment[name] for name in VALUES} == VALUES
     assert [file.name for file in path.parent.iterdir()] == ["site.env"]
 
 
 def test_an_update_leaves_the_rest_as_it_was():
     text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"
-    assert updated(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
+    assert set_variables(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_what_others_read_differently_is_refused(text, words):
 
 def test_a_value_of_several_lines_is_refused():
     with pytest.raises(EnvironmentFileError, match="KEY must be one line"):
-        updated("", {"KEY": "a\nB=2"})
+        set_variables("", {"KEY": "a\nB=2"})
 
 
 def test_errors_name_the_file(tmp_path):

@@ -4,13 +4,13 @@ import pytest
 
 from quorate.audit import throttle
 from quorate.waas.api import ceremony_responses
-from tests.fixture_cache import standing
-from tests.quorate.waas.wallet_environment import World
+from tests.fixture_cache import cached_setup
+from tests.quorate.waas.wallet_environment import WalletTestEnvironment
 
 
 @pytest.fixture
-def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> World:
+def wallet_env(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> WalletTestEnvironment:
     """A wallet environment. The test drives its signer, so the API does not wait for the signer."""
-    throttle.forget()
-    monkeypatch.setattr(ceremony_responses, "_SIGNER_S", 0)
-    return standing(World.make)
+    throttle.reset()
+    monkeypatch.setattr(ceremony_responses, "_SIGNER_WAIT_S", 0)
+    return cached_setup(WalletTestEnvironment.make)

@@ -16,17 +16,17 @@ from quorate.relay.models import Room
 from quorate.waas.models import Backup, Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import outcomes
 from quorate.webhooks.models import OutboxEvent
-from tests.quorate.waas.test_errors import refused
-from tests.quorate.waas.test_refresh import active
-from tests.quorate.waas.wallet_environment import World, states
+from tests.quorate.waas.test_errors import status_and_code
+from tests.quorate.waas.test_refresh import active_share_set
+from tests.quorate.waas.wallet_environment import WalletTestEnvironment, share_set_states
 from tests.tss.node_api_client import base64
-from tests.vaults.client import Reply, SignedCall, send
+from tests.vaults.client import ApiReply, SignedApiRequest, send
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
 
-def at_once(world: World, path: str, body: Any, times: int = 4) -> list[Reply]:
-    def call(_: int) -> Reply:
+def call_concurrently(world: WalletTestEnvironment, path: str, body: Any, times: int = 4) -> list[ApiReply]:
+    def call(_: int) -> ApiReply:
         try:
             return world.call(path, body)
         finally:
@@ -36,48 +36,52 @@ def at_once(world: World, path: str, body: Any, times: int = 4) -> list[Reply]:
         return list(pool.map(call, range(times)))
 
 
-def test_R24_refreshes_at_once_are_one(world: World) -> None:
-    wallet_id = world.wallet()
-    assert {reply.status for reply in at_once(world, f"{wallet_id}/refresh", {})} == {422}
-    world.join()
-    answers = at_once(world, f"{wallet_id}/refresh", {})
+def test_R24_refreshes_at_once_are_one(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    assert {reply.status for reply in call_concurrently(wallet_env, f"{wallet_id}/refresh", {})} == {422}
+    wallet_env.join()
+    answers = call_concurrently(wallet_env, f"{wallet_id}/refresh", {})
     assert len({reply.body for reply in answers}) == 1
     assert answers[0].status == 200
-    assert states(wallet_id) == ["active", "pending"]
+    assert share_set_states(wallet_id) == ["active", "pending"]
 
 
-def test_swaps_at_once_are_one(world: World) -> None:
-    wallet_id = world.wallet()
-    room = world.opened(f"{wallet_id}/refresh")
-    world.finish()
+def test_swaps_at_once_are_one(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    room = wallet_env.opened(f"{wallet_id}/refresh")
+    wallet_env.finish()
     body = {"shareSetId": room["shareSetId"], "locations": []}
-    answers = at_once(world, f"{wallet_id}/keyShares/backup/locations", body)
+    answers = call_concurrently(wallet_env, f"{wallet_id}/keyShares/backup/locations", body)
     assert {reply.status for reply in answers} == {200}
-    assert states(wallet_id) == ["superseded", "active"]
+    assert share_set_states(wallet_id) == ["superseded", "active"]
     assert OutboxEvent.objects.filter(type="quorate.wallet.share_set_activated").count() == 2
 
 
-def test_the_signer_hears_of_a_swap_until_it_has_said_so(world: World) -> None:
-    wallet_id = world.wallet()
-    room = world.opened(f"{wallet_id}/refresh")
-    world.finish()
+def test_the_signer_hears_of_a_swap_until_it_has_said_so(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    room = wallet_env.opened(f"{wallet_id}/refresh")
+    wallet_env.finish()
     # An old client names no share set: it means the pending one.
-    assert world.call(f"{wallet_id}/keyShares/backup/locations", {"locations": []}).status == 200
-    (told,) = world.sync()["activations"]
+    assert wallet_env.call(f"{wallet_id}/keyShares/backup/locations", {"locations": []}).status == 200
+    (told,) = wallet_env.sync()["activations"]
     assert told["wallet_id"] == wallet_id
-    assert told == world.sync()["activations"][0]
+    assert told == wallet_env.sync()["activations"][0]
     assert ShareSet.objects.get(pk=room["shareSetId"]).certificate_hash == told["share_set"]
-    world.sync(activated=[told["share_set"]])
-    assert world.sync()["activations"] == []
+    wallet_env.sync(activated=[told["share_set"]])
+    assert wallet_env.sync()["activations"] == []
     assert not ShareSet.objects.exclude(activation_token="").exists()
 
 
-def test_one_application_does_not_take_the_whole_signer(world: World, settings: Any) -> None:
+def test_one_application_does_not_take_the_whole_signer(
+    wallet_env: WalletTestEnvironment, settings: Any
+) -> None:
     settings.QUORATE = settings.QUORATE | {"WALLET_CEREMONIES": 2, "ENVIRONMENT_CEREMONIES": 3}
-    wallets = {subject: world.wallet(subject=subject) for subject in ("alice", "bob", "carol")}
+    wallets = {subject: wallet_env.wallet(subject=subject) for subject in ("alice", "bob", "carol")}
 
     def sign(subject: str) -> tuple[int, str]:
-        return refused(world.call(f"{wallets[subject]}/signMessage", {"message": "x"}, subject=subject))
+        return status_and_code(
+            wallet_env.call(f"{wallets[subject]}/signMessage", {"message": "x"}, subject=subject)
+        )
 
     waits = (422, "wallet_service_connection_error")
     assert [sign("alice"), sign("alice"), sign("alice")] == [waits, waits, (429, "")]
@@ -86,122 +90,133 @@ def test_one_application_does_not_take_the_whole_signer(world: World, settings: 
     assert sign("carol") == waits
 
 
-def test_a_finished_ceremony_shows_its_certificate(world: World) -> None:
+def test_a_finished_ceremony_shows_its_certificate(wallet_env: WalletTestEnvironment) -> None:
     """A device that was off for too long needs it."""
-    room = world.opened(f"{world.wallet()}/refresh")
-    assert world.call(f"ceremonies/{room['roomId']}", method="GET").json["certificate"] == ""
-    world.finish()
-    shown = world.call(f"ceremonies/{room['roomId']}", method="GET").json
+    room = wallet_env.opened(f"{wallet_env.wallet()}/refresh")
+    assert wallet_env.call(f"ceremonies/{room['roomId']}", method="GET").json["certificate"] == ""
+    wallet_env.finish()
+    shown = wallet_env.call(f"ceremonies/{room['roomId']}", method="GET").json
     assert Certificate.parse(b64decode(shown["certificate"])).hash().hex() == shown["certificateHash"]
 
 
-def test_another_change_of_shares_waits(world: World) -> None:
-    other, wallet_id = world.wallet(), world.wallet()
-    room = world.opened(f"{wallet_id}/refresh")
-    ids = [*ShareSet.objects.get(pk=active(wallet_id)).client_ids, *world.client_ids()]
+def test_another_change_of_shares_waits(wallet_env: WalletTestEnvironment) -> None:
+    other, wallet_id = wallet_env.wallet(), wallet_env.wallet()
+    room = wallet_env.opened(f"{wallet_id}/refresh")
+    ids = [*ShareSet.objects.get(pk=active_share_set(wallet_id)).client_ids, *wallet_env.client_ids()]
     body = {"clientKeygenIds": ids, "newThresholdSignatureScheme": "TWO_OF_THREE"}
-    assert refused(world.call(f"{wallet_id}/reshare", body)) == (422, "ceremony_pending")
-    assert world.call(f"ceremonies/{room['roomId']}", method="DELETE").status == 204
+    assert status_and_code(wallet_env.call(f"{wallet_id}/reshare", body)) == (422, "ceremony_pending")
+    assert wallet_env.call(f"ceremonies/{room['roomId']}", method="DELETE").status == 204
     assert not Room.objects.filter(pk=room["roomId"]).exists()
-    assert world.opened(f"{wallet_id}/reshare", body)["shareSetId"] != room["shareSetId"]
-    strangers = body | {"clientKeygenIds": world.client_ids(2)}
-    assert refused(world.call(f"{other}/reshare", strangers)) == (422, "invalid_key_shares_length")
+    assert wallet_env.opened(f"{wallet_id}/reshare", body)["shareSetId"] != room["shareSetId"]
+    strangers = body | {"clientKeygenIds": wallet_env.client_ids(2)}
+    assert status_and_code(wallet_env.call(f"{other}/reshare", strangers)) == (
+        422,
+        "invalid_key_shares_length",
+    )
 
 
-def test_what_nobody_finishes_or_takes_into_use_is_given_up(world: World) -> None:
-    wallet_id = world.wallet()
-    first = world.opened(f"{wallet_id}/refresh")
+def test_what_nobody_finishes_or_takes_into_use_is_given_up(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    first = wallet_env.opened(f"{wallet_id}/refresh")
     past = timezone.now() - timedelta(seconds=1)
     Ceremony.objects.filter(room_id=first["roomId"]).update(expires_at=past)
-    second = world.opened(f"{wallet_id}/refresh")
+    second = wallet_env.opened(f"{wallet_id}/refresh")
     assert second["roomId"] != first["roomId"]
-    world.finish()
+    wallet_env.finish()
     ShareSet.objects.filter(pk=second["shareSetId"]).update(until=past)
     outcomes.expire()
-    assert states(wallet_id) == ["active", "abandoned", "abandoned"]
-    late = world.call(
+    assert share_set_states(wallet_id) == ["active", "abandoned", "abandoned"]
+    late = wallet_env.call(
         f"{wallet_id}/keyShares/backup/locations", {"shareSetId": second["shareSetId"], "locations": []}
     )
-    assert refused(late) == (422, "wallet_not_active")
+    assert status_and_code(late) == (422, "wallet_not_active")
 
 
-def test_rooms_that_were_made_before(world: World) -> None:
-    wallet_id = world.wallet()
-    rooms = world.call(f"{wallet_id}/createRooms", {"roomType": "threshold", "roomCount": 2}).json["roomIds"]
+def test_rooms_that_were_made_before(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    rooms = wallet_env.call(f"{wallet_id}/createRooms", {"roomType": "threshold", "roomCount": 2}).json[
+        "roomIds"
+    ]
     assert len(rooms) == 2
     body = {"message": "hello", "roomId": rooms[0]}
     path = f"{wallet_id}/signMessage"
-    assert world.opened(path, body, X_Idempotency_Key="one")["roomId"] == rooms[0]
-    assert refused(world.call(path, body)) == (422, "room_unusable")
+    assert wallet_env.opened(path, body, X_Idempotency_Key="one")["roomId"] == rooms[0]
+    assert status_and_code(wallet_env.call(path, body)) == (422, "room_unusable")
     other = body | {"message": "another"}
-    assert refused(world.call(path, other, X_Idempotency_Key="one")) == (422, "idempotency_mismatch")
+    assert status_and_code(wallet_env.call(path, other, X_Idempotency_Key="one")) == (
+        422,
+        "idempotency_mismatch",
+    )
     # A room for more parties.
     full = {"roomType": "full", "thresholdSignatureScheme": "TWO_OF_THREE"}
-    (wrong,) = world.call("createRooms", full).json["roomIds"]
+    (wrong,) = wallet_env.call("createRooms", full).json["roomIds"]
     body = {"message": "hello", "roomId": wrong}
-    assert refused(world.call(path, body, X_Idempotency_Key="two")) == (
+    assert status_and_code(wallet_env.call(path, body, X_Idempotency_Key="two")) == (
         422,
         "wallet_service_connection_error",
     )
-    world.join()
-    assert refused(world.call(path, body, X_Idempotency_Key="two")) == (422, "room_unusable")
+    wallet_env.join()
+    assert status_and_code(wallet_env.call(path, body, X_Idempotency_Key="two")) == (422, "room_unusable")
 
 
-def test_a_certificate_of_other_parties_or_another_room(world: World) -> None:
+def test_a_certificate_of_other_parties_or_another_room(wallet_env: WalletTestEnvironment) -> None:
     """What the signer hands in is checked like anybody's word."""
-    wallet_id = world.wallet()
-    room = world.opened(f"{wallet_id}/refresh")
+    wallet_id = wallet_env.wallet()
+    room = wallet_env.opened(f"{wallet_id}/refresh")
     ceremony = Ceremony.objects.get(room_id=room["roomId"])
-    before = ShareSet.objects.get(pk=active(wallet_id))
+    before = ShareSet.objects.get(pk=active_share_set(wallet_id))
     for data in (b"", b"x", bytes(before.certificate)):
-        (error,) = world.report(str(ceremony.pk), "succeeded", certificate=base64(data))
+        (error,) = wallet_env.report(str(ceremony.pk), "succeeded", certificate=base64(data))
         assert "certificate" in error["message"]
     for text in ("x", "é", "AAAA!"):
-        (error,) = world.report(str(ceremony.pk), "succeeded", certificate=text)
+        (error,) = wallet_env.report(str(ceremony.pk), "succeeded", certificate=text)
         assert "base64" in error["message"], text
-    (error,) = world.report(str(ceremony.pk), "failed", more=1)
+    (error,) = wallet_env.report(str(ceremony.pk), "failed", more=1)
     assert "more" in error["message"]
-    assert states(wallet_id) == ["active", "pending"]
-    other = World.make()
+    assert share_set_states(wallet_id) == ["active", "pending"]
+    other = WalletTestEnvironment.make()
     (error,) = other.report(str(ceremony.pk), "failed", code="x")
     assert "no such ceremony" in error["message"]
 
 
-def test_an_export_marks_the_wallet_for_ever(world: World) -> None:
+def test_an_export_marks_the_wallet_for_ever(wallet_env: WalletTestEnvironment) -> None:
     """R19."""
-    wallet_id = world.wallet()
-    (recipient,) = ShareSet.objects.get(pk=active(wallet_id)).client_ids
-    world.call(f"{wallet_id}/privateKey/export", {"exportId": recipient})
-    (call,) = world.sync()["ceremonies"]
-    world.report(call["ceremony_id"], "failed", code="operation_not_allowed", detail="not here")
+    wallet_id = wallet_env.wallet()
+    (recipient,) = ShareSet.objects.get(pk=active_share_set(wallet_id)).client_ids
+    wallet_env.call(f"{wallet_id}/privateKey/export", {"exportId": recipient})
+    (call,) = wallet_env.sync()["ceremonies"]
+    wallet_env.report(call["ceremony_id"], "failed", code="operation_not_allowed", detail="not here")
     assert Wallet.objects.get(pk=wallet_id).exported_at is not None
     assert OutboxEvent.objects.filter(type="quorate.wallet.exported").exists()
 
 
-def test_settings_are_kept_and_shown(world: World) -> None:
-    wallet_id = world.wallet()
+def test_settings_are_kept_and_shown(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
     path, denied = f"{wallet_id}/settings", {"hasDeniedDelegatedAccess": True}
-    changed = world.call(path, denied | {"shareSetId": active(wallet_id)}, method="PUT")
+    changed = wallet_env.call(path, denied | {"shareSetId": active_share_set(wallet_id)}, method="PUT")
     assert (changed.status, changed.json["walletId"]) == (200, wallet_id)
     address = Wallet.objects.get(pk=wallet_id).address
-    (known,) = world.call(f"byWalletAddress/{address}", method="GET").json["verifiedCredentials"]
+    (known,) = wallet_env.call(f"byWalletAddress/{address}", method="GET").json["verifiedCredentials"]
     assert known["wallet_properties"]["settings"] == changed.json["settings"]
     for copied in (address.lower(), "0X" + address[2:].upper(), f"ethereum:{address}@1"):
-        found = world.call(f"byWalletAddress/{copied}", method="GET").json["verifiedCredentials"]
+        found = wallet_env.call(f"byWalletAddress/{copied}", method="GET").json["verifiedCredentials"]
         assert found == [known], copied
     assert changed.json["settings"]["hasDeniedDelegatedAccess"] is True
-    assert refused(world.call(path, denied, method="PUT", subject="mallory")) == (404, "wallet_not_found")
+    assert status_and_code(wallet_env.call(path, denied, method="PUT", subject="mallory")) == (
+        404,
+        "wallet_not_found",
+    )
 
 
-def test_wallets_are_shown_as_the_vendors_clients_read_them(world: World) -> None:
+def test_wallets_are_shown_as_the_vendors_clients_read_them(wallet_env: WalletTestEnvironment) -> None:
     """Its wallet SDK takes the name for whose wallet it is, and the path for JSON."""
-    user = Wallet.objects.get(pk=world.wallet(chain="SVM")).user
+    user = Wallet.objects.get(pk=wallet_env.wallet(chain="SVM")).user
     for chain, address_type, imported in (("BTC", "native_segwit", False), ("EVM", "", True)):
         Wallet.objects.create(
             user=user, chain=chain, address_type=address_type, imported=imported, address=chain
         )
-    headers = {"Authorization": f"Bearer {world.token()}"}
-    reply = send(SignedCall("GET", f"/api/v0/sdk/{world.environment.pk}/users", "", b"", headers))
+    headers = {"Authorization": f"Bearer {wallet_env.token()}"}
+    reply = send(SignedApiRequest("GET", f"/api/v0/sdk/{wallet_env.environment.pk}/users", "", b"", headers))
     known = reply.json["verifiedCredentials"]
     assert (
         {each["walletName"] for each in known} == {each["wallet_name"] for each in known} == {"dynamicwaas"}
@@ -212,65 +227,78 @@ def test_wallets_are_shown_as_the_vendors_clients_read_them(world: World) -> Non
         "bip122": [84, 0, 0, 0, 0],
         "eip155": "",
     }
-    (single,) = world.call(f"byWalletAddress/{known[0]['address']}", method="GET").json["verifiedCredentials"]
+    (single,) = wallet_env.call(f"byWalletAddress/{known[0]['address']}", method="GET").json[
+        "verifiedCredentials"
+    ]
     assert single == known[0]
     # Base58: in other letters it is another address.
     (other,) = (each["address"].swapcase() for each in known if each["chain"] == "solana")
-    assert refused(world.call(f"byWalletAddress/{other}", method="GET")) == (404, "wallet_not_found")
+    assert status_and_code(wallet_env.call(f"byWalletAddress/{other}", method="GET")) == (
+        404,
+        "wallet_not_found",
+    )
 
 
-def test_stored_ciphertexts_come_back(world: World) -> None:
-    wallet_id = world.wallet()
-    user = world.token(lifetime_s=30)
-    asked = world.call("keyShares/backup/token", method="GET", Authorization=f"Bearer {user}")
+def test_stored_ciphertexts_come_back(wallet_env: WalletTestEnvironment) -> None:
+    wallet_id = wallet_env.wallet()
+    user = wallet_env.token(lifetime_s=30)
+    asked = wallet_env.call("keyShares/backup/token", method="GET", Authorization=f"Bearer {user}")
     token = asked.json["token"]
     # It does not outlive the one for which it was given.
     ends = [jwt.decode(each, options={"verify_signature": False})["exp"] for each in (user, token)]
     assert ends[1] == ends[0]
     only_backups = {"Authorization": f"Bearer {token}"}
     body = {"encryptedAccountCredentials": ["sealed"], "passwordEncrypted": True, "encryptionVersion": "v3"}
-    (stored,) = world.call(f"{wallet_id}/keyShares/backup", body, **only_backups).json["keyShareIds"]
+    (stored,) = wallet_env.call(f"{wallet_id}/keyShares/backup", body, **only_backups).json["keyShareIds"]
     location = {"location": "dynamic", "externalKeyShareId": stored, "passwordEncrypted": True}
-    assert world.call(f"{wallet_id}/keyShares/backup/locations", {"locations": [location]}).status == 200
-    (share,) = world.call(f"{wallet_id}/keyShares/recover", {"keyShareIds": [stored]}, **only_backups).json[
-        "keyShares"
-    ]
+    assert wallet_env.call(f"{wallet_id}/keyShares/backup/locations", {"locations": [location]}).status == 200
+    (share,) = wallet_env.call(
+        f"{wallet_id}/keyShares/recover", {"keyShareIds": [stored]}, **only_backups
+    ).json["keyShares"]
     assert share["encryptedAccountCredential"] == "sealed"
-    assert refused(world.call(f"{wallet_id}/refresh", **only_backups)) == (401, "")
-    assert world.call(f"{wallet_id}/keyShares/recover", {"keyShareIds": ["other"]}).json == {"keyShares": []}
-    world.opened(f"{wallet_id}/refresh")
-    world.finish()
-    assert world.call(f"{wallet_id}/keyShares/backup/locations", {"locations": []}).status == 200
-    assert world.call(f"{wallet_id}/keyShares/recover").json == {"keyShares": []}, "of shares that are gone"
+    assert status_and_code(wallet_env.call(f"{wallet_id}/refresh", **only_backups)) == (401, "")
+    assert wallet_env.call(f"{wallet_id}/keyShares/recover", {"keyShareIds": ["other"]}).json == {
+        "keyShares": []
+    }
+    wallet_env.opened(f"{wallet_id}/refresh")
+    wallet_env.finish()
+    assert wallet_env.call(f"{wallet_id}/keyShares/backup/locations", {"locations": []}).status == 200
+    assert wallet_env.call(f"{wallet_id}/keyShares/recover").json == {"keyShares": []}, (
+        "of shares that are gone"
+    )
 
 
-def test_A01_nobody_gets_the_ciphertexts_of_others(world: World) -> None:
-    mine, theirs = world.wallet(), world.wallet(subject="mallory")
+def test_A01_nobody_gets_the_ciphertexts_of_others(wallet_env: WalletTestEnvironment) -> None:
+    mine, theirs = wallet_env.wallet(), wallet_env.wallet(subject="mallory")
     body = {"encryptedAccountCredentials": ["sealed"], "passwordEncrypted": True, "encryptionVersion": "v3"}
-    (stored,) = world.call(f"{mine}/keyShares/backup", body).json["keyShareIds"]
+    (stored,) = wallet_env.call(f"{mine}/keyShares/backup", body).json["keyShareIds"]
     location = {"location": "dynamic", "externalKeyShareId": stored, "passwordEncrypted": True}
-    assert world.call(f"{mine}/keyShares/backup/locations", {"locations": [location]}).status == 200
-    assert world.call(f"{theirs}/keyShares/recover", subject="mallory").json == {"keyShares": []}
+    assert wallet_env.call(f"{mine}/keyShares/backup/locations", {"locations": [location]}).status == 200
+    assert wallet_env.call(f"{theirs}/keyShares/recover", subject="mallory").json == {"keyShares": []}
     # Nor by naming one as a backup of their own.
-    named = world.call(f"{theirs}/keyShares/backup/locations", {"locations": [location]}, subject="mallory")
+    named = wallet_env.call(
+        f"{theirs}/keyShares/backup/locations", {"locations": [location]}, subject="mallory"
+    )
     assert named.status == 200
-    (share,) = world.call(f"{theirs}/keyShares/recover", subject="mallory").json["keyShares"]
+    (share,) = wallet_env.call(f"{theirs}/keyShares/recover", subject="mallory").json["keyShares"]
     assert "sealed" not in str(share)
 
 
-def test_a_user_cannot_fill_the_site_with_backups(world: World) -> None:
+def test_a_user_cannot_fill_the_site_with_backups(wallet_env: WalletTestEnvironment) -> None:
     """What a living share set's backups name stays; else the newest hundred."""
-    wallet_id = world.wallet()
+    wallet_id = wallet_env.wallet()
     store, locations = f"{wallet_id}/keyShares/backup", f"{wallet_id}/keyShares/backup/locations"
 
     def keep(count: int) -> list[str]:
         body = {"encryptedAccountCredentials": ["sealed"] * count, "passwordEncrypted": True}
-        found: list[str] = world.call(store, body).json["keyShareIds"]
+        found: list[str] = wallet_env.call(store, body).json["keyShareIds"]
         return found
 
-    def name(ids: list[str]) -> Reply:
+    def name(ids: list[str]) -> ApiReply:
         place = {"location": "dynamic", "passwordEncrypted": True}
-        return world.call(locations, {"locations": [place | {"externalKeyShareId": each} for each in ids]})
+        return wallet_env.call(
+            locations, {"locations": [place | {"externalKeyShareId": each} for each in ids]}
+        )
 
     (named,) = keep(1)
     assert name([named]).status == 200
@@ -279,5 +307,5 @@ def test_a_user_cannot_fill_the_site_with_backups(world: World) -> None:
     kept = {str(each) for each in StoredShare.objects.values_list("pk", flat=True)}
     assert len(kept) == 101
     assert {named, *newest} <= kept
-    assert refused(name([f"drawer {number}" for number in range(100)])) == (422, "too_many_backups")
+    assert status_and_code(name([f"drawer {number}" for number in range(100)])) == (422, "too_many_backups")
     assert Backup.objects.count() == 1

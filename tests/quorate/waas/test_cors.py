@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.quorate.waas.wallet_environment import World
-from tests.vaults.client import Reply, SignedCall, send
+from tests.quorate.waas.wallet_environment import WalletTestEnvironment
+from tests.vaults.client import ApiReply, SignedApiRequest, send
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -14,20 +14,20 @@ SENT = (
 )
 
 
-def ask(path: str, method: str = "POST", names: str = SENT) -> Reply:
+def preflight(path: str, method: str = "POST", names: str = SENT) -> ApiReply:
     """Send a CORS preflight request."""
     headers = {
         "Origin": "https://shop.example",
         "Access-Control-Request-Method": method,
         "Access-Control-Request-Headers": names,
     }
-    return send(SignedCall("OPTIONS", f"/api/v0/{path}", "", b"", headers))
+    return send(SignedApiRequest("OPTIONS", f"/api/v0/{path}", "", b"", headers))
 
 
 @pytest.mark.parametrize("path", ["sdk/x/waas/create", "sdk/x/nothing", ""])
 def test_a_page_may_send_what_the_vendors_client_sends(path: str) -> None:
     """Also to a path that does not exist, or it never hears that it does not."""
-    reply = ask(path)
+    reply = preflight(path)
     assert (reply.status, reply.headers["access-control-allow-origin"]) == (204, "*")
     assert reply.headers["access-control-allow-headers"] == SENT
     assert reply.headers["access-control-allow-methods"] == "POST"
@@ -37,15 +37,17 @@ def test_a_page_may_send_what_the_vendors_client_sends(path: str) -> None:
 
 def test_what_is_no_list_of_names_is_not_repeated() -> None:
     for names in ("a\tb", "x" * 5000, "a;b"):
-        assert "access-control-allow-headers" not in ask("sdk/x/waas/create", names=names).headers
+        assert "access-control-allow-headers" not in preflight("sdk/x/waas/create", names=names).headers
 
 
-def test_every_answer_may_be_read(world: World) -> None:
-    wallet = world.call("create", {"chain": "ABC"})
-    unknown = send(SignedCall("GET", "/api/v0/sdk/x/nothing", "", b"", {}))
-    too_large = world.call("create", b" " * 300_000)
+def test_every_answer_may_be_read(wallet_env: WalletTestEnvironment) -> None:
+    wallet = wallet_env.call("create", {"chain": "ABC"})
+    unknown = send(SignedApiRequest("GET", "/api/v0/sdk/x/nothing", "", b"", {}))
+    too_large = wallet_env.call("create", b" " * 300_000)
     assert [each.status for each in (wallet, unknown, too_large)] == [422, 404, 400]
     for reply in (wallet, unknown, too_large):
         assert reply.headers["access-control-allow-origin"] == "*"
     # No page of another origin has any business with the rest of the site.
-    assert "access-control-allow-origin" not in send(SignedCall("GET", "/v2/nothing", "", b"", {})).headers
+    assert (
+        "access-control-allow-origin" not in send(SignedApiRequest("GET", "/v2/nothing", "", b"", {})).headers
+    )

@@ -11,8 +11,8 @@ import pytest
 from django.urls import get_resolver
 
 from quorate.waas.models import Ceremony, ShareSet, Wallet
-from tests.quorate.waas.wallet_environment import World
-from tests.vaults.client import Reply, SignedCall, send
+from tests.quorate.waas.wallet_environment import WalletTestEnvironment
+from tests.vaults.client import ApiReply, SignedApiRequest, send
 from tests.vaults.test_tenants import patterns
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -55,7 +55,7 @@ CALLS = {
 BACKUPS = ("POST waas/<str:wallet_id>/keyShares/backup", "POST waas/<str:wallet_id>/keyShares/recover")
 
 
-def calls() -> Iterator[str]:
+def endpoints() -> Iterator[str]:
     for path, entry in patterns(get_resolver()):
         if path.startswith("api/v0/"):
             methods = tuple(sorted(entry.callback.view_initkwargs["answers"]))  # type: ignore[attr-defined]
@@ -64,13 +64,13 @@ def calls() -> Iterator[str]:
 
 
 def test_no_call_is_without_an_entry() -> None:
-    assert sorted(calls()) == sorted(CALLS)
+    assert sorted(endpoints()) == sorted(CALLS)
 
 
-def test_every_call_with_every_kind_of_token(world: World) -> None:
-    other = World.make()
-    wallet_id = world.wallet()
-    room_id = world.opened(f"{wallet_id}/refresh")["roomId"]
+def test_every_call_with_every_kind_of_token(wallet_env: WalletTestEnvironment) -> None:
+    other = WalletTestEnvironment.make()
+    wallet_id = wallet_env.wallet()
+    room_id = wallet_env.opened(f"{wallet_id}/refresh")["roomId"]
     values = {
         "<str:wallet_id>": wallet_id,
         "<str:room_id>": room_id,
@@ -79,13 +79,13 @@ def test_every_call_with_every_kind_of_token(world: World) -> None:
     }
     tokens = {
         "none": "",
-        "expired": world.token(lifetime_s=-1),
+        "expired": wallet_env.token(lifetime_s=-1),
         "elsewhere": other.token(),
-        "backup": world.call("keyShares/backup/token", method="GET").json["token"],
-        "stranger": world.token("mallory"),
+        "backup": wallet_env.call("keyShares/backup/token", method="GET").json["token"],
+        "stranger": wallet_env.token("mallory"),
     }
     # Enough for every call that names somebody's object.
-    body = {"message": "x", "exportId": world.client_ids()[0], "encryptedAccountCredentials": ["sealed"]}
+    body = {"message": "x", "exportId": wallet_env.client_ids()[0], "encryptedAccountCredentials": ["sealed"]}
     content = json.dumps(body | {"passwordEncrypted": True}).encode()
     before = [list(model.objects.order_by("pk").values()) for model in (Wallet, ShareSet, Ceremony)]
 
@@ -93,11 +93,13 @@ def test_every_call_with_every_kind_of_token(world: World) -> None:
         method, path = call.split(" ")
         for name, value in values.items():
             path = path.replace(name, value)
-        address = f"/api/v0/sdk/{world.environment.pk}/{path}"
+        address = f"/api/v0/sdk/{wallet_env.environment.pk}/{path}"
         found = {}
         for kind, token in tokens.items():
             headers = {"Authorization": f"Bearer {token}"} if token else {}
-            reply: Reply = send(SignedCall(method.replace("ANY", "POST"), address, "", content, headers))
+            reply: ApiReply = send(
+                SignedApiRequest(method.replace("ANY", "POST"), address, "", content, headers)
+            )
             found[kind] = (reply.status, reply.json.get("code", ""))
         return found
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from chains.wallet_chains import chain_named
+from chains.wallet_chains import get_wallet_chain
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
 from mpc.session import KEYGEN, RESHARE, Dealer, Participant, SessionContext, Sign
@@ -17,60 +17,62 @@ from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, Environment, ShareSet
 from quorate.waas.services import environments
 from tests.mpc import ceremony
-from tests.quorate.relay.parties import Party
-from tests.tss.node_api_client import base64, call
-from tests.tss.simulation import Signer
-from tests.vaults.client import Reply, SignedCall, send
+from tests.quorate.relay.parties import RoomParty
+from tests.tss.node_api_client import base64, post_as_node
+from tests.tss.simulation import SimulatedSigner
+from tests.vaults.client import ApiReply, SignedApiRequest, send
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Organisation
 from wire.canonical_json import canonical_bytes
 from wire.room_session import session_digest
-from wire.wallet_order import DOMAIN, ROLE, Operation, WalletOrder
+from wire.wallet_order import DOMAIN, ROLE, WalletOperation, WalletOrder
 
 ACTOR = Actor.system("tests")
 SIGNER_PATH = "/node/v1/wallets"
 
 
 @dataclass
-class Holders:
+class ShareSetHolders:
     """The parties of one share set in index order, and their shares by index."""
 
-    parties: list[Party]
+    parties: list[RoomParty]
     shares: dict[int, KeyShare]
     certificate: Certificate
 
 
 @dataclass
-class World:
+class WalletTestEnvironment:
     """Everything that a wallet request needs. `parties` holds the user's and the signer's parties by id."""
 
     organisation: Organisation
-    signer: Signer
+    signer: SimulatedSigner
     environment: Environment
-    parties: dict[str, Party] = field(default_factory=dict)
-    sets: dict[str, Holders] = field(default_factory=dict)
+    parties: dict[str, RoomParty] = field(default_factory=dict)
+    sets: dict[str, ShareSetHolders] = field(default_factory=dict)
 
     @classmethod
-    def make(cls, *, custodial: bool = False) -> "World":
+    def make(cls, *, custodial: bool = False) -> "WalletTestEnvironment":
         organisation = vaults.create_organisation(actor=ACTOR, name="Wallets")
-        signer = Signer("wallet signer")
+        signer = SimulatedSigner("wallet signer")
         code = vaults.create_enrolment_code(actor=ACTOR, organisation=organisation, name=signer.name)
         node = vaults.enrol_node(code=code, holder_card=signer.card.to_json(), software="0.1.0")
         environment = environments.create_environment(
             actor=ACTOR, organisation=organisation, name="Shop", signer=node, custodial=custodial
         )
-        environments.add_issuer(actor=ACTOR, environment=environment, issuer=embedded_issuer.issuer())
+        environments.add_issuer(actor=ACTOR, environment=environment, issuer=embedded_issuer.get_issuer())
         return cls(organisation, signer, environment)
 
     # The user's side.
 
     def token(self, subject: str = "alice", lifetime_s: int = 600) -> str:
-        return embedded_issuer.token(environment=self.environment, subject=subject, lifetime_s=lifetime_s)
+        return embedded_issuer.issue_token(
+            environment=self.environment, subject=subject, lifetime_s=lifetime_s
+        )
 
     def call(
         self, path: str, body: Any = None, *, method: str = "POST", subject: str = "alice", **headers: str
-    ) -> Reply:
+    ) -> ApiReply:
         """Send a request under the environment's /waas. `body` is JSON or bytes; in header names, "_" stands
         for "-".
         """
@@ -78,7 +80,7 @@ class World:
         given = {"Authorization": f"Bearer {self.token(subject)}", "Content-Type": "application/json"}
         given |= {name.replace("_", "-"): value for name, value in headers.items()}
         full_path = f"/api/v0/sdk/{self.environment.pk}/waas/{path}"
-        return send(SignedCall(method, full_path, "", content, given))
+        return send(SignedApiRequest(method, full_path, "", content, given))
 
     def client_ids(self, count: int = 1) -> list[str]:
         return [self._party() for _ in range(count)]
@@ -110,7 +112,7 @@ class World:
     def sync(self, **fields: Any) -> dict[str, Any]:
         empty: dict[str, Any] = {"running": [], "activated": [], "reports": []}
         content = canonical_bytes({"software": "0.1.0", "wait_ms": 0} | empty | fields)
-        status, answer = asyncio.run(call(self.signer, SIGNER_PATH, content))
+        status, answer = asyncio.run(post_as_node(self.signer, SIGNER_PATH, content))
         assert status == 200, answer
         return answer
 
@@ -139,14 +141,14 @@ class World:
             certificate = self.run(order, server_ids).certificate.encode()
             assert self.report(each["ceremony_id"], "succeeded", certificate=base64(certificate)) == []
 
-    def run(self, order: WalletOrder, server_ids: Iterable[str], **changes: Any) -> Holders:
+    def run(self, order: WalletOrder, server_ids: Iterable[str], **changes: Any) -> ShareSetHolders:
         """Run the ceremony of `order` among the client's parties and the signer's parties `server_ids`."""
         parties = [self.parties[each] for each in sorted((*order.client_ids, *server_ids))]
         source = self.sets.get(order.share_set)
         run = WalletCeremony(_context(order, parties, source, **changes), *_held(source, order))
         run.parties = parties
         run.run_until(4)
-        made = Holders(parties, run.shares, run.certificate)
+        made = ShareSetHolders(parties, run.shares, run.certificate)
         self.sets[run.statement.certificate_hash().hex()] = made
         return made
 
@@ -155,7 +157,7 @@ class World:
         return ids
 
     def _party(self) -> str:
-        party = Party()
+        party = RoomParty()
         self.parties[party.name] = party
         return party.name
 
@@ -163,16 +165,16 @@ class World:
 class WalletCeremony(ceremony.Ceremony):
     """A ceremony whose participants are the parties of a room."""
 
-    parties: list[Party]
+    parties: list[RoomParty]
 
     def signer(self, index: int) -> Sign:
         return self.parties[index - 1].sign
 
 
 def _context(
-    order: WalletOrder, parties: list[Party], source: Holders | None, **changes: Any
+    order: WalletOrder, parties: list[RoomParty], source: ShareSetHolders | None, **changes: Any
 ) -> SessionContext:
-    protocol = RESHARE if order.operation in (Operation.REFRESH, Operation.RESHARE) else KEYGEN
+    protocol = RESHARE if order.operation in (WalletOperation.REFRESH, WalletOperation.RESHARE) else KEYGEN
     previous = source.certificate if source else None
     dealers = range(1, previous.statement.context.threshold + 1) if previous else ()
     fields: dict[str, Any] = {
@@ -195,20 +197,20 @@ def _context(
         "participants": tuple(
             Participant(index, party.name, party.verify_key) for index, party in enumerate(parties, start=1)
         ),
-        "curves": (chain_named(order.chain, order.address_type).curve,),
+        "curves": (get_wallet_chain(order.chain, order.address_type).curve,),
         "dealers": tuple(Dealer(index, index) for index in dealers),
     }
     return SessionContext(**(fields | changes))
 
 
-def _held(source: Holders | None, order: WalletOrder) -> tuple[Any, dict[int, KeyShare]]:
+def _held(source: ShareSetHolders | None, order: WalletOrder) -> tuple[Any, dict[int, KeyShare]]:
     if source is None:
         return None, {}
     threshold = source.certificate.statement.context.threshold
     return source.certificate.statement, {index: source.shares[index] for index in range(1, threshold + 1)}
 
 
-def states(wallet_id: str) -> list[str]:
+def share_set_states(wallet_id: str) -> list[str]:
     """Return the states of the wallet's share sets, oldest first."""
     sets = ShareSet.objects.filter(wallet__pk=wallet_id).order_by("created_at")
     return list(sets.values_list("state", flat=True))

@@ -20,7 +20,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
-    throttle.forget()
+    throttle.reset()
     return make_tenant("acme")
 
 
@@ -32,12 +32,12 @@ def receiver() -> Iterator[Receiver]:
 
 
 @pytest.fixture(autouse=True)
-def _quiet(caplog: pytest.LogCaptureFixture) -> None:
+def _capture_all_logs(caplog: pytest.LogCaptureFixture) -> None:
     # Tests check every log record for secrets (W12).
     caplog.set_level(logging.DEBUG)
 
 
-def endpoint_of(tenant: Tenant, url: str, *types: str) -> WebhookEndpoint:
+def add_endpoint(tenant: Tenant, url: str, *types: str) -> WebhookEndpoint:
     return services.create_endpoint(
         actor=ACTOR,
         organisation=tenant.organisation,
@@ -54,11 +54,11 @@ def emit(tenant: Tenant, number: int = 0, type: str = VAULT_CREATED) -> OutboxEv
 
 def deliver(endpoint: WebhookEndpoint) -> None:
     """Deliver to the endpoint until nothing is due."""
-    while delivery_worker.serve(endpoint.pk):
+    while delivery_worker.deliver_to_endpoint(endpoint.pk):
         pass
 
 
-def state_of(endpoint: WebhookEndpoint) -> list[tuple[str, int]]:
+def delivery_states(endpoint: WebhookEndpoint) -> list[tuple[str, int]]:
     """Return the status and the number of attempts of every delivery, oldest event first."""
     rows = Delivery.objects.filter(endpoint=endpoint).order_by("event_id")
     return list(rows.values_list("status", "tries"))

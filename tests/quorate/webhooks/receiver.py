@@ -15,7 +15,7 @@ _PATIENCE_S = 60.0
 
 
 @dataclass(frozen=True)
-class Received:
+class ReceivedWebhook:
     """A received request, with its headers as they were sent. `port` is the sender's port."""
 
     path: str
@@ -29,7 +29,7 @@ class Received:
 
 
 @dataclass(frozen=True)
-class Reply:
+class ReceiverReply:
     status: int = 200
     headers: dict[str, str] = field(default_factory=dict)
     body: bytes = b"ok"
@@ -39,9 +39,9 @@ class Receiver:
     """An HTTP server that records requests. Set `answer` to choose the response to each."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
-        self.received: list[Received] = []
+        self.received: list[ReceivedWebhook] = []
         self.connections = 0
-        self.answer: Callable[[Received], Reply] = lambda request: Reply()
+        self.answer: Callable[[ReceivedWebhook], ReceiverReply] = lambda request: ReceiverReply()
         self._changed = threading.Condition()
         receiver = self
 
@@ -54,7 +54,7 @@ class Receiver:
 
             def do_POST(self) -> None:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                request = Received(self.path, dict(self.headers.items()), body, self.client_address[1])
+                request = ReceivedWebhook(self.path, dict(self.headers.items()), body, self.client_address[1])
                 try:
                     reply = receiver._take(request)
                 finally:
@@ -90,11 +90,11 @@ class Receiver:
     def url(self) -> str:
         return f"{self._scheme}://127.0.0.1:{self.port}/hook"
 
-    def wait(self, count: int) -> list[Received]:
+    def wait(self, count: int) -> list[ReceivedWebhook]:
         """Wait until `count` requests have arrived, and return them."""
         return self.wait_for(lambda: len(self.received) >= count, f"{count} requests")
 
-    def wait_for(self, done: Callable[[], bool], what: str) -> list[Received]:
+    def wait_for(self, done: Callable[[], bool], what: str) -> list[ReceivedWebhook]:
         with self._changed:
             came = self._changed.wait_for(done, _PATIENCE_S)
             assert came, f"waited for {what}, got {len(self.received)} requests"
@@ -105,14 +105,14 @@ class Receiver:
         self._server.server_close()
         self._thread.join()
 
-    def _take(self, request: Received) -> Reply:
+    def _take(self, request: ReceivedWebhook) -> ReceiverReply:
         with self._changed:
             self.received.append(request)
             self._changed.notify_all()
         return self.answer(request)
 
 
-class Rude:
+class RawSocketServer:
     """A server that calls `talk` with the raw socket of each connection."""
 
     def __init__(self, talk: Callable[[socket.socket], None]) -> None:
@@ -153,7 +153,7 @@ class Rude:
 
 
 @contextmanager
-def receiving(count: int = 1) -> Iterator[list[Receiver]]:
+def running_receivers(count: int = 1) -> Iterator[list[Receiver]]:
     """Yield `count` receivers, and close them when the block ends."""
     receivers = [Receiver() for _ in range(count)]
     try:

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from quorate.webhooks import selectors, services
-from quorate.webhooks.catalogue import ALL, COMPATIBLE
+from quorate.webhooks.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
 from quorate.webhooks.models import Delivery, WebhookEndpoint
-from tests.quorate.webhooks.conftest import deliver, emit, endpoint_of
-from tests.quorate.webhooks.receiver import Receiver, Reply
+from tests.quorate.webhooks.conftest import add_endpoint, deliver, emit
+from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant
 from vaults import services as vaults
@@ -112,8 +112,8 @@ def test_at_most_so_many_active_endpoints(tenant: Tenant, monkeypatch: pytest.Mo
 
 
 def test_lists_and_filters(tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch) -> None:
-    endpoint = endpoint_of(tenant, receiver.url)
-    other = endpoint_of(tenant, receiver.url, "mpc_vaults.updated")
+    endpoint = add_endpoint(tenant, receiver.url)
+    other = add_endpoint(tenant, receiver.url, "mpc_vaults.updated")
     get = tenant.client.get
 
     def ids(query: str) -> list[str]:
@@ -124,7 +124,7 @@ def test_lists_and_filters(tenant: Tenant, receiver: Receiver, monkeypatch: pyte
     assert ids("status=STATUS_INACTIVE") == []
     for number in range(3):
         emit(tenant, number)
-    receiver.answer = lambda request: Reply(500) if len(receiver.received) == 2 else Reply()
+    receiver.answer = lambda request: ReceiverReply(500) if len(receiver.received) == 2 else ReceiverReply()
     deliver(endpoint)
     path = f"/webhooks/endpoints/{endpoint.pk}/events"
     assert get(path, "status=Success").json["pagination"]["total_count"] == 2
@@ -146,16 +146,16 @@ def test_definitions(tenant: Tenant) -> None:
     def types(query: str) -> list[str]:
         return [row["event_type"] for row in tenant.client.get("/webhooks/events/definitions", query).json]
 
-    assert types("") == list(COMPATIBLE)
-    assert types("native=true") == list(ALL)
+    assert types("") == list(COBO_EVENT_TYPES)
+    assert types("native=true") == list(EVENT_TYPES)
 
 
 def test_test_events_of_every_type(tenant: Tenant) -> None:
     body: dict[str, Any] = {"event_type": VAULT_CREATED}
     assert tenant.client.post("/webhooks/events/trigger", body).error == (400, 2029, "")
-    endpoint = endpoint_of(tenant, URL, *ALL)
+    endpoint = add_endpoint(tenant, URL, *EVENT_TYPES)
     body["override_data"] = {"name": "mine", "data_type": "Other", "test": False}
-    for type in ALL:
+    for type in EVENT_TYPES:
         reply = tenant.client.post("/webhooks/events/trigger", body | {"event_type": type})
         assert reply.json == {"triggered": True}
         data = Delivery.objects.get(endpoint=endpoint, type=type).event.data

@@ -18,8 +18,8 @@ from quorate.audit.models import AuditRow
 from quorate.runtime import task_queue
 from quorate.webhooks import delivery_worker, retries, services, signing, tasks
 from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
-from tests.quorate.webhooks.conftest import deliver, emit, endpoint_of, state_of
-from tests.quorate.webhooks.receiver import Received, Receiver, Reply
+from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
+from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverReply
 from tests.vaults.client import double_sha256
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant
 
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.embedded
 
 @pytest.fixture
 def endpoint(tenant: Tenant, receiver: Receiver) -> WebhookEndpoint:
-    return endpoint_of(tenant, receiver.url)
+    return add_endpoint(tenant, receiver.url)
 
 
 def secret_of(tenant: Tenant, endpoint: WebhookEndpoint) -> dict[str, Any]:
@@ -40,7 +40,7 @@ def make_due() -> None:
     Delivery.objects.filter(status="Retrying").update(next_attempt_at=timezone.now())
 
 
-def v1a(request: Received, key: str) -> None:
+def verify_v1a(request: ReceivedWebhook, key: str) -> None:
     """Raises BadSignatureError if no v1a signature is the key's."""
     verify = VerifyKey(base64.b64decode(key.removeprefix("whpk_")))
     text = f"{request.webhook_id}.{request.headers['webhook-timestamp']}.".encode() + request.body
@@ -67,11 +67,11 @@ def test_every_delivery_carries_all_signatures(
     assert payload["event_id"] == request.webhook_id == str(event.event_id)
     assert (payload["type"], payload["url"]) == (VAULT_CREATED, receiver.url)
     assert payload["data"] == {"data_type": "MPCVault", "name": "vault 0"}
-    v1a(request, secrets["public_key"])
+    verify_v1a(request, secrets["public_key"])
     digest = double_sha256(request.body + b"|" + request.headers["BIZ-TIMESTAMP"].encode())
     signature = bytes.fromhex(request.headers["BIZ-RESP-SIGNATURE"])
     VerifyKey(bytes.fromhex(public_key())).verify(digest, signature)
-    assert state_of(endpoint) == [("Success", 1)]
+    assert delivery_states(endpoint) == [("Success", 1)]
 
 
 def test_w05_a_receiver_refuses_what_is_old_or_changed(
@@ -107,7 +107,7 @@ def test_w06_both_signatures_while_secrets_overlap(
     deliver(endpoint)
     for secrets in (before, now):
         Webhook(secrets["secret"]).verify(receiver.received[0].body, receiver.received[0].headers)
-        v1a(receiver.received[0], secrets["public_key"])
+        verify_v1a(receiver.received[0], secrets["public_key"])
     WebhookEndpoint.objects.update(previous_secret_until=timezone.now())
     emit(tenant)
     deliver(endpoint)
@@ -116,7 +116,7 @@ def test_w06_both_signatures_while_secrets_overlap(
     with pytest.raises(WebhookVerificationError):
         Webhook(before["secret"]).verify(request.body, request.headers)
     with pytest.raises(BadSignatureError):
-        v1a(request, before["public_key"])
+        verify_v1a(request, before["public_key"])
 
 
 def test_secrets_of_the_sites_next_key_are_valid_before_it_is(
@@ -128,18 +128,18 @@ def test_secrets_of_the_sites_next_key_are_valid_before_it_is(
     deliver(endpoint)
     for secrets in (before, before["next"]):
         Webhook(secrets["secret"]).verify(receiver.received[0].body, receiver.received[0].headers)
-        v1a(receiver.received[0], secrets["public_key"])
+        verify_v1a(receiver.received[0], secrets["public_key"])
     settings.QUORATE = settings.QUORATE | {
         "RESPONSE_SIGNING_KEY": b"\x22" * 32,
         "NEXT_RESPONSE_SIGNING_KEY": None,
     }
-    assert signing.secrets_of(endpoint, 1).secret == before["next"]["secret"]
+    assert signing.derive_secrets(endpoint, 1).secret == before["next"]["secret"]
 
 
 def test_two_endpoints_never_share_a_secret(tenant: Tenant, receiver: Receiver) -> None:
-    first, second = endpoint_of(tenant, receiver.url), endpoint_of(tenant, receiver.url)
+    first, second = add_endpoint(tenant, receiver.url), add_endpoint(tenant, receiver.url)
     assert secret_of(tenant, first)["secret"] != secret_of(tenant, second)["secret"]
-    assert signing.secrets_of(first, 1).public_key != signing.secrets_of(first, 2).public_key
+    assert signing.derive_secrets(first, 1).public_key != signing.derive_secrets(first, 2).public_key
 
 
 def test_w07_order_can_be_told_when_the_first_comes_last(
@@ -150,10 +150,10 @@ def test_w07_order_can_be_told_when_the_first_comes_last(
     services.update_endpoint(actor=ACTOR, endpoint=endpoint, subscribed_events=types)
     vault_id = tenant.vault()
     request_id = tenant.request(vault_id, tenant.group(vault_id))
-    replies = [Reply(500), Reply(), Reply()]
+    replies = [ReceiverReply(500), ReceiverReply(), ReceiverReply()]
     receiver.answer = lambda request: replies.pop(0)
     deliver(endpoint)
-    services.send_test(actor=ACTOR, organisation=tenant.organisation, type=types[1])
+    services.send_test_event(actor=ACTOR, organisation=tenant.organisation, type=types[1])
     deliver(endpoint)
     make_due()
     deliver(endpoint)
@@ -193,7 +193,7 @@ def test_w09_what_is_rolled_back_is_never_sent(
 def test_same_id_and_body_but_a_fresh_time_at_every_try(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
-    replies = [Reply(503), Reply(302), Reply(200)]
+    replies = [ReceiverReply(503), ReceiverReply(302), ReceiverReply(200)]
     receiver.answer = lambda request: replies.pop(0)
     emit(tenant)
     for _ in range(3):
@@ -203,7 +203,7 @@ def test_same_id_and_body_but_a_fresh_time_at_every_try(
     assert first.webhook_id == second.webhook_id == third.webhook_id
     assert first.body == second.body == third.body
     assert first.headers["BIZ-TIMESTAMP"] < second.headers["BIZ-TIMESTAMP"] < third.headers["BIZ-TIMESTAMP"]
-    assert state_of(endpoint) == [("Success", 3)]
+    assert delivery_states(endpoint) == [("Success", 3)]
     logged = list(Attempt.objects.order_by("pk").values_list("success", "response_status_code"))
     assert logged == [(False, 503), (False, 302), (True, 200)]
 
@@ -212,12 +212,12 @@ def test_schedule_runs_over_days_and_ends(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     """docs/webhooks.md, "When it is tried again": eleven tries, each wait within its jitter."""
-    receiver.answer = lambda request: Reply(500)
+    receiver.answer = lambda request: ReceiverReply(500)
     emit(tenant)
     for tries, delay in enumerate(retries.DELAYS_S, start=1):
         make_due()
         before = timezone.now()
-        delivery_worker.serve(endpoint.pk)
+        delivery_worker.deliver_to_endpoint(endpoint.pk)
         delivery = Delivery.objects.get()
         assert (delivery.status, delivery.tries) == ("Retrying", tries)
         assert delivery.next_attempt_at is not None
@@ -225,8 +225,8 @@ def test_schedule_runs_over_days_and_ends(
         assert delay <= wait <= delay * 1.2 + 30
     make_due()
     deliver(endpoint)
-    assert state_of(endpoint) == [("Failed", retries.MAX_TRIES)]
-    assert len(receiver.received) == Attempt.objects.count() == retries.MAX_TRIES
+    assert delivery_states(endpoint) == [("Failed", retries.MAX_ATTEMPTS)]
+    assert len(receiver.received) == Attempt.objects.count() == retries.MAX_ATTEMPTS
     assert sum(retries.DELAYS_S) > 3 * 24 * 3600
 
 
@@ -243,16 +243,16 @@ def test_retry_after_is_honoured() -> None:
         ("Fri, 31 Dec 1999 23:59:59 GMT", 5, 6),
         ("Wed, 01 Jan 2200 00:00:00 GMT", 86_400, 86_400),
     ):
-        due = retries.next_try(tries=1, retry_after=header, now=now)
+        due = retries.next_retry_time(tries=1, retry_after=header, now=now)
         assert due is not None
         assert least <= (due - now).total_seconds() <= most, header
 
 
 def test_retry_after_of_a_real_answer(tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint) -> None:
-    receiver.answer = lambda request: Reply(429, {"Retry-After": "120"})
+    receiver.answer = lambda request: ReceiverReply(429, {"Retry-After": "120"})
     emit(tenant)
     before = timezone.now()
-    delivery_worker.serve(endpoint.pk)
+    delivery_worker.deliver_to_endpoint(endpoint.pk)
     due = Delivery.objects.get().next_attempt_at
     assert due is not None
     assert due >= before + timedelta(seconds=120)
@@ -267,29 +267,29 @@ def test_one_connection_for_many_deliveries(
     names = [json.loads(request.body)["data"]["name"] for request in receiver.received]
     assert names == [f"vault {number}" for number in range(120)]
     assert receiver.connections == 1
-    assert state_of(endpoint) == [("Success", 1)] * 120
+    assert delivery_states(endpoint) == [("Success", 1)] * 120
 
 
 def test_a_connection_that_was_closed_while_idle_costs_no_try(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
-    receiver.answer = lambda request: Reply(200, {"Connection": "close"})
+    receiver.answer = lambda request: ReceiverReply(200, {"Connection": "close"})
     for number in range(3):
         emit(tenant, number)
         deliver(endpoint)
     assert receiver.connections == 3
-    assert state_of(endpoint) == [("Success", 1)] * 3
+    assert delivery_states(endpoint) == [("Success", 1)] * 3
 
 
 def test_only_subscribers_of_the_same_organisation_hear_of_it(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
-    other = endpoint_of(tenant, receiver.url, "mpc_vaults.updated")
-    inactive = endpoint_of(tenant, receiver.url)
+    other = add_endpoint(tenant, receiver.url, "mpc_vaults.updated")
+    inactive = add_endpoint(tenant, receiver.url)
     services.update_endpoint(actor=ACTOR, endpoint=inactive, status="STATUS_INACTIVE")
     tenant.vault()
     assert [delivery.endpoint for delivery in Delivery.objects.all()] == [endpoint]
-    assert state_of(other) == state_of(inactive) == []
+    assert delivery_states(other) == delivery_states(inactive) == []
 
 
 def test_w10_resend_one_under_the_same_id(
@@ -313,7 +313,7 @@ def test_w10_replay_of_an_outage(tenant: Tenant, receiver: Receiver, endpoint: W
     """Failed ones, and those that came while the endpoint was inactive; not what had arrived."""
     arrived = emit(tenant, 0)
     deliver(endpoint)
-    receiver.answer = lambda request: Reply(500)
+    receiver.answer = lambda request: ReceiverReply(500)
     failed = emit(tenant, 1)
     deliver(endpoint)
     services.update_endpoint(actor=ACTOR, endpoint=endpoint, status="STATUS_INACTIVE")
@@ -322,7 +322,7 @@ def test_w10_replay_of_an_outage(tenant: Tenant, receiver: Receiver, endpoint: W
     path = f"/webhooks/endpoints/{endpoint.pk}/resend"
     assert tenant.client.post(path, {"since": since}).error == (400, 2029, "")
     tenant.client.put(f"/webhooks/endpoints/{endpoint.pk}", {"status": "STATUS_ACTIVE"})
-    receiver.answer = lambda request: Reply()
+    receiver.answer = lambda request: ReceiverReply()
     assert tenant.client.post(path, {"since": since}).json == {"resent": 2}
     deliver(endpoint)
     assert [r.webhook_id for r in receiver.received[2:]] == [str(e.event_id) for e in (failed, missed)]
@@ -339,15 +339,15 @@ def test_the_lease_keeps_a_second_worker_away_and_fences_the_first(
     """T01, T03: one worker at a time; who slept past its lease writes nothing down."""
     emit(tenant)
 
-    def taken_over(request: Received) -> Reply:
-        assert delivery_worker.serve(endpoint.pk) is False
+    def taken_over(request: ReceivedWebhook) -> ReceiverReply:
+        assert delivery_worker.deliver_to_endpoint(endpoint.pk) is False
         WebhookEndpoint.objects.update(fence=100)
-        return Reply()
+        return ReceiverReply()
 
     receiver.answer = taken_over
-    assert delivery_worker.serve(endpoint.pk) is False
+    assert delivery_worker.deliver_to_endpoint(endpoint.pk) is False
     assert len(receiver.received) == 1
-    assert state_of(endpoint) == [("Retrying", 0)]
+    assert delivery_states(endpoint) == [("Retrying", 0)]
     assert not Attempt.objects.exists()
 
 
@@ -355,7 +355,7 @@ def test_t02_the_sweeper_rings_for_what_was_lost(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rung: list[tuple[str, ...]] = []
-    monkeypatch.setattr(task_queue, "call", lambda *words: rung.append(words))
+    monkeypatch.setattr(task_queue, "enqueue", lambda *words: rung.append(words))
     tasks.sweep()
     assert rung == []
     emit(tenant)

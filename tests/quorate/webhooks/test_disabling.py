@@ -11,8 +11,8 @@ from django.utils import timezone
 from quorate.audit.models import AuditRow
 from quorate.webhooks import delivery_worker
 from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
-from tests.quorate.webhooks.conftest import deliver, emit, endpoint_of, state_of
-from tests.quorate.webhooks.receiver import Receiver, Reply
+from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
+from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services as vaults
 
@@ -28,7 +28,7 @@ def admins(tenant: Tenant) -> None:
         vaults.add_member(actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name=name)
 
 
-def check_told(mails: list[Any], endpoint: WebhookEndpoint, reason: str) -> None:
+def assert_owners_notified(mails: list[Any], endpoint: WebhookEndpoint, reason: str) -> None:
     """Assert that an e-mail, an event for the other endpoints and an audit event were created."""
     assert sorted(mail.to for mail in mails) == [["ann@example.com"], ["bob@example.com"]]
     assert str(endpoint.pk) in mails[0].body
@@ -43,22 +43,22 @@ def check_told(mails: list[Any], endpoint: WebhookEndpoint, reason: str) -> None
 def test_w08_410_disables_at_once(
     tenant: Tenant, receiver: Receiver, admins: None, mailoutbox: list[Any]
 ) -> None:
-    endpoint, other = endpoint_of(tenant, receiver.url), endpoint_of(tenant, receiver.url, DISABLED)
-    receiver.answer = lambda request: Reply(410)
+    endpoint, other = add_endpoint(tenant, receiver.url), add_endpoint(tenant, receiver.url, DISABLED)
+    receiver.answer = lambda request: ReceiverReply(410)
     for number in range(3):
         emit(tenant, number)
     deliver(endpoint)
     assert len(receiver.received) == 1
     endpoint.refresh_from_db()
     assert (endpoint.status, endpoint.disabled_reason) == ("STATUS_INACTIVE", "it answered 410 Gone")
-    assert state_of(endpoint) == [("Failed", 1), ("Failed", 0), ("Failed", 0)]
-    check_told(mailoutbox, endpoint, "410 Gone")
-    receiver.answer = lambda request: Reply()
+    assert delivery_states(endpoint) == [("Failed", 1), ("Failed", 0), ("Failed", 0)]
+    assert_owners_notified(mailoutbox, endpoint, "410 Gone")
+    receiver.answer = lambda request: ReceiverReply()
     deliver(other)
     assert json.loads(receiver.received[1].body)["type"] == DISABLED
     # Later events are not even addressed to it, until somebody puts it right.
     emit(tenant, 4)
-    assert len(state_of(endpoint)) == 3
+    assert len(delivery_states(endpoint)) == 3
     reply = tenant.client.put(f"/webhooks/endpoints/{endpoint.pk}", {"status": "STATUS_ACTIVE"})
     assert (reply.json["status"], reply.json["disabled_reason"]) == ("STATUS_ACTIVE", "")
 
@@ -66,8 +66,8 @@ def test_w08_410_disables_at_once(
 def test_w08_failing_for_days_disables(
     tenant: Tenant, receiver: Receiver, admins: None, mailoutbox: list[Any]
 ) -> None:
-    endpoint = endpoint_of(tenant, receiver.url)
-    receiver.answer = lambda request: Reply(500)
+    endpoint = add_endpoint(tenant, receiver.url)
+    receiver.answer = lambda request: ReceiverReply(500)
     emit(tenant)
     deliver(endpoint)
     endpoint.refresh_from_db()
@@ -77,33 +77,33 @@ def test_w08_failing_for_days_disables(
     for age, status in ((patience - timedelta(minutes=1), "ACTIVE"), (patience, "INACTIVE")):
         WebhookEndpoint.objects.update(failing_since=timezone.now() - age)
         Delivery.objects.update(next_attempt_at=timezone.now())
-        delivery_worker.serve(endpoint.pk)
+        delivery_worker.deliver_to_endpoint(endpoint.pk)
         endpoint.refresh_from_db()
         assert endpoint.status == f"STATUS_{status}"
-    check_told(mailoutbox, endpoint, "nothing could be delivered since")
+    assert_owners_notified(mailoutbox, endpoint, "nothing could be delivered since")
 
 
 def test_what_fails_while_the_endpoint_becomes_inactive_is_given_up(
     tenant: Tenant, receiver: Receiver, mailoutbox: list[Any]
 ) -> None:
-    endpoint = endpoint_of(tenant, receiver.url)
+    endpoint = add_endpoint(tenant, receiver.url)
 
-    def too_late(request: Any) -> Reply:
+    def too_late(request: Any) -> ReceiverReply:
         path = f"/webhooks/endpoints/{endpoint.pk}"
         assert tenant.client.put(path, {"status": "STATUS_INACTIVE"}).status == 200
-        return Reply(410)
+        return ReceiverReply(410)
 
     receiver.answer = too_late
     emit(tenant)
     deliver(endpoint)
-    assert state_of(endpoint) == [("Failed", 1)]
+    assert delivery_states(endpoint) == [("Failed", 1)]
     endpoint.refresh_from_db()
     # It was its owner who switched it off: there is nothing to tell.
     assert (endpoint.disabled_reason, mailoutbox) == ("", [])
 
 
 def test_w08_one_success_ends_the_failure(tenant: Tenant, receiver: Receiver) -> None:
-    endpoint = endpoint_of(tenant, receiver.url)
+    endpoint = add_endpoint(tenant, receiver.url)
     WebhookEndpoint.objects.update(failing_since=timezone.now() - timedelta(days=30))
     emit(tenant)
     deliver(endpoint)
@@ -114,8 +114,8 @@ def test_w08_one_success_ends_the_failure(tenant: Tenant, receiver: Receiver) ->
 def test_nobody_listens_at_the_address(tenant: Tenant) -> None:
     gone = Receiver()
     gone.close()
-    endpoint = endpoint_of(tenant, gone.url)
+    endpoint = add_endpoint(tenant, gone.url)
     emit(tenant)
     deliver(endpoint)
-    assert state_of(endpoint) == [("Retrying", 1)]
+    assert delivery_states(endpoint) == [("Retrying", 1)]
     assert Attempt.objects.get().failure_reason == "the connection was refused"

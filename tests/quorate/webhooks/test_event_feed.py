@@ -22,7 +22,7 @@ ORGANISATION = str(uuid.uuid4())
 PATIENCE = 30.0
 
 
-def event(type: str = "quorate.node.online", organisation: str = ORGANISATION) -> OutboxEvent:
+def emit_event(type: str = "quorate.node.online", organisation: str = ORGANISATION) -> OutboxEvent:
     return emit(organisation_id=organisation, type=type, data={})
 
 
@@ -46,7 +46,7 @@ def open_transaction(*, commit: bool = True, organisation: str = ORGANISATION) -
 
     def act() -> None:
         with transaction.atomic():
-            numbers.append(event("quorate.node.offline", organisation).sequence)
+            numbers.append(emit_event("quorate.node.offline", organisation).sequence)
             drawn.set()
             assert end.wait(PATIENCE)
             transaction.set_rollback(not commit)
@@ -68,36 +68,36 @@ def postgres() -> None:
 
 @pytest.mark.usefixtures("postgres")
 def test_a_lower_number_that_commits_later_is_not_passed() -> None:
-    first = event().sequence
-    horizon = event_feed.Horizon()
+    first = emit_event().sequence
+    horizon = event_feed.CommitHorizon()
     with open_transaction() as slow:
-        later = event().sequence
+        later = emit_event().sequence
         assert first < slow < later
         assert horizon.advance() == 0
-        held = event_feed.read(organisation_id=ORGANISATION, after=0, until=0, types=(), limit=10)
-        assert held == event_feed.Batch([], 0, held=True)
+        held = event_feed.read_events(organisation_id=ORGANISATION, after=0, until=0, types=(), limit=10)
+        assert held == event_feed.EventBatch([], 0, held=True)
     assert horizon.advance() == later
-    seen = event_feed.read(organisation_id=ORGANISATION, after=0, until=later, types=(), limit=10)
+    seen = event_feed.read_events(organisation_id=ORGANISATION, after=0, until=later, types=(), limit=10)
     assert [each.sequence for each in seen.events] == [first, slow, later]
 
 
 @pytest.mark.usefixtures("postgres")
 def test_a_rolled_back_number_holds_nobody_up() -> None:
-    horizon = event_feed.Horizon()
+    horizon = event_feed.CommitHorizon()
     with open_transaction(commit=False) as slow:
-        later = event().sequence
+        later = emit_event().sequence
         assert horizon.advance() == 0
     assert horizon.advance() == later
-    seen = event_feed.read(organisation_id=ORGANISATION, after=0, until=later, types=(), limit=10)
+    seen = event_feed.read_events(organisation_id=ORGANISATION, after=0, until=later, types=(), limit=10)
     assert slow not in [each.sequence for each in seen.events]
 
 
 @pytest.mark.usefixtures("postgres")
 def test_new_transactions_do_not_hold_back_what_older_ones_have_finished() -> None:
     """However busy the site is, some transaction always runs: the horizon moves all the same."""
-    horizon = event_feed.Horizon()
+    horizon = event_feed.CommitHorizon()
     with open_transaction() as first:
-        done = event().sequence
+        done = emit_event().sequence
         assert horizon.advance() == 0
         with open_transaction() as second:
             pass
@@ -108,7 +108,7 @@ def test_new_transactions_do_not_hold_back_what_older_ones_have_finished() -> No
 
 @pytest.mark.usefixtures("postgres")
 def test_a_transaction_that_only_reads_holds_nobody_up() -> None:
-    number = event().sequence
+    number = emit_event().sequence
     read, end = threading.Event(), threading.Event()
 
     def act() -> None:
@@ -119,7 +119,7 @@ def test_a_transaction_that_only_reads_holds_nobody_up() -> None:
 
     thread = in_thread(act)
     assert read.wait(PATIENCE)
-    assert event_feed.Horizon().advance() == number
+    assert event_feed.CommitHorizon().advance() == number
     end.set()
     thread.join(PATIENCE)
 
@@ -137,7 +137,7 @@ def test_many_writers_at_once_nothing_lost_nothing_doubled() -> None:
         for _ in range(each):
             try:
                 with transaction.atomic():
-                    numbers = [event().sequence for _ in range(chance.randint(1, 3))]
+                    numbers = [emit_event().sequence for _ in range(chance.randint(1, 3))]
                     # Lets others draw and commit in between; a pause only makes that likelier.
                     threading.Event().wait(chance.random() / 200)
                     if chance.random() < 0.2:
@@ -147,14 +147,16 @@ def test_many_writers_at_once_nothing_lost_nothing_doubled() -> None:
                 continue
 
     threads = [in_thread(lambda seed=seed: write(seed)) for seed in range(writers)]  # type: ignore[misc]
-    horizon, position = event_feed.Horizon(), 0
+    horizon, position = event_feed.CommitHorizon(), 0
     seen: list[int] = []
 
     def read() -> int:
         until = horizon.advance()
         if position >= until:
             return position
-        batch = event_feed.read(organisation_id=ORGANISATION, after=position, until=until, types=(), limit=7)
+        batch = event_feed.read_events(
+            organisation_id=ORGANISATION, after=position, until=until, types=(), limit=7
+        )
         seen.extend(row.sequence for row in batch.events)
         return batch.reached
 
@@ -178,11 +180,13 @@ def test_a_read_passes_a_bounded_number_of_rows(monkeypatch: pytest.MonkeyPatch)
     OutboxEvent.objects.bulk_create(
         OutboxEvent(organisation_id=other, type="quorate.test", data={}) for _ in range(25)
     )
-    mine = event().sequence
-    until, position, steps = event_feed.Horizon().advance(), mine - 26, 0
+    mine = emit_event().sequence
+    until, position, steps = event_feed.CommitHorizon().advance(), mine - 26, 0
     found: list[OutboxEvent] = []
     while position < until:
-        batch = event_feed.read(organisation_id=ORGANISATION, after=position, until=until, types=(), limit=5)
+        batch = event_feed.read_events(
+            organisation_id=ORGANISATION, after=position, until=until, types=(), limit=5
+        )
         found += batch.events
         position, steps = batch.reached, steps + 1
     assert ([each.sequence for each in found], steps) == ([mine], 3)
@@ -201,9 +205,9 @@ def test_a_read_passes_a_bounded_number_of_rows(monkeypatch: pytest.MonkeyPatch)
 )
 def test_types(types: tuple[str, ...], found: list[str]) -> None:
     for type in ("quorate.group.created", "quorate.node.online", "mpc_vaults.created"):
-        event(type)
-    event("quorate.group.created", str(uuid.uuid4()))
-    until = event_feed.Horizon().advance()
-    batch = event_feed.read(organisation_id=ORGANISATION, after=0, until=until, types=types, limit=10)
+        emit_event(type)
+    emit_event("quorate.group.created", str(uuid.uuid4()))
+    until = event_feed.CommitHorizon().advance()
+    batch = event_feed.read_events(organisation_id=ORGANISATION, after=0, until=until, types=types, limit=10)
     assert [each.type for each in batch.events] == found
     assert batch.reached == until

@@ -17,8 +17,8 @@ from django.conf import settings as django_settings
 
 from quorate.webhooks import delivery_pool, http_client, signing, ssrf
 from quorate.webhooks.models import Attempt, Delivery
-from tests.quorate.webhooks.conftest import deliver, emit, endpoint_of, state_of
-from tests.quorate.webhooks.receiver import Receiver, Reply, Rude
+from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
+from tests.quorate.webhooks.receiver import RawSocketServer, Receiver, ReceiverReply
 from tests.vaults.conftest import Tenant
 
 
@@ -27,12 +27,12 @@ def test_w03_redirects_are_failures_and_not_followed(tenant: Tenant, receiver: R
     statuses = [301, 302, 303, 307, 308]
     left = list(statuses)
     try:
-        receiver.answer = lambda request: Reply(left.pop(0), {"Location": inner.url})
-        endpoint = endpoint_of(tenant, receiver.url)
+        receiver.answer = lambda request: ReceiverReply(left.pop(0), {"Location": inner.url})
+        endpoint = add_endpoint(tenant, receiver.url)
         for number, _ in enumerate(statuses):
             emit(tenant, number)
         deliver(endpoint)
-        assert state_of(endpoint) == [("Retrying", 1)] * len(statuses)
+        assert delivery_states(endpoint) == [("Retrying", 1)] * len(statuses)
         reasons = Attempt.objects.order_by("pk").values_list("failure_reason", flat=True)
         assert list(reasons) == [f"answered {each}; redirects are not followed" for each in statuses]
         assert inner.connections == 0
@@ -47,10 +47,10 @@ def test_w03_proxies_of_the_environment_are_ignored(
     try:
         for name in ("http_proxy", "HTTP_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
             monkeypatch.setenv(name, proxy.url)
-        endpoint = endpoint_of(tenant, receiver.url)
+        endpoint = add_endpoint(tenant, receiver.url)
         emit(tenant)
         deliver(endpoint)
-        assert state_of(endpoint) == [("Success", 1)]
+        assert delivery_states(endpoint) == [("Success", 1)]
         assert proxy.connections == 0
     finally:
         proxy.close()
@@ -76,7 +76,7 @@ def _endless(connection: socket.socket) -> None:
 @pytest.mark.parametrize("kind", ["silence", "header", "headers", "body", "endless", "length", "garbage"])
 def test_w04_nothing_holds_a_delivery_for_longer_than_its_time(kind: str) -> None:
     """Dribbled headers and bodies, silence, a body without end: the whole exchange has one deadline."""
-    rude: Rude
+    rude: RawSocketServer
     long = b"y" * 100_000
     talks: dict[str, Callable[[socket.socket], None]] = {
         "silence": lambda connection: (rude.ending.wait(), None)[1],
@@ -87,9 +87,9 @@ def test_w04_nothing_holds_a_delivery_for_longer_than_its_time(kind: str) -> Non
         "length": lambda c: c.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 9999999999\r\n\r\n" + long),
         "garbage": lambda c: c.sendall(b"SSH-2.0-OpenSSH_9.2\r\n" * 3),
     }
-    rude = Rude(talks[kind])
+    rude = RawSocketServer(talks[kind])
     try:
-        client = http_client.Client(ssrf.target_of(rude.url), timeout=0.7)
+        client = http_client.WebhookClient(ssrf.parse_target(rude.url), timeout=0.7)
         answer = client.post(b"{}", {})
     finally:
         rude.close()
@@ -107,8 +107,8 @@ def test_w04_nothing_holds_a_delivery_for_longer_than_its_time(kind: str) -> Non
 def test_w04_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> None:
     bomb = gzip.compress(b"\0" * 50_000_000)
     assert len(bomb) < http_client.MAX_RESPONSE
-    receiver.answer = lambda request: Reply(200, {"Content-Encoding": "gzip"}, bomb)
-    endpoint = endpoint_of(tenant, receiver.url)
+    receiver.answer = lambda request: ReceiverReply(200, {"Content-Encoding": "gzip"}, bomb)
+    endpoint = add_endpoint(tenant, receiver.url)
     emit(tenant)
     deliver(endpoint)
     assert receiver.received[0].headers["Accept-Encoding"] == "identity"
@@ -119,7 +119,7 @@ def test_w04_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> 
 _EVENTS = 15
 
 
-class Watched(ThreadPoolExecutor):
+class JoinableThreads(ThreadPoolExecutor):
     """Threads whose work can be waited for."""
 
     def __init__(self, number: int) -> None:
@@ -136,7 +136,7 @@ def test_w04_slow_endpoints_do_not_delay_the_others(
 ) -> None:
     """Twenty endpoints answer nothing until the fast one has got all of its events."""
     settings.QUORATE = django_settings.QUORATE | {"WEBHOOK_TIMEOUT_S": 60}
-    threads = Watched(settings.QUORATE["WEBHOOK_COURIERS"])
+    threads = JoinableThreads(settings.QUORATE["WEBHOOK_COURIERS"])
     monkeypatch.setattr(delivery_pool, "_threads", threads)
     released = threading.Event()
     with contextlib.ExitStack() as stack:
@@ -146,13 +146,13 @@ def test_w04_slow_endpoints_do_not_delay_the_others(
             stack.callback(receiver.close)
         stack.callback(released.set)
 
-        def hold(request: Any) -> Reply:
+        def hold(request: Any) -> ReceiverReply:
             released.wait()
-            return Reply()
+            return ReceiverReply()
 
         for receiver in slow:
             receiver.answer = hold
-        endpoints = [endpoint_of(tenant, receiver.url) for receiver in (*slow, fast)]
+        endpoints = [add_endpoint(tenant, receiver.url) for receiver in (*slow, fast)]
         for number in range(_EVENTS):
             emit(tenant, number)
         for endpoint in endpoints:
@@ -180,18 +180,18 @@ def _server_tls(certificate: trustme.LeafCert) -> ssl.SSLContext:
 
 
 @contextlib.contextmanager
-def _secure(certificate: trustme.LeafCert) -> Iterator[tuple[Receiver, http_client.Client]]:
+def _tls_receiver(certificate: trustme.LeafCert) -> Iterator[tuple[Receiver, http_client.WebhookClient]]:
     receiver = Receiver(_server_tls(certificate))
     trusted = ssl.create_default_context()
     AUTHORITY.configure_trust(trusted)
     try:
-        yield receiver, http_client.Client(ssrf.target_of(receiver.url), timeout=5, tls=trusted)
+        yield receiver, http_client.WebhookClient(ssrf.parse_target(receiver.url), timeout=5, tls=trusted)
     finally:
         receiver.close()
 
 
 def test_w11_a_good_certificate() -> None:
-    with _secure(AUTHORITY.issue_cert("127.0.0.1")) as (receiver, client):
+    with _tls_receiver(AUTHORITY.issue_cert("127.0.0.1")) as (receiver, client):
         for _ in range(3):
             assert client.post(b"{}", {}).status == 200
         assert receiver.connections == 1
@@ -207,7 +207,7 @@ def test_w11_a_good_certificate() -> None:
     ids=["expired", "wrong host", "unknown authority"],
 )
 def test_w11_a_bad_certificate_gets_nothing(certificate: trustme.LeafCert, why: str) -> None:
-    with _secure(certificate) as (receiver, client):
+    with _tls_receiver(certificate) as (receiver, client):
         answer = client.post(b"{}", {})
         assert answer.status is None
         assert answer.failure.startswith("the certificate is not acceptable")
@@ -218,8 +218,8 @@ def test_w11_a_bad_certificate_gets_nothing(certificate: trustme.LeafCert, why: 
 def test_w11_no_plaintext_where_tls_is_asked_for() -> None:
     receiver = Receiver()
     try:
-        target = ssrf.target_of(receiver.url.replace("http://", "https://"))
-        answer = http_client.Client(target, timeout=5).post(b"{}", {})
+        target = ssrf.parse_target(receiver.url.replace("http://", "https://"))
+        answer = http_client.WebhookClient(target, timeout=5).post(b"{}", {})
         assert (answer.status, answer.failure) == (None, "TLS failed")
         assert receiver.received == []
     finally:
@@ -230,11 +230,11 @@ def test_w12_secrets_stand_nowhere(
     tenant: Tenant, receiver: Receiver, caplog: pytest.LogCaptureFixture
 ) -> None:
     """An error page that echoes its secret, and a token in the address: neither is kept or logged."""
-    endpoint = endpoint_of(tenant, receiver.url + "?token=very-secret-token")
-    secrets = signing.secrets_of(endpoint, 1)
+    endpoint = add_endpoint(tenant, receiver.url + "?token=very-secret-token")
+    secrets = signing.derive_secrets(endpoint, 1)
     bare = secrets.secret.removeprefix("whsec_")
     page = f"wrong secret {secrets.secret}, I have {bare} and whsk_AAAA+/=".encode()
-    receiver.answer = lambda request: Reply(500, {"X-Odd": secrets.secret}, page)
+    receiver.answer = lambda request: ReceiverReply(500, {"X-Odd": secrets.secret}, page)
     emit(tenant)
     deliver(endpoint)
     attempt = Attempt.objects.get()
@@ -243,7 +243,7 @@ def test_w12_secrets_stand_nowhere(
     event_id = json.loads(logs)["data"][0]["event_id"]
     shown = tenant.client.get(f"/webhooks/endpoints/{endpoint.pk}/events/{event_id}/logs").body.decode()
     assert "[secret]" in shown
-    receiver.answer = lambda request: Reply(200, {"Bad Header": "x"}, page)
+    receiver.answer = lambda request: ReceiverReply(200, {"Bad Header": "x"}, page)
     Delivery.objects.update(next_attempt_at=attempt.created_at)
     deliver(endpoint)
     for text in (shown, caplog.text):

@@ -19,12 +19,12 @@ from django.db import connection, transaction
 from kombu import Connection
 
 from config.celery import app
-from quickstart.processes import ROOT, python
+from quickstart.processes import ROOT, python_command
 from quorate.runtime import task_queue
 from quorate.webhooks import tasks
 from quorate.webhooks.models import Delivery, WebhookEndpoint
-from tests.quorate.webhooks.conftest import emit, endpoint_of
-from tests.quorate.webhooks.receiver import Received, Receiver, Reply
+from tests.quorate.webhooks.conftest import add_endpoint, emit
+from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverReply
 from tests.services import provide_redis
 from tests.vaults.conftest import Tenant
 
@@ -55,7 +55,7 @@ class Workers:
             "JOB_LEASE_S": "1",
         }
         self._source = subprocess.Popen(
-            python("-m", "tests.quorate.webhooks.worker_forker"),
+            python_command("-m", "tests.quorate.webhooks.worker_forker"),
             cwd=ROOT,
             env={**os.environ, **environment},
             stdin=subprocess.PIPE,
@@ -101,14 +101,14 @@ class Killer:
         self._lock = threading.Lock()
         self._left = random.randrange(MOST_BETWEEN)
 
-    def answer(self, request: Received) -> Reply:
+    def answer(self, request: ReceivedWebhook) -> ReceiverReply:
         with self._lock:
             self._left -= 1
             if self._left < 0 and self.kills < self._most:
                 self._workers.kill_one(request.port)
                 self.kills += 1
                 self._left = random.randrange(MOST_BETWEEN)
-        return Reply()
+        return ReceiverReply()
 
 
 @pytest.fixture
@@ -119,7 +119,7 @@ def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         def send(task: str, *words: str, queue: str | None = None) -> None:
             app.send_task(task, args=words, queue=queue, connection=broker, retry=False)
 
-        monkeypatch.setattr(task_queue, "call", send)
+        monkeypatch.setattr(task_queue, "enqueue", send)
         yield server.url
 
 
@@ -131,7 +131,7 @@ def test_t01_w09_no_event_is_lost_or_invented_by_kills(
     seed = random.randrange(2**32)
     print(f"random.seed({seed})")
     random.seed(seed)
-    endpoints = [endpoint_of(tenant, f"{receiver.url}/{number}") for number in range(ENDPOINTS)]
+    endpoints = [add_endpoint(tenant, f"{receiver.url}/{number}") for number in range(ENDPOINTS)]
     workers = Workers(redis_url)
     killer = Killer(workers, kills)
     receiver.answer = killer.answer
@@ -141,7 +141,7 @@ def test_t01_w09_no_event_is_lost_or_invented_by_kills(
         while killer.kills < kills or Delivery.objects.exclude(status="Success").exists():
             assert time.monotonic() < deadline, f"{killer.kills} kills, {len(receiver.received)} arrivals"
             if killer.kills < kills and Delivery.objects.exclude(status="Success").count() < 60:
-                kept.add(change(tenant, len(kept)))
+                kept.add(commit_and_roll_back(tenant, len(kept)))
             # As beat does, but more often: most of a second would be waited for a lease to end.
             tasks.sweep()
             threading.Event().wait(0.1)
@@ -157,7 +157,7 @@ def test_t01_w09_no_event_is_lost_or_invented_by_kills(
     assert not WebhookEndpoint.objects.exclude(pk__in=[each.pk for each in endpoints]).exists()
 
 
-def change(tenant: Tenant, number: int) -> str:
+def commit_and_roll_back(tenant: Tenant, number: int) -> str:
     """Commit one event and roll back another, which must never be seen; the id of the first."""
     with transaction.atomic():
         event = emit(tenant, number)

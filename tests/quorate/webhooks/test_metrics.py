@@ -7,14 +7,14 @@ from django.utils import timezone
 
 from quorate.webhooks import metrics
 from quorate.webhooks.models import Attempt
-from tests.quorate.webhooks.conftest import deliver, emit, endpoint_of
-from tests.quorate.webhooks.receiver import Receiver, Reply
+from tests.quorate.webhooks.conftest import add_endpoint, deliver, emit
+from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.conftest import Tenant
 
 pytestmark = pytest.mark.embedded
 
 
-def attempts() -> dict[str, float]:
+def attempt_counts() -> dict[str, float]:
     """Return the number of attempts for each result."""
     samples = [sample for family in metrics.collect() for sample in family.samples]
     return {each.labels["result"]: each.value for each in samples if "result" in each.labels}
@@ -23,17 +23,17 @@ def attempts() -> dict[str, float]:
 def test_attempts_of_the_last_hour_up_to_a_bound(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert attempts() == {"success": 0, "failure": 0}
-    endpoint = endpoint_of(tenant, receiver.url)
+    assert attempt_counts() == {"success": 0, "failure": 0}
+    endpoint = add_endpoint(tenant, receiver.url)
     for number in range(3):
         emit(tenant, number)
     deliver(endpoint)
-    receiver.answer = lambda request: Reply(500)
+    receiver.answer = lambda request: ReceiverReply(500)
     emit(tenant)
     deliver(endpoint)
-    assert attempts() == {"success": 3, "failure": 1}
+    assert attempt_counts() == {"success": 3, "failure": 1}
     oldest = Attempt.objects.order_by("pk")[0]
     Attempt.objects.filter(pk=oldest.pk).update(created_at=timezone.now() - timedelta(minutes=61))
-    assert attempts() == {"success": 2, "failure": 1}
+    assert attempt_counts() == {"success": 2, "failure": 1}
     monkeypatch.setattr(metrics, "_MAX_ATTEMPTS", 2)
-    assert attempts() == {"success": 1, "failure": 1}
+    assert attempt_counts() == {"success": 1, "failure": 1}

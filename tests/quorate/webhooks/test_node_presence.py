@@ -14,42 +14,42 @@ from vaults.models import Node
 pytestmark = pytest.mark.embedded
 
 
-def announced() -> list[tuple[str, str]]:
+def presence_events() -> list[tuple[str, str]]:
     events = OutboxEvent.objects.filter(type__in=("quorate.node.online", "quorate.node.offline"))
     return [
         (event.type.rpartition(".")[2], event.data["tss_node_id"]) for event in events.order_by("sequence")
     ]
 
 
-def look() -> None:
+def sweep_twice() -> None:
     """Run the presence check twice, as two sweepers would."""
     node_presence.announce_changes()
     node_presence.announce_changes()
 
 
 def test_online_offline_and_back(tenant: Tenant) -> None:
-    look()
-    assert announced() == []
+    sweep_twice()
+    assert presence_events() == []
     node_id = tenant.node_ids[0]
     node = Node.objects.filter(pk=node_id)
     for age, seen in ((0, ["online"]), (3600, ["online", "offline"]), (0, ["online", "offline", "online"])):
         node.update(last_seen_at=timezone.now() - timedelta(seconds=age))
-        look()
-        assert announced() == [(what, node_id) for what in seen]
+        sweep_twice()
+        assert presence_events() == [(what, node_id) for what in seen]
 
 
 def test_who_was_faster_has_announced_it(tenant: Tenant) -> None:
     node_id = tenant.node_ids[0]
-    assert node_presence._changed(node_id, True)
-    assert not node_presence._changed(node_id, True)
-    assert node_presence._changed(node_id, False)
-    assert not node_presence._changed(node_id, False)
+    assert node_presence._update_presence(node_id, True)
+    assert not node_presence._update_presence(node_id, True)
+    assert node_presence._update_presence(node_id, False)
+    assert not node_presence._update_presence(node_id, False)
     assert not NodePresence.objects.get().online
 
 
 def test_the_services_signer_concerns_those_who_use_it(tenant: Tenant, service_node: Node) -> None:
     Node.objects.filter(pk=service_node.pk).update(last_seen_at=timezone.now())
-    look()
+    sweep_twice()
     (event,) = OutboxEvent.objects.filter(type="quorate.node.online")
     assert event.organisation_id == tenant.organisation.pk
 

@@ -8,7 +8,7 @@ from django.conf import settings as django_settings
 
 from quorate.webhooks import ssrf
 from quorate.webhooks.models import Attempt, WebhookEndpoint
-from tests.quorate.webhooks.conftest import deliver, emit, state_of
+from tests.quorate.webhooks.conftest import deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import Receiver
 from tests.vaults.conftest import VAULT_CREATED, Tenant
 
@@ -96,8 +96,8 @@ def production(settings: Any) -> None:
 
 @pytest.mark.parametrize("url", FORBIDDEN + MISSHAPEN)
 def test_w01_refused_when_the_endpoint_is_made(production: None, url: str) -> None:
-    with pytest.raises(ssrf.Refused):
-        ssrf.check(url)
+    with pytest.raises(ssrf.ForbiddenUrlError):
+        ssrf.validate_url(url)
 
 
 @pytest.mark.parametrize(
@@ -113,24 +113,24 @@ def test_w01_refused_when_the_endpoint_is_made(production: None, url: str) -> No
     ],
 )
 def test_w01_what_nothing_else_is_wrong_with(production: None, url: str, why: str) -> None:
-    with pytest.raises(ssrf.Refused, match=why):
-        ssrf.check(url)
+    with pytest.raises(ssrf.ForbiddenUrlError, match=why):
+        ssrf.validate_url(url)
 
 
 def test_the_path_is_sent_as_it_was_written() -> None:
-    assert ssrf.target_of("https://example.com") == ssrf.Target("https", "example.com", 443, "/")
-    assert ssrf.target_of("https://example.com:8443/a?b=c").path == "/a?b=c"
+    assert ssrf.parse_target("https://example.com") == ssrf.WebhookTarget("https", "example.com", 443, "/")
+    assert ssrf.parse_target("https://example.com:8443/a?b=c").path == "/a?b=c"
 
 
 @pytest.mark.parametrize("url", ALLOWED)
 def test_public_addresses_are_allowed(production: None, url: str) -> None:
-    ssrf.check(url)
+    ssrf.validate_url(url)
 
 
 @pytest.mark.parametrize("url", [url for url in FORBIDDEN if "localhost" not in url])
 def test_w01_refused_when_it_is_sent(production: None, url: str) -> None:
-    with pytest.raises(ssrf.Refused):
-        ssrf.resolve(ssrf.target_of(url))
+    with pytest.raises(ssrf.ForbiddenUrlError):
+        ssrf.resolve(ssrf.parse_target(url))
 
 
 def test_w01_plain_http_goes_nowhere_but_to_this_machine(
@@ -142,10 +142,10 @@ def test_w01_plain_http_goes_nowhere_but_to_this_machine(
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", ("93.184.216.34", port))]
 
     monkeypatch.setattr(socket, "getaddrinfo", found)
-    assert ssrf.resolve(ssrf.target_of("https://example.com:8443/"))
+    assert ssrf.resolve(ssrf.parse_target("https://example.com:8443/"))
     for url in ("http://example.com:8443/", "http://8.8.8.8:8443/"):
-        with pytest.raises(ssrf.Refused, match="https"):
-            ssrf.resolve(ssrf.target_of(url))
+        with pytest.raises(ssrf.ForbiddenUrlError, match="https"):
+            ssrf.resolve(ssrf.parse_target(url))
 
 
 def test_w01_the_api_names_the_field(production: None, tenant: Tenant) -> None:
@@ -162,12 +162,12 @@ def test_w01_the_api_names_the_field(production: None, tenant: Tenant) -> None:
 
 def test_listed_networks_are_allowed_and_redis_in_them_is_not(settings: Any) -> None:
     settings.QUORATE = django_settings.QUORATE | {"WEBHOOK_NETWORKS": ("10.1.0.0/16", "127.0.0.0/8")}
-    ssrf.check("https://10.1.2.3:9443/")
-    ssrf.check("http://127.0.0.1:3000/")
-    ssrf.check("https://[::ffff:10.1.2.3]/")
+    ssrf.validate_url("https://10.1.2.3:9443/")
+    ssrf.validate_url("http://127.0.0.1:3000/")
+    ssrf.validate_url("https://[::ffff:10.1.2.3]/")
     for url in ("https://10.2.0.1/", "https://10.1.2.3:6379/", "https://10.1.2.3:22/", "http://10.1.2.3/"):
-        with pytest.raises(ssrf.Refused):
-            ssrf.check(url)
+        with pytest.raises(ssrf.ForbiddenUrlError):
+            ssrf.validate_url(url)
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_w02_a_name_that_leads_elsewhere_by_now(
     deliver(endpoint)
     # Looked up once: there is no second answer that could differ from the one that was vetted.
     assert asked == ["rebind.example.com"]
-    assert state_of(endpoint) == [("Retrying", 1)]
+    assert delivery_states(endpoint) == [("Retrying", 1)]
     assert "not public" in Attempt.objects.get().failure_reason
 
 

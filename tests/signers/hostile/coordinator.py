@@ -8,10 +8,10 @@ from typing import Any
 from signers.coordinator.transport import TransportError
 from tests.signers.fake_coordinator import Ceremony, Request
 from tests.signers.world import VAULT, World
-from wire.approval import APPROVE, Approval
+from wire.approval import APPROVE, NodeApproval
 from wire.ceremony_context import signing_context
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.freeze import Freeze
+from wire.freeze import SignedFreeze
 
 _LISTS = ("requests", "closed", "starts", "messages", "aborts", "ended", "certificates", "passkeys")
 
@@ -23,7 +23,7 @@ class Coordinator:
         self.world = world
         self._response: dict[str, Any] = {}
         self._changes: list[dict[str, Any]] = []
-        self._decisions: dict[Approval, None] = {}
+        self._decisions: dict[NodeApproval, None] = {}
         self._envelopes: list[Envelope] = []
         mailbox = world.mailbox
         mailbox._decide = lambda decision: self._decisions.setdefault(decision)
@@ -69,16 +69,14 @@ class Coordinator:
         self.world.announce(name)
         self._changes = []
 
-    def freeze(self, name: str) -> Freeze:
+    def freeze(self, name: str) -> SignedFreeze:
         """Let a holder freeze the vault, and return the statement that the coordinator received."""
         with suppress(TransportError):
             self.world.nodes[name].freeze(VAULT, "")
         own = self.world.node_id(name)
-        return next(
-            each for each in self.world.store(name).freezes.standing(VAULT) if each.card.node_id == own
-        )
+        return next(each for each in self.world.store(name).freezes.active(VAULT) if each.card.node_id == own)
 
-    def relay(self, name: str, freeze: Freeze) -> None:
+    def relay(self, name: str, freeze: SignedFreeze) -> None:
         proof = [b64encode(each).decode() for each in self.world.mailbox.certificates]
         self.deliver(name, freezes=[{"freeze": freeze.to_json(), "certificates": proof}])
 

@@ -27,8 +27,8 @@ from tests.signers.hostile import model
 from tests.signers.hostile.coordinator import Coordinator
 from tests.signers.hostile.model import DAY_MS, ETH, MAIN, MEMBERS, SIGNING
 from tests.signers.world import GROUP, VAULT, World, now_ms
-from wire.address_book import Book
-from wire.sign_batch import Batch, BatchItem
+from wire.address_book import AddressBook
+from wire.sign_batch import BatchItem, SignBatch
 
 GROUP_IDS = {MAIN: GROUP, SIGNING: "signing"}
 STRANGER, GAS = b"\x66" * 20, 20_000
@@ -101,7 +101,7 @@ def standing_world(folder: Path) -> World:
     world.run(world.ask.share_to(GROUP_IDS[SIGNING], MEMBERS[SIGNING]))
     for name in world.names:
         # Otherwise every example would compute the pairwise set-up of ECDSA again.
-        while world.nodes[name].signing.pairing.finish_one():
+        while world.nodes[name].signing.pairwise_setup.finish_one():
             pass
         (world.state(name) / "policy.toml").write_text(
             RULES.format(fee='fee = { ETH = "0.01" }' * (name == "c"))
@@ -184,14 +184,14 @@ class HostileCoordinator(RuleBasedStateMachine):
         price = modelled.fee // GAS
         recipient = PAYEE if modelled.to_payroll else STRANGER
         fields = [
-            *map(rlp.integer, (1, nonce, price, price, GAS)),
+            *map(rlp.encode_integer, (1, nonce, price, price, GAS)),
             recipient,
-            rlp.integer(modelled.amount),
+            rlp.encode_integer(modelled.amount),
             b"",
             [],
         ]
         self.world.ask.policy = self.policies[policy]
-        batch = Batch("ecdsa", "keccak256", (BatchItem(b"\x02" + rlp.encode(fields), (0, 1)),))
+        batch = SignBatch("ecdsa", "keccak256", (BatchItem(b"\x02" + rlp.encode(fields), (0, 1)),))
         self._add(modelled, self.world.ask.sign(batch, GROUP_IDS[modelled.group]))
         self._show(modelled, to)
 
@@ -201,7 +201,7 @@ class HostileCoordinator(RuleBasedStateMachine):
         node = self.model.nodes[policy_of]
         self.world.ask.policy = self.policies[node.policy]
         request = self.world.ask.policy_change(
-            GROUP_IDS[node.main], book=BOOK if lists_payroll else Book(), required_approvals=approvals
+            GROUP_IDS[node.main], book=BOOK if lists_payroll else AddressBook(), required_approvals=approvals
         )
         same = (each for each, policy in self.policies.items() if policy == request.new_policy)
         new = next(same, model.Policy(len(self.policies), lists_payroll, approvals))
@@ -310,7 +310,7 @@ class HostileCoordinator(RuleBasedStateMachine):
         for name in to:
             self.coordinator.relay(name, freeze)
             # A node ignores a holder of a retired group, and an older freeze of the same holder.
-            if freeze in self.world.store(name).freezes.standing(VAULT):
+            if freeze in self.world.store(name).freezes.active(VAULT):
                 self.model.nodes[name].freezes.add(freeze.time)
 
     # The holders act on their nodes.

@@ -15,9 +15,9 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from signers.checks import former_main, pending_restrictions
-from signers.checks.spending_limits import Limits
-from signers.store.anchors import Anchors
-from signers.store.request_ids import RequestIds
+from signers.checks.spending_limits import SpendingLimits
+from signers.store.anchors import AnchorStore
+from signers.store.request_ids import RequestIdBindings
 from tests.signers.hostile.machine import HostileCoordinator, standing_world
 from tests.signers.hostile.model import Violation
 from tests.signers.world import World
@@ -29,20 +29,20 @@ SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
 # For each fix: the attributes that take it out, and the violation that has to follow.
 FIXES = {
     "pending changes": ([(pending_restrictions, "changes_for", lambda store, intent: [])], "pending_change"),
-    "closed requests": ([(RequestIds, "final_state", lambda self, digest: "")], "closed"),
+    "closed requests": ([(RequestIdBindings, "final_state", lambda self, digest: "")], "closed"),
     "retired Main": (
         [
-            (Anchors, "retire_group", lambda *arguments: None),
+            (AnchorStore, "retire_group", lambda *arguments: None),
             (former_main, "check_kept", lambda *arguments: None),
         ],
         "retired",
     ),
-    "fee limit": ([(Limits, "allows_fee", lambda self, fee: True)], "fee"),
+    "fee limit": ([(SpendingLimits, "allows_fee", lambda self, fee: True)], "fee"),
 }
 
 
 @pytest.fixture
-def standing(tmp_path) -> Iterator[World]:
+def template_world(tmp_path) -> Iterator[World]:
     # Thousands of refusals would fill the captured log.
     logging.disable(logging.WARNING)
     yield standing_world(tmp_path / "standing")
@@ -66,19 +66,19 @@ def search(
     )
 
 
-def test_a_short_search_finds_no_violation(standing: World) -> None:
+def test_a_short_search_finds_no_violation(template_world: World) -> None:
     counts = Counter[str]()
-    search(standing, counts, 25, 32, shrink=False)
+    search(template_world, counts, 25, 32, shrink=False)
     assert counts["signature shares"]
     assert counts["changes applied"]
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_a_long_search_finds_no_violation(standing: World) -> None:
+def test_a_long_search_finds_no_violation(template_world: World) -> None:
     counts = Counter[str]()
     try:
-        search(standing, counts, EXAMPLES, SEED)
+        search(template_world, counts, EXAMPLES, SEED)
     finally:
         print(f"\nseed {SEED}: {dict(counts)}")
 
@@ -86,12 +86,14 @@ def test_a_long_search_finds_no_violation(standing: World) -> None:
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize("fix", FIXES)
-def test_the_search_finds_the_fault_when_its_fix_is_taken_out(standing: World, monkeypatch, fix: str) -> None:
+def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
+    template_world: World, monkeypatch, fix: str
+) -> None:
     counts, (patches, kind) = Counter[str](), FIXES[fix]
     for patched in patches:
         monkeypatch.setattr(*patched)
     with pytest.raises(Violation) as caught:
-        search(standing, counts, 2000, SEED, shrink=False)
+        search(template_world, counts, 2000, SEED, shrink=False)
     # Hypothesis runs the failing example a second time.
     print(f"\nseed {SEED}, without {fix}: {caught.value.kind} in example {counts['examples'] - 1}")
     assert caught.value.kind == kind

@@ -8,14 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypeVar
 
-from mpc.signing import Item, Signature
+from mpc.signing import Signature, SigningItem
 from signers.rooms.ceremonies import RoomCeremonies
-from signers.rooms.join_room import Meeting
-from signers.rooms.key_store import Keys, LocalKey
+from signers.rooms.join_room import RoomJoinParams
+from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay, Relay
-from signers.store.database import Database, PerThread, open_database
+from signers.store.database import NodeDatabase, PerThreadDatabase, open_database
 from signers.store.encryption import DataKey
-from signers.store.schema import bring_forward
+from signers.store.schema import migrate
 
 T = TypeVar("T")
 SECP256K1, ED25519 = ("secp256k1",), ("ed25519",)
@@ -30,12 +30,12 @@ class Holder:
         self.restart()
 
     def restart(self) -> None:
-        def connect() -> Database:
+        def connect() -> NodeDatabase:
             return open_database(self.folder)
 
-        database = PerThread(connect)
-        bring_forward(database)
-        self.keys = Keys(database, self._data_key, domain=self.domain, holder=self.folder.name)
+        database = PerThreadDatabase(connect)
+        migrate(database)
+        self.keys = RoomKeyStore(database, self._data_key, domain=self.domain, holder=self.folder.name)
         self.ceremonies = RoomCeremonies(self.keys, lambda: time.time_ns() // 1_000_000)
 
 
@@ -43,8 +43,8 @@ def holders(folder: Path, count: int) -> list[Holder]:
     return [Holder(folder / f"holder{number}") for number in range(count)]
 
 
-def each(
-    group: Sequence[Holder], keys: Sequence[LocalKey], act: Callable[[Holder, LocalKey], T]
+def run_concurrently(
+    group: Sequence[Holder], keys: Sequence[RoomKey], act: Callable[[Holder, RoomKey], T]
 ) -> list[T | BaseException]:
     """Run `act` for all holders concurrently, and return what each returned or raised."""
     with ThreadPoolExecutor(len(group)) as pool:
@@ -52,7 +52,7 @@ def each(
         return [future.exception() or future.result() for future in futures]
 
 
-def all_of(results: list[T | BaseException]) -> list[T]:
+def unwrap_results(results: list[T | BaseException]) -> list[T]:
     """Return the results, or raise the first exception among them."""
     for result in results:
         if isinstance(result, BaseException):
@@ -60,14 +60,14 @@ def all_of(results: list[T | BaseException]) -> list[T]:
     return [result for result in results if not isinstance(result, BaseException)]
 
 
-def meet(relay: HttpRelay, size: int, patience_s: float = 60) -> Callable[..., Meeting]:
+def open_room(relay: HttpRelay, size: int, patience_s: float = 60) -> Callable[..., RoomJoinParams]:
     """Create a room, and return a function with which each party joins it. Its `by` substitutes another
     relay.
     """
     room = relay.create_room(size)
 
-    def meeting(by: Relay | None = None, patience_s: float = patience_s) -> Meeting:
-        return Meeting(by or relay, room, patience_s)
+    def meeting(by: Relay | None = None, patience_s: float = patience_s) -> RoomJoinParams:
+        return RoomJoinParams(by or relay, room, patience_s)
 
     return meeting
 
@@ -79,40 +79,46 @@ def key_gen(
     *,
     role: str = "ecdsa",
     curves: tuple[str, ...] = SECP256K1,
-) -> list[LocalKey]:
+) -> list[RoomKey]:
     """Run a KeyGen, and return each holder's key."""
-    keys, room = [holder.ceremonies.create(role) for holder in group], meet(relay, len(group))
+    keys, room = [holder.ceremonies.create(role) for holder in group], open_room(relay, len(group))
     named = [key.party_id for key in keys]
-    return all_of(
-        each(
+    return unwrap_results(
+        run_concurrently(
             group, keys, lambda holder, key: holder.ceremonies.key_gen(key, room(), named, threshold, curves)
         )
     )
 
 
 def sign(
-    group: Sequence[Holder], keys: Sequence[LocalKey], relay: HttpRelay, protocol: str, *items: Item
+    group: Sequence[Holder], keys: Sequence[RoomKey], relay: HttpRelay, protocol: str, *items: SigningItem
 ) -> list[tuple[Signature, ...]]:
     """Let these holders sign in a new room, and return each holder's signatures."""
-    room = meet(relay, len(group))
-    return all_of(each(group, keys, lambda holder, key: holder.ceremonies.sign(key, room(), protocol, items)))
+    room = open_room(relay, len(group))
+    return unwrap_results(
+        run_concurrently(
+            group, keys, lambda holder, key: holder.ceremonies.sign(key, room(), protocol, items)
+        )
+    )
 
 
-def refresh(group: Sequence[Holder], keys: Sequence[LocalKey], relay: HttpRelay) -> list[LocalKey]:
+def refresh(group: Sequence[Holder], keys: Sequence[RoomKey], relay: HttpRelay) -> list[RoomKey]:
     """Run a refresh, and return each holder's new key."""
-    room = meet(relay, len(group))
-    return all_of(each(group, keys, lambda holder, key: holder.ceremonies.refresh(key, room())))
+    room = open_room(relay, len(group))
+    return unwrap_results(
+        run_concurrently(group, keys, lambda holder, key: holder.ceremonies.refresh(key, room()))
+    )
 
 
-def root_key(holder: Holder, key: LocalKey) -> bytes:
+def root_key(holder: Holder, key: RoomKey) -> bytes:
     """Return the root key of the share in the holder's own store."""
-    return holder.keys.share(holder.keys.get(key.key_id)).statement.curves[0].root_key
+    return holder.keys.load_share(holder.keys.get(key.key_id)).statement.curves[0].root_key
 
 
-def codes(results: Sequence[object]) -> list[str]:
+def error_codes(results: Sequence[object]) -> list[str]:
     """Return each party's error code, or "" for a party that succeeded."""
     return [getattr(result, "code", "") for result in results]
 
 
-def states(group: Sequence[Holder], keys: Sequence[LocalKey]) -> set[str]:
+def key_states(group: Sequence[Holder], keys: Sequence[RoomKey]) -> set[str]:
     return {holder.keys.get(key.key_id).state for holder, key in zip(group, keys, strict=True)}

@@ -10,12 +10,12 @@ from threading import Event
 
 import urllib3
 
-from quickstart.processes import ROOT, Processes
+from quickstart.processes import ROOT, ProcessSupervisor
 from signers.coordinator.transport import TransportError
 from signers.rooms.relay_client import HttpRelay
-from signers.threads import start
+from signers.threads import start_thread
 from tests.services.server import free_port
-from wire.room import RoomCall, RoomNews
+from wire.room import RoomRequest, RoomResponse
 
 TOKEN = "a relay's token for tests, long enough"
 
@@ -31,16 +31,16 @@ def running_relay(folder: Path, *options: str, **environment: str) -> Iterator[H
         "REDIS_URL": "",
         **environment,
     }
-    processes = Processes(folder / "logs")
+    processes = ProcessSupervisor(folder / "logs")
     try:
         processes.start("relay", (str(ROOT / "bin" / "relay"), "--port", str(port), *options), settings)
-        _await(f"http://127.0.0.1:{port}/relay/v1/health", processes)
+        _wait_until_healthy(f"http://127.0.0.1:{port}/relay/v1/health", processes)
         yield HttpRelay(f"http://127.0.0.1:{port}", TOKEN)
     finally:
         processes.stop()
 
 
-def _await(url: str, processes: Processes) -> None:
+def _wait_until_healthy(url: str, processes: ProcessSupervisor) -> None:
     deadline = time.monotonic() + 60
     while True:
         processes.check()
@@ -53,7 +53,7 @@ def _await(url: str, processes: Processes) -> None:
 
 
 @contextmanager
-def dripping_server() -> Iterator[str]:
+def slow_response_server() -> Iterator[str]:
     """Yield the URL of a server that sends its first response byte by byte and never finishes it."""
     over, dripped = Event(), Event()
 
@@ -66,7 +66,7 @@ def dripping_server() -> Iterator[str]:
                 dripped.set()
 
     with create_server(("127.0.0.1", 0)) as server:
-        answering = start(lambda: drip(server))
+        answering = start_thread(lambda: drip(server))
         yield f"http://127.0.0.1:{server.getsockname()[1]}"
         over.set()
         answering.result(30)
@@ -79,8 +79,8 @@ class LyingRelay:
     def __init__(
         self,
         honest: HttpRelay,
-        twist: Callable[[RoomCall, RoomNews], RoomNews] = lambda call, news: news,
-        take: Callable[[RoomCall], RoomCall] = lambda call: call,
+        twist: Callable[[RoomRequest, RoomResponse], RoomResponse] = lambda call, news: news,
+        take: Callable[[RoomRequest], RoomRequest] = lambda call: call,
     ) -> None:
         self._honest, self._twist, self._take = honest, twist, take
 
@@ -88,17 +88,17 @@ class LyingRelay:
     def url(self) -> str:
         return self._honest.url
 
-    def visit(self, room_id: str, call: RoomCall) -> RoomNews:
-        return self._twist(call, self._honest.visit(room_id, self._take(call)))
+    def poll_room(self, room_id: str, call: RoomRequest) -> RoomResponse:
+        return self._twist(call, self._honest.poll_room(room_id, self._take(call)))
 
 
-class CutOff:
+class DisconnectingRelay:
     """A relay that becomes unreachable for good at the first request for which `lost` is true.
 
     `last_words` decides whether that request still reaches the real relay.
     """
 
-    def __init__(self, honest: HttpRelay, lost: Callable[[RoomCall], bool], *, last_words: bool) -> None:
+    def __init__(self, honest: HttpRelay, lost: Callable[[RoomRequest], bool], *, last_words: bool) -> None:
         self._honest, self._lost, self._last_words = honest, lost, last_words
         self.gone = False
 
@@ -106,10 +106,10 @@ class CutOff:
     def url(self) -> str:
         return self._honest.url
 
-    def visit(self, room_id: str, call: RoomCall) -> RoomNews:
+    def poll_room(self, room_id: str, call: RoomRequest) -> RoomResponse:
         if not self.gone and not self._lost(call):
-            return self._honest.visit(room_id, call)
+            return self._honest.poll_room(room_id, call)
         if not self.gone and self._last_words:
-            self._honest.visit(room_id, replace(call, wait_ms=0))
+            self._honest.poll_room(room_id, replace(call, wait_ms=0))
         self.gone = True
         raise TransportError("unreachable", "cut off")

@@ -7,22 +7,22 @@ from pathlib import Path
 
 import pytest
 
-from mpc.signing import SIGN_ED25519, Item
+from mpc.signing import SIGN_ED25519, SigningItem
 from signers.backups import backup_restore, file_format
 from signers.errors import NodeError
 from signers.rooms.ceremonies import RoomCeremonies
-from signers.rooms.key_store import Keys
+from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
 from signers.store import backup_records
-from signers.store.database import PerThread, open_database
-from signers.store.encryption import KdfCost, Secret, password
-from signers.workflow.node import Node, create_node, open_store
+from signers.store.database import PerThreadDatabase, open_database
+from signers.store.encryption import KdfCost, UnlockSecret, parse_password
+from signers.workflow.node import SignerNode, create_node, open_store
 from tests.signers.builders import now_ms
 from tests.signers.rooms.holders import ED25519, Holder, key_gen, root_key, sign
 from verifier import quorate_recover
 
-PASSWORD = password("a password for backups")
-SECRET, CHEAP = Secret("key-file", b"k" * 32), KdfCost(operations=1, memory=8192)
+PASSWORD = parse_password("a password for backups")
+SECRET, CHEAP = UnlockSecret("key-file", b"k" * 32), KdfCost(operations=1, memory=8192)
 
 
 class NodeHolder(Holder):
@@ -33,10 +33,10 @@ class NodeHolder(Holder):
         store = open_store(folder)
         if not store.initialised:
             create_node(store, SECRET, "api", CHEAP)
-        self.node = Node.unlock(store, SECRET, folder)
-        connections = PerThread(lambda: open_database(folder))
+        self.node = SignerNode.unlock(store, SECRET, folder)
+        connections = PerThreadDatabase(lambda: open_database(folder))
         holder = self.node.identity.node_id
-        self.keys = Keys(connections, self.node.data_key, domain="local", holder=holder)
+        self.keys = RoomKeyStore(connections, self.node.data_key, domain="local", holder=holder)
         self.ceremonies = RoomCeremonies(self.keys, now_ms)
 
     def start_from(self, path: Path) -> "NodeHolder":
@@ -44,8 +44,8 @@ class NodeHolder(Holder):
         self.node.store.close()
         shutil.rmtree(self.folder)
         store = open_store(self.folder)
-        backup_restore.restore(
-            backup_restore.check(file_format.read(path), PASSWORD), store, SECRET, self.folder
+        backup_restore.restore_node(
+            backup_restore.verify_backup(file_format.read(path), PASSWORD), store, SECRET, self.folder
         )
         store.close()
         return NodeHolder(self.folder)
@@ -63,23 +63,23 @@ def test_a_restored_node_signs_for_its_users_under_the_same_key_id(
     keys = key_gen(group, relay, role="ed25519", curves=ED25519)
     files = [tmp_path / f"{holder.folder.name}.quorate" for holder in group]
     for holder, path in zip(group, files, strict=True):
-        backup_restore.make(holder.node, path, PASSWORD, 10)
-    backup_restore.drill(group[0].node, file_format.read(files[0]), PASSWORD)
-    told = backup_records.known(group[0].node.store)
+        backup_restore.create_backup(holder.node, path, PASSWORD, 10)
+    backup_restore.run_restore_test(group[0].node, file_format.read(files[0]), PASSWORD)
+    told = backup_records.load_backup_status(group[0].node.store)
     assert (told["backup"]["sets"], told["drill"]["sets"]) == ([], [])
 
     restored = group[0].start_from(files[0])
     here = restored.keys.get(keys[0].key_id)
-    results = sign([restored, group[1]], [here, keys[1]], relay, SIGN_ED25519, Item(b"as before"))
+    results = sign([restored, group[1]], [here, keys[1]], relay, SIGN_ED25519, SigningItem(b"as before"))
     assert results[0] == results[1]
     assert results[0][0].public_key == root_key(group[1], keys[1])
 
     # And with all nodes gone the same files give the private key.
     backups = [quorate_recover.read_backup(path.name, path.read_bytes()) for path in files]
-    (quorum,), useless = quorate_recover.quorums(backups)
+    (quorum,), useless = quorate_recover.choose_share_sets(backups)
     opened = {each.name: each.open(PASSWORD.value.decode()) for each in backups}
-    (key,) = quorate_recover.rebuild(quorum, opened)
-    assert (useless, quorum.of.vault_id[:6], quorum.of.role) == ([], "local:", "ed25519")
+    (key,) = quorate_recover.reconstruct_keys(quorum, opened)
+    assert (useless, quorum.share.vault_id[:6], quorum.share.role) == ([], "local:", "ed25519")
     assert key.extended.key[1:] == root_key(restored, keys[0])
 
 
@@ -87,7 +87,7 @@ def test_a_restored_nodes_policies_still_bind_its_users(group: list[NodeHolder],
     """No policy allows everything: none may get lost on the way."""
     database, path = group[0].node.store.database, tmp_path / "a.quorate"
     database.execute("INSERT INTO api_key_policies VALUES ('a party', 'a policy')")
-    backup_restore.make(group[0].node, path, PASSWORD, 10)
+    backup_restore.create_backup(group[0].node, path, PASSWORD, 10)
     restored = group[0].start_from(path).node.store.database
     assert restored.rows("SELECT * FROM api_key_policies") == [("a party", "a policy")]
 
@@ -97,7 +97,7 @@ def test_a_key_that_was_made_since_is_missed_by_the_drill(
     group: list[NodeHolder], relay: HttpRelay, tmp_path: Path
 ) -> None:
     path = tmp_path / "a.quorate"
-    backup_restore.make(group[0].node, path, PASSWORD, 10)
+    backup_restore.create_backup(group[0].node, path, PASSWORD, 10)
     key_gen(group, relay, role="ed25519", curves=ED25519)
     with pytest.raises(NodeError, match="lacks the ed25519 share of epoch 1 in vault local:"):
-        backup_restore.drill(group[0].node, file_format.read(path), PASSWORD)
+        backup_restore.run_restore_test(group[0].node, file_format.read(path), PASSWORD)

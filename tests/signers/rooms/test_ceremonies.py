@@ -6,25 +6,25 @@ from pathlib import Path
 import pytest
 from coincurve import PrivateKey, PublicKeyXOnly
 
-from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ECDSA_1, SIGN_ED25519, Item
+from mpc.signing import SIGN_BIP340, SIGN_ECDSA, SIGN_ECDSA_1, SIGN_ED25519, SigningItem
 from signers.errors import NodeError
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.key_store import LocalKey
+from signers.rooms.key_store import RoomKey
 from signers.rooms.relay_client import HttpRelay
 from tests.signers.rooms.holders import (
     ED25519,
     SECP256K1,
     Holder,
-    all_of,
-    codes,
-    each,
+    error_codes,
     holders,
     key_gen,
-    meet,
+    key_states,
+    open_room,
     refresh,
     root_key,
+    run_concurrently,
     sign,
-    states,
+    unwrap_results,
 )
 from wire.signed_record import verify_signature
 
@@ -37,7 +37,7 @@ def test_key_gen_and_signatures_of_any_two(tmp_path: Path, relay: HttpRelay) -> 
     assert len({root_key(holder, key) for holder, key in zip(group, keys, strict=True)}) == 1
     for chosen in ((0, 1), (0, 2), (1, 2), (0, 1, 2)):
         signers = [group[each] for each in chosen]
-        items = (Item(b"one"), Item(b"two", path=(1, 2)))
+        items = (SigningItem(b"one"), SigningItem(b"two", path=(1, 2)))
         results = sign(signers, [keys[each] for each in chosen], relay, SIGN_ED25519, *items)
         assert all(result == results[0] for result in results)
         assert results[0][0].public_key == root_key(group[0], keys[0])
@@ -54,33 +54,33 @@ def test_38_refresh_keeps_the_key_and_the_old_share(tmp_path: Path, relay: HttpR
     assert [key.party_id for key in new] == [key.party_id for key in old]
     for holder, before, after in zip(group, old, new, strict=True):
         assert root_key(holder, before) == root_key(holder, after)
-        assert holder.keys.share(before).secret_shares != holder.keys.share(after).secret_shares
+        assert holder.keys.load_share(before).secret_shares != holder.keys.load_share(after).secret_shares
     for keys in (old, new):
-        (signature,) = sign(group[:2], keys[:2], relay, SIGN_BIP340, Item(bytes(32)))[0]
+        (signature,) = sign(group[:2], keys[:2], relay, SIGN_BIP340, SigningItem(bytes(32)))[0]
         assert PublicKeyXOnly(root_key(group[0], old[0])[1:]).verify(signature.signature, bytes(32))
     # Shares of different sets do not mix (R27).
     with pytest.raises(CeremonyFailed, match="another session"):
-        sign(group[:2], [old[0], new[1]], relay, SIGN_BIP340, Item(b"message"))
+        sign(group[:2], [old[0], new[1]], relay, SIGN_BIP340, SigningItem(b"message"))
 
 
 def test_reshare_to_more_holders_and_a_higher_threshold(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 5)
     old = key_gen(group[:3], relay)
     joining = [holder.ceremonies.create("ecdsa") for holder in group[3:]]
-    named, room = [key.party_id for key in (*old, *joining)], meet(relay, 5)
+    named, room = [key.party_id for key in (*old, *joining)], open_room(relay, 5)
 
-    def act(holder: Holder, key: LocalKey) -> LocalKey:
+    def act(holder: Holder, key: RoomKey) -> RoomKey:
         if key.state == "ready":
             return holder.ceremonies.reshare(key, room(), named, 3)
         return holder.ceremonies.join_key(key, room(), named, 2, 3)
 
-    new = all_of(each(group, [*old, *joining], act))
+    new = unwrap_results(run_concurrently(group, [*old, *joining], act))
     roots = {root_key(holder, key) for holder, key in zip(group, new, strict=True)}
     assert roots == {root_key(group[0], old[0])}
-    (signature,) = sign(group[2:], new[2:], relay, SIGN_BIP340, Item(bytes(32)))[0]
+    (signature,) = sign(group[2:], new[2:], relay, SIGN_BIP340, SigningItem(bytes(32)))[0]
     assert PublicKeyXOnly(root_key(group[0], old[0])[1:]).verify(signature.signature, bytes(32))
     with pytest.raises(CeremonyFailed, match="3 holders"):
-        sign(group[:2], new[:2], relay, SIGN_BIP340, Item(b"message"))
+        sign(group[:2], new[:2], relay, SIGN_BIP340, SigningItem(b"message"))
 
 
 def test_r2_keys_of_one_domain_do_not_exist_in_another(tmp_path: Path, relay: HttpRelay) -> None:
@@ -91,68 +91,70 @@ def test_r2_keys_of_one_domain_do_not_exist_in_another(tmp_path: Path, relay: Ht
     with pytest.raises(NodeError) as refused:
         wallet.keys.get(keys[0].key_id)
     assert refused.value.code == "unknown_key"
-    assert wallet.keys.of("") == []
+    assert wallet.keys.owned_by("") == []
     # Not even a row that was moved by hand opens there.
     wallet.keys.database.execute("UPDATE local_keys SET domain = 'wallet'")
     with pytest.raises(NodeError) as refused:
-        wallet.keys.share(wallet.keys.get(keys[0].key_id))
+        wallet.keys.load_share(wallet.keys.get(keys[0].key_id))
     assert refused.value.code == "sealed_for_another_domain"
 
 
 def test_who_is_not_named_is_not_met(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
-    keys, room = [holder.ceremonies.create("ecdsa") for holder in group], meet(relay, 2)
+    keys, room = [holder.ceremonies.create("ecdsa") for holder in group], open_room(relay, 2)
     expected = group[0].ceremonies.create("ecdsa").party_id
     named = {keys[0].party_id: [expected], keys[1].party_id: [keys[0].party_id]}
-    results = each(
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.key_gen(key, room(), named[key.party_id], 2, SECP256K1),
     )
-    assert codes(results) == ["wrong_roster", "disagreement"]
-    assert states(group, keys) == {"new"}
+    assert error_codes(results) == ["wrong_roster", "disagreement"]
+    assert key_states(group, keys) == {"new"}
 
 
 def test_callers_that_mean_different_things_are_told(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
-    keys, room = [holder.ceremonies.create("ecdsa") for holder in group], meet(relay, 3)
+    keys, room = [holder.ceremonies.create("ecdsa") for holder in group], open_room(relay, 3)
     named = [key.party_id for key in keys]
-    results = each(
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.key_gen(
             key, room(), named, 3 if holder is group[2] else 2, SECP256K1
         ),
     )
-    assert set(codes(results)) == {"disagreement"}
+    assert set(error_codes(results)) == {"disagreement"}
     # All of them can try again in another room.
-    assert states(group, keys) == {"new"}
+    assert key_states(group, keys) == {"new"}
 
 
 def test_a_room_is_for_one_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
-    keys, room = key_gen(group, relay, role="ed25519", curves=ED25519), meet(relay, 2)
+    keys, room = key_gen(group, relay, role="ed25519", curves=ED25519), open_room(relay, 2)
 
     def both(message: bytes) -> list[object]:
         return list(
-            each(
+            run_concurrently(
                 group,
                 keys,
-                lambda holder, key: holder.ceremonies.sign(key, room(), SIGN_ED25519, (Item(message),)),
+                lambda holder, key: holder.ceremonies.sign(
+                    key, room(), SIGN_ED25519, (SigningItem(message),)
+                ),
             )
         )
 
-    assert codes(both(b"one")) == ["", ""]
-    assert set(codes(both(b"two"))) <= {"slot_taken", "disagreement"}
+    assert error_codes(both(b"one")) == ["", ""]
+    assert set(error_codes(both(b"two"))) <= {"slot_taken", "disagreement"}
 
 
 def test_import_and_export(tmp_path: Path, relay: HttpRelay) -> None:
     """One of three has the key; later two of them give it to one, and the other learns nothing."""
     group, secret = holders(tmp_path, 3), PrivateKey()
-    keys, room = [holder.ceremonies.create("bip340") for holder in group], meet(relay, 3)
+    keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 3)
     named = [key.party_id for key in keys]
-    keys = all_of(
-        each(
+    keys = unwrap_results(
+        run_concurrently(
             group,
             keys,
             lambda holder, key: holder.ceremonies.import_key(
@@ -161,11 +163,13 @@ def test_import_and_export(tmp_path: Path, relay: HttpRelay) -> None:
         )
     )
     assert root_key(group[0], keys[0]) == secret.public_key.format()
-    (signature,) = sign(group[::2], keys[::2], relay, SIGN_BIP340, Item(bytes(32)))[0]
+    (signature,) = sign(group[::2], keys[::2], relay, SIGN_BIP340, SigningItem(bytes(32)))[0]
     assert PublicKeyXOnly(secret.public_key.format()[1:]).verify(signature.signature, bytes(32))
-    exit_room = meet(relay, 2)
-    nothing, exported = all_of(
-        each(group[1:], keys[1:], lambda holder, key: holder.ceremonies.export(key, exit_room(), named[2]))
+    exit_room = open_room(relay, 2)
+    nothing, exported = unwrap_results(
+        run_concurrently(
+            group[1:], keys[1:], lambda holder, key: holder.ceremonies.export(key, exit_room(), named[2])
+        )
     )
     assert nothing == ()
     assert [key.secret for key in exported] == [secret.secret]
@@ -175,47 +179,47 @@ def test_import_and_export(tmp_path: Path, relay: HttpRelay) -> None:
 
 def test_an_import_has_one_dealer(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
-    keys, room = [holder.ceremonies.create("bip340") for holder in group], meet(relay, 2)
+    keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 2)
     named = [key.party_id for key in keys]
     for secrets in ((), (bytes(31) + b"\x01",)):
-        results = each(
+        results = run_concurrently(
             group,
             keys,
             lambda holder, key, room=room, secrets=secrets: holder.ceremonies.import_key(  # type: ignore[misc]
                 key, room(), named, 2, SECP256K1, secrets
             ),
         )
-        assert set(codes(results)) == {"wrong_roster"}
-        room = meet(relay, 2)
+        assert set(error_codes(results)) == {"wrong_roster"}
+        room = open_room(relay, 2)
 
 
 def test_what_cannot_be_dealt_is_told_and_changes_nothing(tmp_path: Path, relay: HttpRelay) -> None:
     """The private key of a secp256k1 import is no scalar: its owner finds out before it says anything."""
     group = holders(tmp_path, 2)
-    keys, room = [holder.ceremonies.create("bip340") for holder in group], meet(relay, 2, 10)
+    keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 2, 10)
     named = [key.party_id for key in keys]
-    results = each(
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.import_key(
             key, room(), named, 2, SECP256K1, (bytes(32),) if holder is group[0] else ()
         ),
     )
-    assert codes(results) == ["invalid_parameters", "peer_left"]
-    assert states(group, keys) == {"new"}
+    assert error_codes(results) == ["invalid_parameters", "peer_left"]
+    assert key_states(group, keys) == {"new"}
 
 
 def test_parties_of_before_sign_with_new_ones(tmp_path: Path, relay: HttpRelay) -> None:
     """Software 0.1 begins the first version of the protocol at once, and knows no other."""
-    group, item = holders(tmp_path, 3), Item(bytes(range(32)))
-    keys, room = key_gen(group, relay), meet(relay, 3, 10)
+    group, item = holders(tmp_path, 3), SigningItem(bytes(range(32)))
+    keys, room = key_gen(group, relay), open_room(relay, 3, 10)
 
-    def act(holder: Holder, key: LocalKey) -> object:
+    def act(holder: Holder, key: RoomKey) -> object:
         return holder.ceremonies.sign(
             key, room(), SIGN_ECDSA_1 if holder is group[0] else SIGN_ECDSA, (item,)
         )
 
-    first, second, third = each(group, keys, act)
+    first, second, third = run_concurrently(group, keys, act)
     assert first == second == third
     assert len(first) == 1
 
@@ -223,21 +227,21 @@ def test_parties_of_before_sign_with_new_ones(tmp_path: Path, relay: HttpRelay) 
 def test_r31_who_fails_a_check_is_banned_until_a_refresh(tmp_path: Path, relay: HttpRelay) -> None:
     """One holder uses other transfers than it agreed on, which is how it would learn bits of a secret."""
     group = holders(tmp_path, 2)
-    keys, item = key_gen(group, relay), Item(bytes(range(32)))
-    pairs = group[1].keys.pairs(keys[1])
+    keys, item = key_gen(group, relay), SigningItem(bytes(range(32)))
+    pairs = group[1].keys.load_pairs(keys[1])
     assert pairs is not None
     (index, pair), *_ = pairs.by_index.items()
     spoilt = replace(pair, chosen=replace(pair.chosen, seeds=pair.chosen.seeds[::-1]))
     sealed = group[1].keys.seal(keys[1], "pairs", replace(pairs, by_index={index: spoilt}).encode())
-    cheating = [keys[0], group[1].keys.change(keys[1], pairs=sealed)]
+    cheating = [keys[0], group[1].keys.update(keys[1], pairs=sealed)]
 
-    def both(keys: list[LocalKey]) -> list[str]:
-        room = meet(relay, 2, 5)
+    def both(keys: list[RoomKey]) -> list[str]:
+        room = open_room(relay, 2, 5)
 
-        def act(holder: Holder, key: LocalKey) -> object:
+        def act(holder: Holder, key: RoomKey) -> object:
             return holder.ceremonies.sign(key, room(), SIGN_ECDSA, (item,))
 
-        return codes(each(group, keys, act))
+        return error_codes(run_concurrently(group, keys, act))
 
     assert sorted(both(cheating)) == ["ot_extension_check", "peer_left"]
     assert sorted(both(keys)) == ["banned_peer", "peer_left"]

@@ -6,28 +6,28 @@ from pathlib import Path
 
 import pytest
 
-from mpc.signing import SIGN_BIP340, Item
+from mpc.signing import SIGN_BIP340, SigningItem
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.key_store import LocalKey
-from signers.rooms.relay_client import HttpRelay, Visitor
-from signers.rooms.room_channel import Channel
-from signers.wallets.device import Device
-from signers.wallets.wallet_shares import statement_of
+from signers.rooms.key_store import RoomKey
+from signers.rooms.relay_client import HttpRelay, RoomConnection
+from signers.rooms.room_channel import RoomChannel
+from signers.wallets.device import WalletDevice
+from signers.wallets.wallet_shares import certified_statement
 from tests.signers.rooms.holders import (
     Holder,
-    codes,
-    each,
+    error_codes,
     holders,
     key_gen,
-    meet,
+    key_states,
+    open_room,
     refresh,
     root_key,
+    run_concurrently,
     sign,
-    states,
 )
-from tests.signers.rooms.relays import CutOff, LyingRelay
+from tests.signers.rooms.relays import DisconnectingRelay, LyingRelay
 from wire.envelope import Envelope
-from wire.room import RoomCall
+from wire.room import RoomRequest
 from wire.wallet_order import DOMAIN
 
 pytestmark = pytest.mark.slow
@@ -35,35 +35,35 @@ PREPARED, ACTIVATED = 2, 3
 
 
 def refresh_with_a_crash(
-    group: list[Holder], keys: list[LocalKey], relay: HttpRelay, round: int, *, after: bool = False
+    group: list[Holder], keys: list[RoomKey], relay: HttpRelay, round: int, *, after: bool = False
 ) -> list[str]:
     """The first holder is cut off when it would send its message of `round`, or right after it has."""
 
-    def says(call: RoomCall) -> bool:
+    def says(call: RoomRequest) -> bool:
         return any(Envelope.parse(each).round == round for each in call.envelopes)
 
-    room, cut = meet(relay, len(group), 3), CutOff(relay, says, last_words=after)
-    results = each(
+    room, cut = open_room(relay, len(group), 3), DisconnectingRelay(relay, says, last_words=after)
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.refresh(key, room(cut if holder is group[0] else None)),
     )
     assert cut.gone
-    return codes(results)
+    return error_codes(results)
 
 
-def successors(group: list[Holder], keys: list[LocalKey]) -> list[LocalKey]:
+def successor_keys(group: list[Holder], keys: list[RoomKey]) -> list[RoomKey]:
     """Return the keys that each holder has derived from its key."""
     return [
         found
         for holder, key in zip(group, keys, strict=True)
-        for found in holder.keys.of("")
+        for found in holder.keys.owned_by("")
         if found.source == key.key_id
     ]
 
 
-def still_signs(group: list[Holder], keys: list[LocalKey], relay: HttpRelay) -> None:
-    assert sign(group[:2], keys[:2], relay, SIGN_BIP340, Item(bytes(32)))
+def assert_still_signs(group: list[Holder], keys: list[RoomKey], relay: HttpRelay) -> None:
+    assert sign(group[:2], keys[:2], relay, SIGN_BIP340, SigningItem(bytes(32)))
 
 
 def test_r25_lost_before_it_said_prepared(tmp_path: Path, relay: HttpRelay) -> None:
@@ -73,8 +73,8 @@ def test_r25_lost_before_it_said_prepared(tmp_path: Path, relay: HttpRelay) -> N
     for holder in group:
         holder.restart()
         holder.ceremonies.resume_all(lambda _: relay)
-    assert successors(group, keys) == []
-    still_signs(group, keys, relay)
+    assert successor_keys(group, keys) == []
+    assert_still_signs(group, keys, relay)
 
 
 def test_r25_lost_before_it_said_activated(tmp_path: Path, relay: HttpRelay) -> None:
@@ -82,19 +82,19 @@ def test_r25_lost_before_it_said_activated(tmp_path: Path, relay: HttpRelay) -> 
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
     assert "" not in refresh_with_a_crash(group, keys, relay, ACTIVATED)
-    waiting = successors(group, keys)
-    assert states(group, waiting) == {"bound"}
+    waiting = successor_keys(group, keys)
+    assert key_states(group, waiting) == {"bound"}
     with pytest.raises(Exception, match="no share"):
-        group[1].keys.share(waiting[1])
-    still_signs(group, keys, relay)
+        group[1].keys.load_share(waiting[1])
+    assert_still_signs(group, keys, relay)
     for holder in group:
         holder.restart()
         holder.ceremonies.resume_all(lambda _: relay)
     group[0].ceremonies.resume_all(lambda _: relay)
-    assert states(group, waiting) == {"ready"}
+    assert key_states(group, waiting) == {"ready"}
     roots = {root_key(holder, key) for holder, key in zip(group, waiting, strict=True)}
     assert roots == {root_key(group[0], keys[0])}
-    still_signs(group, successors(group, keys), relay)
+    assert_still_signs(group, successor_keys(group, keys), relay)
 
 
 def test_40_lost_after_it_said_activated(tmp_path: Path, relay: HttpRelay) -> None:
@@ -103,11 +103,11 @@ def test_40_lost_after_it_said_activated(tmp_path: Path, relay: HttpRelay) -> No
     keys = key_gen(group, relay)
     told = refresh_with_a_crash(group, keys, relay, ACTIVATED, after=True)
     assert told[1:] == ["", ""]
-    new = successors(group, keys)
+    new = successor_keys(group, keys)
     group[0].restart()
     group[0].ceremonies.resume_all(lambda _: relay)
-    assert states(group, new) == {"ready"}
-    still_signs(group, successors(group, keys), relay)
+    assert key_states(group, new) == {"ready"}
+    assert_still_signs(group, successor_keys(group, keys), relay)
 
 
 def test_r25_a_holder_that_disturbs_the_room_afterwards_keeps_nobody_from_the_end(
@@ -117,15 +117,15 @@ def test_r25_a_holder_that_disturbs_the_room_afterwards_keeps_nobody_from_the_en
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
     assert refresh_with_a_crash(group, keys, relay, ACTIVATED, after=True)[1:] == ["", ""]
-    new = successors(group, keys)
+    new = successor_keys(group, keys)
     waiting = group[0].keys.get(new[0].key_id)
     assert waiting.state == "bound"
-    cheat = Visitor(relay, waiting.room, group[1].keys.party(new[1]), 0)
+    cheat = RoomConnection(relay, waiting.room, group[1].keys.load_party(new[1]), 0)
     roster = tuple(sorted(key.party_id for key in keys))
-    Channel(cheat, roster, bytes(32), "none/1").leave(0, CeremonyFailed("none", ""))
+    RoomChannel(cheat, roster, bytes(32), "none/1").send_abort(0, CeremonyFailed("none", ""))
     group[0].restart()
     group[0].ceremonies.resume_all(lambda _: relay)
-    assert states(group, new) == {"ready"}
+    assert key_states(group, new) == {"ready"}
 
 
 def test_the_certificate_of_another_holder_ends_the_wait(tmp_path: Path, relay: HttpRelay) -> None:
@@ -133,11 +133,11 @@ def test_the_certificate_of_another_holder_ends_the_wait(tmp_path: Path, relay: 
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
     refresh_with_a_crash(group, keys, relay, ACTIVATED, after=True)
-    waiting, theirs, _ = successors(group, keys)
+    waiting, theirs, _ = successor_keys(group, keys)
     with pytest.raises(CeremonyFailed, match="not for the share"):
-        group[0].ceremonies.adopt(waiting, keys[1].certificate)
-    group[0].ceremonies.adopt(waiting, theirs.certificate)
-    still_signs(group, successors(group, keys), relay)
+        group[0].ceremonies.adopt_certificate(waiting, keys[1].certificate)
+    group[0].ceremonies.adopt_certificate(waiting, theirs.certificate)
+    assert_still_signs(group, successor_keys(group, keys), relay)
 
 
 def test_r25_a_device_that_was_off_too_long_gets_its_wallet_back(tmp_path: Path, relay: HttpRelay) -> None:
@@ -145,23 +145,23 @@ def test_r25_a_device_that_was_off_too_long_gets_its_wallet_back(tmp_path: Path,
     group = [Holder(tmp_path / name, DOMAIN) for name in ("phone", "server")]
     keys = key_gen(group, relay)
     refresh_with_a_crash(group, keys, relay, ACTIVATED, after=True)
-    waiting, theirs = successors(group, keys)
-    group[0].keys.change(waiting, room="")
-    phone = Device(group[0].keys, relay, 1)
+    waiting, theirs = successor_keys(group, keys)
+    group[0].keys.update(waiting, room="")
+    phone = WalletDevice(group[0].keys, relay, 1)
     with pytest.raises(CeremonyFailed, match="no share waits"):
-        phone.adopt(keys[1].certificate)
-    assert phone.adopt(theirs.certificate) == statement_of(theirs).certificate_hash().hex()
-    still_signs(group, successors(group, keys), relay)
+        phone.adopt_certificate(keys[1].certificate)
+    assert phone.adopt_certificate(theirs.certificate) == certified_statement(theirs).certificate_hash().hex()
+    assert_still_signs(group, successor_keys(group, keys), relay)
 
 
 def test_r24_a_second_refresh_of_a_key_waits_for_the_first(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
-    keys, room = key_gen(group, relay), meet(relay, 2, 2)
-    results = each(
+    keys, room = key_gen(group, relay), open_room(relay, 2, 2)
+    results = run_concurrently(
         [group[0], group[0]], [keys[0], keys[0]], lambda holder, key: holder.ceremonies.refresh(key, room())
     )
-    assert sorted(codes(results)) == ["busy", "timed_out"]
-    assert isinstance(next(each for each in results if codes([each]) == ["timed_out"]), CeremonyFailed)
+    assert sorted(error_codes(results)) == ["busy", "timed_out"]
+    assert isinstance(next(each for each in results if error_codes([each]) == ["timed_out"]), CeremonyFailed)
 
 
 class Killed(BaseException):
@@ -172,7 +172,7 @@ class KilledAt(LyingRelay):
     """The party that uses it dies when it would send its message of `round`."""
 
     def __init__(self, honest: HttpRelay, round: int) -> None:
-        def take(call: RoomCall) -> RoomCall:
+        def take(call: RoomRequest) -> RoomRequest:
             if any(Envelope.parse(each).round == round for each in call.envelopes):
                 raise Killed
             return call
@@ -183,8 +183,8 @@ class KilledAt(LyingRelay):
 def test_r24_what_a_killed_refresh_has_left_does_not_stop_the_next(tmp_path: Path, relay: HttpRelay) -> None:
     """Its room may never be visited again: the others have given up."""
     group = holders(tmp_path, 2)
-    keys, room = key_gen(group, relay), meet(relay, 2, 2)
-    results = each(
+    keys, room = key_gen(group, relay), open_room(relay, 2, 2)
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.refresh(
@@ -193,6 +193,6 @@ def test_r24_what_a_killed_refresh_has_left_does_not_stop_the_next(tmp_path: Pat
     )
     assert isinstance(results[0], Killed)
     group[0].restart()
-    assert states(group[:1], successors(group[:1], keys[:1])) == {"running"}
-    still_signs(group, refresh(group, keys, relay), relay)
-    assert states(group[:1], successors(group[:1], keys[:1])) == {"ready"}
+    assert key_states(group[:1], successor_keys(group[:1], keys[:1])) == {"running"}
+    assert_still_signs(group, refresh(group, keys, relay), relay)
+    assert key_states(group[:1], successor_keys(group[:1], keys[:1])) == {"ready"}

@@ -9,36 +9,45 @@ import pytest
 
 from mpc.dealing import Dealing
 from mpc.protocol import BROADCAST
-from mpc.signing import SIGN_ED25519, Item
+from mpc.signing import SIGN_ED25519, SigningItem
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.join_room import Meeting
-from signers.rooms.key_store import LocalKey
-from signers.rooms.party import Party
-from signers.rooms.relay_client import HttpRelay, Visitor
-from signers.rooms.room_channel import Channel
-from signers.rooms.session_params import Terms
-from tests.signers.rooms.holders import ED25519, Holder, codes, each, holders, key_gen, meet, states
-from tests.signers.rooms.relays import LyingRelay, dripping_server
+from signers.rooms.join_room import RoomJoinParams
+from signers.rooms.key_store import RoomKey
+from signers.rooms.party import RoomParty
+from signers.rooms.relay_client import HttpRelay, RoomConnection
+from signers.rooms.room_channel import RoomChannel
+from signers.rooms.session_params import RoomSessionParams
+from tests.signers.rooms.holders import (
+    ED25519,
+    Holder,
+    error_codes,
+    holders,
+    key_gen,
+    key_states,
+    open_room,
+    run_concurrently,
+)
+from tests.signers.rooms.relays import LyingRelay, slow_response_server
 from wire.envelope import Envelope
-from wire.room import RoomCall, RoomNews
+from wire.room import RoomRequest, RoomResponse
 
 pytestmark = pytest.mark.slow
 
 
 def attacked_key_gen(
     group: list[Holder], relay: HttpRelay, liar: LyingRelay
-) -> tuple[list[LocalKey], list[str]]:
+) -> tuple[list[RoomKey], list[str]]:
     """A KeyGen in which the first holder is lied to; its keys, and what each party was told."""
-    keys, room = [holder.ceremonies.create("ed25519") for holder in group], meet(relay, len(group), 5)
+    keys, room = [holder.ceremonies.create("ed25519") for holder in group], open_room(relay, len(group), 5)
     named = [key.party_id for key in keys]
-    results = each(
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.key_gen(
             key, room(liar if holder is group[0] else None), named, 2, ED25519
         ),
     )
-    return keys, codes(results)
+    return keys, error_codes(results)
 
 
 @pytest.mark.parametrize("round", [0, 1, 2])
@@ -46,7 +55,7 @@ def test_11_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, r
     group = holders(tmp_path, 3)
     dropped: list[bytes] = []
 
-    def drop(call: RoomCall) -> RoomCall:
+    def drop(call: RoomRequest) -> RoomRequest:
         kept = tuple(each for each in call.envelopes if Envelope.parse(each).round != round)
         dropped.extend(call.envelopes[len(kept) :])
         return replace(call, envelopes=kept)
@@ -55,13 +64,13 @@ def test_11_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, r
     assert dropped
     assert set(told) <= {"timed_out", "peer_left"}
     # Who has heard `prepared` from everybody keeps its share, unusable, until it sees a certificate (R25).
-    assert states(group, keys) == ({"new", "bound"} if round == 2 else {"new"})
+    assert key_states(group, keys) == ({"new", "bound"} if round == 2 else {"new"})
 
 
 def test_1_a_message_under_another_name_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
 
-    def swap(call: RoomCall, news: RoomNews) -> RoomNews:
+    def swap(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         envelopes = []
         for data in news.envelopes:
             envelope = Envelope.parse(data)
@@ -72,19 +81,19 @@ def test_1_a_message_under_another_name_is_refused(tmp_path: Path, relay: HttpRe
     keys, told = attacked_key_gen(group, relay, LyingRelay(relay, swap))
     assert told[0] == "relay_cheats"
     assert set(told[1:]) <= {"peer_left"}
-    assert states(group, keys) == {"new"}
+    assert key_states(group, keys) == {"new"}
 
 
 def test_3_an_altered_message_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
 
-    def alter(call: RoomCall, news: RoomNews) -> RoomNews:
+    def alter(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         flipped = tuple(each[:-70] + bytes([each[-70] ^ 1]) + each[-69:] for each in news.envelopes)
         return replace(news, envelopes=flipped)
 
     keys, told = attacked_key_gen(group, relay, LyingRelay(relay, alter))
     assert told[0] == "relay_cheats"
-    assert states(group, keys) == {"new"}
+    assert key_states(group, keys) == {"new"}
 
 
 def test_8_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay) -> None:
@@ -93,21 +102,21 @@ def test_8_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay
     heard: list[bytes] = []
     keys = key_gen(group, relay, role="ed25519", curves=ED25519)
 
-    def record(call: RoomCall, news: RoomNews) -> RoomNews:
+    def record(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         heard.extend(news.envelopes)
         return news
 
-    def replay(call: RoomCall, news: RoomNews) -> RoomNews:
+    def replay(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         return replace(news, envelopes=tuple(heard[call.round : call.round + 1]) if call.round >= 0 else ())
 
     def sign(liar: LyingRelay) -> list[str]:
-        room = meet(relay, 2, 5)
-        return codes(
-            each(
+        room = open_room(relay, 2, 5)
+        return error_codes(
+            run_concurrently(
                 group,
                 keys,
                 lambda holder, key: holder.ceremonies.sign(
-                    key, room(liar if holder is group[0] else None), SIGN_ED25519, (Item(b"message"),)
+                    key, room(liar if holder is group[0] else None), SIGN_ED25519, (SigningItem(b"message"),)
                 ),
             )
         )
@@ -118,15 +127,15 @@ def test_8_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay
 
 
 def test_12_a_stranger_in_the_place_of_a_party_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
-    group, stranger = holders(tmp_path, 2), Party.generate()
+    group, stranger = holders(tmp_path, 2), RoomParty.generate()
 
-    def replaced(call: RoomCall, news: RoomNews) -> RoomNews:
+    def replaced(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         others = [name if name == call.party else stranger.name for name in news.parties]
         return replace(news, parties=tuple(sorted(others)))
 
     keys, told = attacked_key_gen(group, relay, LyingRelay(relay, replaced))
     assert told[0] == "wrong_roster"
-    assert states(group, keys) == {"new"}
+    assert key_states(group, keys) == {"new"}
 
 
 def test_13_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
@@ -135,16 +144,16 @@ def test_13_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay:
     shown: list[bytes] = []
     corrupt = group[2]
 
-    def second_view(call: RoomCall, news: RoomNews) -> RoomNews:
+    def second_view(call: RoomRequest, news: RoomResponse) -> RoomResponse:
         if call.round != 0 or len(news.envelopes) < 2:
             return news
-        (key,) = corrupt.keys.of("")
-        party = corrupt.keys.party(key)
-        terms = Terms("local", "ed25519", room_id, news.parties)
-        context = terms.key_gen(2, ED25519, allow_single=False)
+        (key,) = corrupt.keys.owned_by("")
+        party = corrupt.keys.load_party(key)
+        terms = RoomSessionParams("local", "ed25519", room_id, news.parties)
+        context = terms.key_gen_context(2, ED25519, allow_single=False)
         _, step = Dealing.start(context, news.parties.index(party.name) + 1, party.sign)
-        visitor = Visitor(relay, room_id, party, 0)
-        channel = Channel(visitor, news.parties, context.session_id(), context.protocol)
+        visitor = RoomConnection(relay, room_id, party, 0)
+        channel = RoomChannel(visitor, news.parties, context.session_id(), context.protocol)
         (forged,) = channel.seal(0, {BROADCAST: step.outgoing[0].body})
         shown.append(forged)
         sender = Envelope.parse(forged).sender
@@ -155,34 +164,34 @@ def test_13_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay:
     keys = [holder.ceremonies.create("ed25519") for holder in group]
     named = [key.party_id for key in keys]
     liar = LyingRelay(relay, second_view)
-    results = each(
+    results = run_concurrently(
         group,
         keys,
         lambda holder, key: holder.ceremonies.key_gen(
-            key, Meeting(liar if holder is group[0] else relay, room_id, 10), named, 2, ED25519
+            key, RoomJoinParams(liar if holder is group[0] else relay, room_id, 10), named, 2, ED25519
         ),
     )
     assert shown
-    assert "echo_mismatch" in codes(results)
-    assert "" not in codes(results)
-    assert states(group, keys) == {"new"}
+    assert "echo_mismatch" in error_codes(results)
+    assert "" not in error_codes(results)
+    assert key_states(group, keys) == {"new"}
 
 
 def test_a_lying_size_or_a_flood_of_parties_is_no_room(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
 
-    def without(call: RoomCall, news: RoomNews) -> RoomNews:
-        return RoomNews(1, tuple(name for name in news.parties if name != call.party)[:1], ())
+    def without(call: RoomRequest, news: RoomResponse) -> RoomResponse:
+        return RoomResponse(1, tuple(name for name in news.parties if name != call.party)[:1], ())
 
     keys, told = attacked_key_gen(group, relay, LyingRelay(relay, without))
     assert told[0] in ("relay_cheats", "timed_out")
-    assert states(group, keys) == {"new"}
+    assert key_states(group, keys) == {"new"}
 
 
 def test_r15_a_relay_that_never_ends_its_answer_holds_nobody(tmp_path: Path) -> None:
     (holder,) = holders(tmp_path, 1)
-    with dripping_server() as url:
+    with slow_response_server() as url:
         key = holder.ceremonies.create("ed25519")
         with pytest.raises(CeremonyFailed) as failed:
-            holder.ceremonies.key_gen(key, Meeting(HttpRelay(url), "room", 1), (), 1, ED25519)
+            holder.ceremonies.key_gen(key, RoomJoinParams(HttpRelay(url), "room", 1), (), 1, ED25519)
     assert failed.value.code == "timed_out"

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 import urllib3
 
 from quickstart.nodes import DemoNode
-from quickstart.processes import Processes
+from quickstart.processes import ProcessSupervisor
 from signers.rooms.relay_client import HttpRelay
 from tests.services.server import free_port
 from tests.signers.rooms.relays import TOKEN, running_relay
@@ -23,7 +23,7 @@ from tests.signers.rooms.relays import TOKEN, running_relay
 T = TypeVar("T")
 
 
-class Refused(Exception):
+class ApiRefusal(Exception):
     """A response with a status other than 200."""
 
     def __init__(self, status: int, body: dict[str, str]) -> None:
@@ -40,14 +40,14 @@ class Client:
         self._http = urllib3.PoolManager(retries=False, maxsize=16)
 
     def call(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
-        """Send a request, and return the response's JSON or text. Raise `Refused` unless the status is
+        """Send a request, and return the response's JSON or text. Raise `ApiRefusal` unless the status is
         200.
         """
         sent = {"AUTHORIZATION": self.api_key, **headers} if self.api_key else headers
         response = self._http.request(method, self.url + path, json=body, headers=sent)
         assert response.headers["Cache-Control"] == "no-store"
         if response.status != 200:
-            raise Refused(response.status, response.json())
+            raise ApiRefusal(response.status, response.json())
         if response.headers["Content-Type"] == "application/json":
             return response.json()
         return response.data.decode()
@@ -67,14 +67,14 @@ class ApiNode:
     permissions.
     """
 
-    def __init__(self, folder: Path, relay: HttpRelay, processes: Processes, **settings: Any) -> None:
+    def __init__(self, folder: Path, relay: HttpRelay, processes: ProcessSupervisor, **settings: Any) -> None:
         self.node = DemoNode(folder.name, folder)
         self._processes, self._port = processes, free_port()
         folder.parent.mkdir(parents=True, exist_ok=True)
-        self.node.call("init")
+        self.node.run_command("init")
         token = folder / "relay_token"
         token.write_text(TOKEN)
-        printed = self.node.call("api", "enable", relay.url, "--relay-token-file", str(token))
+        printed = self.node.run_command("api", "enable", relay.url, "--relay-token-file", str(token))
         with (folder / "api.toml").open("a") as file:
             file.writelines(f"{name} = {json.dumps(value)}\n" for name, value in settings.items())
         self.admin = self.user = Client(f"http://127.0.0.1:{self._port}", printed.split()[-1])
@@ -98,7 +98,7 @@ class ApiNode:
 
     def kill(self) -> None:
         """Kill the API process with SIGKILL."""
-        self._processes.end(self.node.name)
+        self._processes.kill(self.node.name)
 
     def setting(self, name: str) -> Any:
         """Return a value from api.toml."""
@@ -112,7 +112,7 @@ class ApiNode:
 def running_nodes(folder: Path, count: int, **settings: Any) -> Iterator[list[ApiNode]]:
     """Run nodes and their relay. `settings` are written to api.toml."""
     with running_relay(folder) as relay:
-        processes = Processes(folder / "logs")
+        processes = ProcessSupervisor(folder / "logs")
         try:
             with ThreadPoolExecutor(count) as pool:
                 folders = [folder / f"node{number}" for number in range(count)]
@@ -127,7 +127,7 @@ def running_nodes(folder: Path, count: int, **settings: Any) -> Iterator[list[Ap
             processes.stop()
 
 
-def together(parties: "Sequence[Party]", act: "Callable[[Party], T]") -> list[T]:
+def run_concurrently(parties: "Sequence[Party]", act: "Callable[[Party], T]") -> list[T]:
     """Run `act` for all parties concurrently, as a ceremony requires, and return the results."""
     with ThreadPoolExecutor(len(parties)) as pool:
         return [future.result() for future in [pool.submit(act, party) for party in parties]]
@@ -171,5 +171,5 @@ def key_gen(clients: Sequence[Client], scheme: str, threshold: int = 2) -> list[
         }
         assert party.post("keygen", **body) == {}
 
-    together(parties, make)
+    run_concurrently(parties, make)
     return parties

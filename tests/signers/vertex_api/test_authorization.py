@@ -12,7 +12,7 @@ from uuid import UUID
 import pytest
 
 from signers.errors import NodeError
-from signers.rooms.party import Party
+from signers.rooms.party import RoomParty
 from signers.vertex_api import sign_endpoints
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.endpoint import AccessLevel, VertexEndpoint
@@ -20,7 +20,7 @@ from signers.vertex_api.errors import VertexError
 from signers.vertex_api.schemes import ECDSA, SCHEMES
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import ENCRYPTED, EXPORT, IMPORT, PLAINTEXT, REFRESH, RESHARE, RIGHTS, SIGN
-from tests.mpc.ceremony import complete
+from tests.mpc.ceremony import run_keygen
 from tests.signers.vertex_api.test_rules import make_service
 
 # Below each scheme, with the right that it needs. Who has none may make keys and look at them.
@@ -57,7 +57,7 @@ OPENED_BY = {
     "/openapi.json": ANY,
     "/version": ANY,
 }
-SOMEBODY = Party.generate().name
+SOMEBODY = RoomParty.generate().name
 # What a call needs beside the key, so that it comes to ask whose the key is.
 VALUES: dict[str, Any] = {
     "certificate": "AA==",
@@ -132,7 +132,7 @@ def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
 
 def test_every_call_needs_its_right(service: VertexService) -> None:
     """Of a key with a share, so that nothing else is missing."""
-    run = complete(2, 2)
+    run = run_keygen(2, 2)
     share, bob = run.shares[1], service.users.create("bob", 0)
     nothing = service.users.create_api_key(bob, ())
     without = {right: service.users.create_api_key(bob, set(RIGHTS) - {right}) for right in RIGHTS}
@@ -141,7 +141,7 @@ def test_every_call_needs_its_right(service: VertexService) -> None:
         if endpoint.scheme is None:
             continue
         key = keys.create(endpoint.scheme.name, bob, 0)
-        key = keys.change(key, share=keys.seal(key, "share", share.encode()))
+        key = keys.update(key, share=keys.seal(key, "share", share.encode()))
         keys.activate(key, run.certificate)
         right = RIGHT_FOR[suffix(endpoint)]
         refused = refusal(api, endpoint, without.get(right, nothing), key.key_id).get("err_msg", "")

@@ -11,7 +11,7 @@ import pytest
 from mpc.curves import ED25519
 from signers.vertex_api.errors import BAD_REQUEST_TYPES
 from tests.services.server import free_port
-from tests.signers.vertex_api.nodes import ApiNode, Client, Party, Refused, key_gen, room, running_nodes
+from tests.signers.vertex_api.nodes import ApiNode, ApiRefusal, Client, Party, key_gen, room, running_nodes
 from tests.signers.vertex_api.rule_servers import RuleServer, approve, rule_server
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,7 @@ def sign(party: Party, **more: Any) -> Any:
     return party.post("sign", room_uuid=room(party, 1), **{"msg": "00", **more})
 
 
-def again(node: ApiNode) -> object:
+def repeat_keygen(node: ApiNode) -> object:
     party = own_key(node)
     body = {"keygen_ids": [], "threshold": 1, "room_uuid": room(party, 1)}
     return party.post("keygen", **body)
@@ -103,13 +103,13 @@ def unknown_api_key(node: ApiNode) -> object:
     return node.admin.delete("/admin/revoke-api-key", user_id=made["user_id"], api_key="x")
 
 
-def twice(act: Callable[[], object]) -> object:
+def repeat_action(act: Callable[[], object]) -> object:
     act()
     return act()
 
 
 SCENES: dict[str, Scene] = {
-    "already_performed_keygen": again,
+    "already_performed_keygen": repeat_keygen,
     "api_key_not_found": unknown_api_key,
     "bad_n_and_t_params": lambda node: Party(node.user, "ecdsa").post(
         "keygen", keygen_ids=[], threshold=2, room_uuid="00000000-0000-4000-8000-000000000000"
@@ -132,10 +132,12 @@ SCENES: dict[str, Scene] = {
     "server_share_backup_setting_disabled": lambda node: node.user.get(
         f"/ed25519/backup/export-key-share/{own_key(node).key_id}"
     ),
-    "unique_violation": lambda node: twice(lambda: rule(node, "same name")),
+    "unique_violation": lambda node: repeat_action(lambda: rule(node, "same name")),
     "user_has_associated_keys": user_with_keys,
     "user_id_not_exists": lambda node: node.admin.delete("/admin/delete-user", user_id="none"),
-    "user_name_already_exists": lambda node: twice(lambda: node.admin.post("/admin/create-user", name="eve")),
+    "user_name_already_exists": lambda node: repeat_action(
+        lambda: node.admin.post("/admin/create-user", name="eve")
+    ),
     "you_have_to_be_admin": lambda node: node.user.get("/admin/list-all-system-keys"),
 }
 
@@ -146,14 +148,14 @@ def test_no_type_is_left_out() -> None:
 
 @pytest.mark.parametrize("err_type", BAD_REQUEST_TYPES)
 def test_bad_request(node: ApiNode, err_type: str) -> None:
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(ApiRefusal) as refused:
         SCENES[err_type](node)
     assert (refused.value.status, refused.value.err_type) == (400, err_type)
 
 
 @pytest.mark.parametrize("api_key", ["", "x", "Bearer x"])
 def test_access_denied(node: ApiNode, api_key: str) -> None:
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(ApiRefusal) as refused:
         Client(node.admin.url, api_key).get("/ecdsa/create")
     assert (refused.value.status, refused.value.err_type) == (401, "access_denied")
 
@@ -161,7 +163,7 @@ def test_access_denied(node: ApiNode, api_key: str) -> None:
 @pytest.mark.parametrize("call", ["GET /none", "GET /ecdsa/sign", "POST /ecdsa/create/"])
 def test_not_found(node: ApiNode, call: str) -> None:
     method, path = call.split()
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(ApiRefusal) as refused:
         node.user.call(method, path)
     assert (refused.value.status, refused.value.err_type) == (404, "not_found")
 
@@ -172,7 +174,7 @@ def test_internal_problem(node: ApiNode) -> None:
         database.execute("ALTER TABLE local_keys RENAME TO away")
         database.commit()
         try:
-            with pytest.raises(Refused) as refused:
+            with pytest.raises(ApiRefusal) as refused:
                 node.user.get("/ecdsa/keys")
         finally:
             database.execute("ALTER TABLE away RENAME TO local_keys")
@@ -188,9 +190,9 @@ def test_a_bearer_key_is_a_key(node: ApiNode) -> None:
 def test_a_query_may_say_what_a_gateway_reads(node: ApiNode) -> None:
     """As some clients of the vendor's write it; of the admin's options none is passed over."""
     assert node.user.get("/ecdsa/keys?vertex=2") == node.user.get("/ecdsa/keys")
-    with pytest.raises(Refused, match="lifetime: unknown parameter"):
+    with pytest.raises(ApiRefusal, match="lifetime: unknown parameter"):
         node.admin.get("/admin/create-user?lifetime=60")
-    with pytest.raises(Refused, match="lifetime_s: must be an integer"):
+    with pytest.raises(ApiRefusal, match="lifetime_s: must be an integer"):
         node.admin.get("/admin/create-user?lifetime_s=60&lifetime_s=3600")
 
 
@@ -202,13 +204,13 @@ def test_keys_of_others_do_not_exist(node: ApiNode) -> None:
         lambda: party.client.post("/ecdsa/derive-pubkey", key_id=party.key_id),
     )
     for call in calls:
-        with pytest.raises(Refused, match="key_id_not_exists"):
+        with pytest.raises(ApiRefusal, match="key_id_not_exists"):
             call()
 
 
 def test_relay_addresses_are_those_that_the_operator_allows(node: ApiNode) -> None:
     for address in ("169.254.169.254", "127.0.0.1:22", "evil.example.com/@127.0.0.1"):
-        with pytest.raises(Refused, match="relay_address"):
+        with pytest.raises(ApiRefusal, match="relay_address"):
             node.user.post("/create-room", room_size=2, relay_address=address)
 
 
@@ -217,14 +219,14 @@ def test_a_revoked_key_opens_nothing(node: ApiNode) -> None:
     client = Client(node.admin.url, made["api_key"])
     assert client.get("/ecdsa/keys") == {"keys": []}
     node.admin.delete("/admin/revoke-api-key", **made)
-    with pytest.raises(Refused, match="access_denied"):
+    with pytest.raises(ApiRefusal, match="access_denied"):
         client.get("/ecdsa/keys")
 
 
 def test_r18_bare_digests_need_the_operator(node: ApiNode) -> None:
     party = own_key(node, "ecdsa")
     for algorithm, message in (("NONE", "11" * 32), ("sha256", "11" * 32), ("keccak256", "1901" + "11" * 64)):
-        with pytest.raises(Refused, match="bare_digests"):
+        with pytest.raises(ApiRefusal, match="bare_digests"):
             sign(party, msg=message, hash_algo=algorithm)
     assert sign(party, msg="11" * 32, hash_algo="keccak256")["der"]
 
@@ -238,7 +240,7 @@ def test_the_rate_of_a_key_outlives_its_refresh(node: ApiNode) -> None:
     assert sign(party)["signature"]
     renewed = party.with_key(party.post("refresh", room_uuid=room(party, 1))["key_id"])
     for key in (party, renewed):
-        with pytest.raises(Refused, match="one a minute"):
+        with pytest.raises(ApiRefusal, match="one a minute"):
             sign(key)
 
 
@@ -265,17 +267,17 @@ def test_a_rule_server_decides(node: ApiNode, algorithm: str) -> None:
         ]
         for answer in wrong:
             server.answer = answer
-            with pytest.raises(Refused, match="policy_validation_failed"):
+            with pytest.raises(ApiRefusal, match="policy_validation_failed"):
                 sign(party)
         server.answer, server.status = approve, 302
-        with pytest.raises(Refused, match="policy_validation_failed"):
+        with pytest.raises(ApiRefusal, match="policy_validation_failed"):
             sign(party)
         # The right answer by somebody else.
         server.status, server.key = 200, RuleServer("", algorithm).key
-        with pytest.raises(Refused, match="Signature verification failed"):
+        with pytest.raises(ApiRefusal, match="Signature verification failed"):
             sign(party)
     # Nobody answers: no.
-    with pytest.raises(Refused, match="policy_validation_failed"):
+    with pytest.raises(ApiRefusal, match="policy_validation_failed"):
         sign(party)
 
 
@@ -287,7 +289,7 @@ def test_rules_ask_only_where_the_operator_allows(node: ApiNode) -> None:
         f"http://127.0.0.1:{_RULE_PORT}/rules/../x",
     ):
         body = {"name": "away", "jwt_alg": "ES256", "pubkey": key, "url": url}
-        with pytest.raises(Refused, match="rule_servers"):
+        with pytest.raises(ApiRefusal, match="rule_servers"):
             node.admin.post("/admin/policies/add-external-rule", **body)
 
 
@@ -315,7 +317,7 @@ def test_a_private_key_comes_in_by_the_one_reader_and_says_where_it_is_already(n
     _, answer = enter("ed25519", f"0x{6:02x}" + f"{6:02x}" * 31 + "\r\n")
     assert answer == {"same_key_as": [first.key_id]}
     address = "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"
-    with pytest.raises(Refused, match="an address"):
+    with pytest.raises(ApiRefusal, match="an address"):
         enter("ecdsa", address)
-    with pytest.raises(Refused, match="give the key alone"):
+    with pytest.raises(ApiRefusal, match="give the key alone"):
         enter("ecdsa", "abandon " * 11 + "about m/44h")

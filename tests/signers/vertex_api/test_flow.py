@@ -9,7 +9,15 @@ import pytest
 from coincurve import PrivateKey, PublicKey, PublicKeyXOnly
 from Crypto.Hash import keccak
 
-from tests.signers.vertex_api.nodes import ApiNode, Party, Refused, key_gen, room, running_nodes, together
+from tests.signers.vertex_api.nodes import (
+    ApiNode,
+    ApiRefusal,
+    Party,
+    key_gen,
+    room,
+    run_concurrently,
+    running_nodes,
+)
 from wire.signed_record import verify_signature
 
 pytestmark = pytest.mark.slow
@@ -27,7 +35,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ApiNode]]:
 def sign(parties: Sequence[Party], message: bytes, **more: Any) -> Any:
     """The one signature that all these parties are given."""
     place = room(parties[0], len(parties))
-    signatures = together(
+    signatures = run_concurrently(
         parties, lambda party: party.post("sign", room_uuid=place, msg=message.hex(), **more)
     )
     assert all(each == signatures[0] for each in signatures)
@@ -37,7 +45,9 @@ def sign(parties: Sequence[Party], message: bytes, **more: Any) -> Any:
 def refresh(parties: Sequence[Party]) -> list[Party]:
     """The parties with their new keys."""
     place = room(parties[0], len(parties))
-    return together(parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"]))
+    return run_concurrently(
+        parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"])
+    )
 
 
 def verifies(party: Party, message: bytes, signature: Any, path: Sequence[int] = ()) -> bool:
@@ -70,7 +80,7 @@ def test_sign_refresh_and_sign_with_both_keys(nodes: list[ApiNode], scheme: str)
         assert key.verify(bytes.fromhex(sign(parties[:2], message, **tweaked)["signature"]), message)
 
     place = room(parties[0], 3)
-    renewed = together(
+    renewed = run_concurrently(
         parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"])
     )
     assert {party.key_id for party in renewed}.isdisjoint(party.key_id for party in parties)
@@ -80,7 +90,7 @@ def test_sign_refresh_and_sign_with_both_keys(nodes: list[ApiNode], scheme: str)
     # The old one is gone on two of three: the rest cannot sign with it, the new one does.
     for party in parties[:2]:
         assert party.client.delete(f"/{scheme}/delete-key-share/{party.key_id}") == {}
-    with pytest.raises(Refused, match="key_id_not_exists"):
+    with pytest.raises(ApiRefusal, match="key_id_not_exists"):
         sign(parties[:2], message, **more)
     assert verifies(renewed[2], message, sign(renewed[:2], message, **more))
     listed = renewed[0].client.get(f"/{scheme}/keys")["keys"]
@@ -104,7 +114,7 @@ def test_batch(nodes: list[ApiNode], scheme: str) -> None:
         ]
         return [*found, {"key_id": party.key_id, "room_uuid": own}]
 
-    answers = together(
+    answers = run_concurrently(
         parties, lambda party: party.client.post(f"/{scheme}/batch-sign", sign_requests=requests(party))
     )
     assert answers[0] == answers[1]
@@ -127,10 +137,10 @@ def test_reshare_to_three_of_five(nodes: list[ApiNode]) -> None:
             return party
         return party.with_key(party.post("reshare/existing-party", **body)["key_id"])
 
-    members = together([*parties, *joining], reshare)
+    members = run_concurrently([*parties, *joining], reshare)
     assert {tuple(party.post("derive-pubkey").items()) for party in members} == {tuple(key.items())}
     assert verifies(parties[0], bytes(32), sign(members[2:], bytes(32), **keccak256))
-    with pytest.raises(Refused, match="3 holders must be in the room"):
+    with pytest.raises(ApiRefusal, match="3 holders must be in the room"):
         sign(members[:2], bytes(32), **keccak256)
 
 
@@ -149,7 +159,7 @@ def test_import_and_export(nodes: list[ApiNode], scheme: str) -> None:
         else:
             assert party.post("import/import-key-share-recipient", **body) == {}
 
-    together(parties, enter)
+    run_concurrently(parties, enter)
     key = secret.public_key.format()
     shown = {"compressed": key.hex(), "uncompressed": secret.public_key.format(compressed=False).hex()}
     for party in parties:
@@ -160,7 +170,7 @@ def test_import_and_export(nodes: list[ApiNode], scheme: str) -> None:
     place = room(parties[0], 2)
     # Clients call it by either name.
     names = {parties[1]: "export_to", parties[2]: "to_export_id"}
-    leaving = together(
+    leaving = run_concurrently(
         parties[1:], lambda party: party.post("export/full", room_uuid=place, **{names[party]: ids[2]})
     )
     assert leaving == [{}, {"private_key": secret.to_hex()}]
@@ -190,7 +200,7 @@ def test_a_share_is_taken_out_and_put_back(nodes: list[ApiNode]) -> None:
             {**saved, "export_type": "plaintext"},
         ),
     ):
-        with pytest.raises(Refused, match="key_share"):
+        with pytest.raises(ApiRefusal, match="key_share"):
             client.post(f"{path}/backup/import-key-share", **body)
     restored = parties[0].client.post("/bip340/backup/import-key-share", **saved)["key_id"]
     assert verifies(parties[1], bytes(32), sign([parties[0].with_key(restored), parties[1]], bytes(32)))
@@ -205,7 +215,7 @@ def test_a_call_that_does_not_wait(nodes: list[ApiNode]) -> None:
     assert parties[0].client.get(path) == {"state": "running"}
     signature = parties[1].post("sign", room_uuid=place, msg="00")
     assert parties[0].client.get(f"{path}?wait_s=30") == {"state": "done", "result": signature}
-    with pytest.raises(Refused, match="bad_request_params"):
+    with pytest.raises(ApiRefusal, match="bad_request_params"):
         parties[1].client.get(path)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from signers.threads import start
+from signers.threads import start_thread
 from signers.vertex_api import app, async_operations, rule_server_client
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.async_operations import AsyncOperations
@@ -17,7 +17,7 @@ from signers.vertex_api.params import NoParams
 from signers.vertex_api.rules import KeyUse
 from signers.vertex_api.settings import RIGHTS
 from signers.vertex_api.users import VertexCaller
-from tests.signers.rooms.relays import dripping_server
+from tests.signers.rooms.relays import slow_response_server
 from tests.signers.vertex_api.test_rules import make_service
 
 _CHUNK = b" " * (1 << 15)
@@ -66,7 +66,7 @@ def test_one_user_does_not_take_every_thread(tmp_path: Path, monkeypatch: pytest
     quick = VertexEndpoint(("GET",), "/quick", lambda request, params: "quick", NoParams)
     waiting = []
     for event in inside:
-        waiting.append(start(lambda: api._dispatch(waits, {}, eve, wait=True)))
+        waiting.append(start_thread(lambda: api._dispatch(waits, {}, eve, wait=True)))
         assert event.wait(30)
     with pytest.raises(VertexError, match="2 calls of this user"):
         api._dispatch(quick, {}, eve, wait=True)
@@ -100,7 +100,7 @@ def test_a_rule_server_that_never_ends_its_answer_says_no(
 ) -> None:
     monkeypatch.setattr(rule_server_client, "_TOTAL_TIMEOUT_S", 1)
     service = make_service(tmp_path)
-    with dripping_server() as url:
+    with slow_response_server() as url:
         rule = {"name": "slow", "url": url, "pubkey": "", "jwt_alg": "ES256"}
         with pytest.raises(VertexError, match="none in time"):
             service.rule_client.require_approval(rule, KeyUse("sign", "ecdsa", "party", 0))

@@ -76,7 +76,9 @@ def test_the_vendors_names_are_ours(api: VertexApp, paths: Any, prefix: str) -> 
         (endpoint,) = (each for each in api.endpoints if each.path == path and method in each.methods)
         read = set(endpoint.params.accepted_names())
         assert set(sent) <= read, line
-        assert answer(paths[path][method.lower()]).get("properties", {}).keys() == set(answered), line
+        assert response_schema(paths[path][method.lower()]).get("properties", {}).keys() == set(answered), (
+            line
+        )
 
 
 def test_every_endpoint_is_described(api: VertexApp, paths: Any) -> None:
@@ -95,12 +97,12 @@ def test_every_endpoint_is_described(api: VertexApp, paths: Any) -> None:
 
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519", "bip340"])
 def test_a_batch_is_answered_with_a_list(paths: Any, scheme: str) -> None:
-    one, many = (answer(paths[f"/{scheme}/{call}"]["post"]) for call in ("sign", "batch-sign"))
+    one, many = (response_schema(paths[f"/{scheme}/{call}"]["post"]) for call in ("sign", "batch-sign"))
     assert many["type"] == "array"
     assert many["items"]["properties"]["Signature"] == one
 
 
-def answer(operation: Any) -> Any:
+def response_schema(operation: Any) -> Any:
     ((_, content),) = operation["responses"]["200"]["content"].items()
     return content["schema"]
 

@@ -12,10 +12,10 @@ import pytest
 from mpc.signing import Tweak
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RUNNING
-from signers.store.database import Database, open_database
-from signers.store.encryption import DataKey, Secret
-from signers.store.schema import bring_forward
-from signers.store.store import Store
+from signers.store.database import NodeDatabase, open_database
+from signers.store.encryption import DataKey, UnlockSecret
+from signers.store.schema import migrate
+from signers.store.store import NodeStore
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.endpoint import AccessLevel, VertexEndpoint
 from signers.vertex_api.errors import VertexError
@@ -27,27 +27,29 @@ from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import RIGHTS, VertexSettings, load_settings
 from signers.vertex_api.users import VertexUserStore
 from signers.workflow.node import create_node
-from tests.services.databases import own_database
-from wire.sign_batch import Batch, BatchItem
+from tests.services.databases import temporary_database
+from wire.sign_batch import BatchItem, SignBatch
 
 HOUR_MS = 3_600_000
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
-def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Database]:
-    with own_database() if request.param == "postgres" else nullcontext("") as url:
+def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[NodeDatabase]:
+    with temporary_database() if request.param == "postgres" else nullcontext("") as url:
         found = open_database(tmp_path / "state", url)
-        bring_forward(found)
+        migrate(found)
         yield found
         found.close()
 
 
-def signing(*path: int, scheme: str = "ecdsa", hash: str = "sha256", tweaked: bool = False) -> Batch:
+def make_batch(*path: int, scheme: str = "ecdsa", hash: str = "sha256", tweaked: bool = False) -> SignBatch:
     tweaks = (Tweak(bytes(31) + b"\x01", x_only=True),) if tweaked else ()
-    return Batch(scheme, hash, (BatchItem(b"pay 1", path, tweaks),))
+    return SignBatch(scheme, hash, (BatchItem(b"pay 1", path, tweaks),))
 
 
-def refused(database: Database, rule: dict[str, Any], sign: Batch, time: int = 0, key: str = "p") -> str:
+def rule_objection(
+    database: NodeDatabase, rule: dict[str, Any], sign: SignBatch, time: int = 0, key: str = "p"
+) -> str:
     """Return the rule's objection to the signature, or "" if the rule allows it."""
     act = KeyUse("sign", sign.scheme, key, time, sign)
     try:
@@ -59,35 +61,37 @@ def refused(database: Database, rule: dict[str, Any], sign: Batch, time: int = 0
     return ""
 
 
-def allows(database: Database, rule: dict[str, Any], sign: Batch, time: int = 0, key: str = "p") -> bool:
-    return not refused(database, rule, sign, time, key)
+def allows(
+    database: NodeDatabase, rule: dict[str, Any], sign: SignBatch, time: int = 0, key: str = "p"
+) -> bool:
+    return not rule_objection(database, rule, sign, time, key)
 
 
-def test_hash_rule(database: Database) -> None:
+def test_hash_rule(database: NodeDatabase) -> None:
     rule = {"type": "HashAlgo", "hash_algos": ["keccak256"]}
-    assert allows(database, rule, signing(hash="keccak256"))
-    assert not allows(database, rule, signing())
+    assert allows(database, rule, make_batch(hash="keccak256"))
+    assert not allows(database, rule, make_batch())
     # Other schemes leave no choice.
-    assert allows(database, rule, signing(scheme="ed25519", hash="none"))
+    assert allows(database, rule, make_batch(scheme="ed25519", hash="none"))
 
 
-def test_path_rule(database: Database) -> None:
+def test_path_rule(database: NodeDatabase) -> None:
     rule = {"type": "Path", "paths": ["m/44/60", "m/7"]}
-    assert allows(database, rule, signing(44, 60, 1))
-    assert allows(database, rule, signing(7))
-    assert not allows(database, rule, signing(44))
-    assert not allows(database, rule, signing(7, tweaked=True))
-    assert not allows(database, rule, signing())
+    assert allows(database, rule, make_batch(44, 60, 1))
+    assert allows(database, rule, make_batch(7))
+    assert not allows(database, rule, make_batch(44))
+    assert not allows(database, rule, make_batch(7, tweaked=True))
+    assert not allows(database, rule, make_batch())
 
 
-def test_rate_rule(database: Database) -> None:
+def test_rate_rule(database: NodeDatabase) -> None:
     """Two an hour, for each key by itself; refused tries do not count."""
     rule = {"type": "Rate", "limit": 2, "seconds": 3600}
-    allowed = [allows(database, rule, signing(), at) for at in (1, 2, 3, 4, HOUR_MS)]
+    allowed = [allows(database, rule, make_batch(), at) for at in (1, 2, 3, 4, HOUR_MS)]
     assert allowed == [True, True, False, False, False]
-    assert refused(database, rule, signing(), 5).endswith("until 1970-01-01 01:00:00 UTC")
-    assert allows(database, rule, signing(), 5, key="q")
-    allowed = [allows(database, rule, signing(), HOUR_MS + at) for at in (1, 1, 2, 2)]
+    assert rule_objection(database, rule, make_batch(), 5).endswith("until 1970-01-01 01:00:00 UTC")
+    assert allows(database, rule, make_batch(), 5, key="q")
+    allowed = [allows(database, rule, make_batch(), HOUR_MS + at) for at in (1, 1, 2, 2)]
     assert allowed == [True, False, True, False]
 
 
@@ -101,10 +105,10 @@ def test_rate_rule(database: Database) -> None:
         ("00:00", "00:00", set(range(24))),
     ],
 )
-def test_time_rule(database: Database, begin: str, end: str, hours: set[int]) -> None:
+def test_time_rule(database: NodeDatabase, begin: str, end: str, hours: set[int]) -> None:
     rule = {"type": "TimeOfDay", "from": begin, "until": end, "days": [4]}
     thursday = int(datetime(2026, 12, 17, tzinfo=UTC).timestamp() * 1000)
-    said = [refused(database, rule, signing(), thursday + hour * HOUR_MS) for hour in range(48)]
+    said = [rule_objection(database, rule, make_batch(), thursday + hour * HOUR_MS) for hour in range(48)]
     assert {hour for hour, refusal in enumerate(said) if not refusal} == hours
     # The next Thursday, at its first hour that is allowed.
     assert said[47].endswith(f"until 2026-12-24 {min(hours):02}:00:00 UTC")
@@ -182,7 +186,7 @@ def test_no_file_no_api(tmp_path: Path) -> None:
     assert refused.value.code == "api_disabled"
 
 
-def test_api_keys_are_bound_to_what_they_may_do(database: Database) -> None:
+def test_api_keys_are_bound_to_what_they_may_do(database: NodeDatabase) -> None:
     """Neither a reader nor a writer of the database gets more than the admin gave."""
     users = VertexUserStore(database, DataKey(bytes(32)))
     user_id = users.create("eve", 0)
@@ -200,7 +204,7 @@ def test_api_keys_are_bound_to_what_they_may_do(database: Database) -> None:
     assert users.authenticate(key, 999)
 
 
-def test_one_admin_key_at_a_time(database: Database) -> None:
+def test_one_admin_key_at_a_time(database: NodeDatabase) -> None:
     users = VertexUserStore(database, DataKey(bytes(32)))
     first, second = users.rotate_admin_key(), users.rotate_admin_key()
     assert users.authenticate(first, 0) is None
@@ -209,10 +213,10 @@ def test_one_admin_key_at_a_time(database: Database) -> None:
     assert admin.is_admin
 
 
-def test_policies_are_rows_with_constraints(database: Database, tmp_path: Path) -> None:
+def test_policies_are_rows_with_constraints(database: NodeDatabase, tmp_path: Path) -> None:
     """The longer story is in test_errors.py; this one runs on Postgres too."""
-    secret = Secret("key-file", bytes(32))
-    store = Store(database)
+    secret = UnlockSecret("key-file", bytes(32))
+    store = NodeStore(database)
     create_node(store, secret, "api")
     policies = VertexPolicyStore(
         database, RuleServerClient(store, store.keyring().unlock(secret), store.card().node_id)
@@ -225,7 +229,7 @@ def test_policies_are_rows_with_constraints(database: Database, tmp_path: Path) 
     policies.attach_to_key("party", policy_id)
     assert policies.effective_policy("nobody", "party") == (policy_id, "key")
     with pytest.raises(VertexError, match="paths forbids"):
-        policies.enforce("nobody", KeyUse("sign", "ecdsa", "party", 0, signing(2)))
+        policies.enforce("nobody", KeyUse("sign", "ecdsa", "party", 0, make_batch(2)))
     for act, err_type in (
         (lambda: policies.delete_policy(policy_id), "policy_in_use_by_keys"),
         (lambda: policies.delete_rule(rule_id), "rule_in_use"),
@@ -335,7 +339,7 @@ def test_r25_a_key_is_superseded_once_its_successor_is_usable(tmp_path: Path) ->
     api, user = VertexApp(service), service.users.create_api_key(user_id, RIGHTS)
     listed = next(each for each in api.endpoints if each.path == "/ecdsa/keys")
     for state in (RUNNING, BOUND, READY):
-        service.keys.change(new, state=state)
+        service.keys.update(new, state=state)
         shown = api._dispatch(listed, {}, user, wait=True)["keys"][0]["superseded_by"]
         assert shown == (new.key_id if state == READY else None)
     service.database.close()
@@ -351,8 +355,8 @@ def refusal(api: VertexApp, endpoint: VertexEndpoint, given: dict[str, Any], key
 
 
 def make_service(folder: Path) -> VertexService:
-    secret = Secret("key-file", bytes(32))
-    store = Store(open_database(folder / "node"))
+    secret = UnlockSecret("key-file", bytes(32))
+    store = NodeStore(open_database(folder / "node"))
     create_node(store, secret, "api")
     store.close()
     return VertexService(

@@ -9,9 +9,9 @@ from django.utils import timezone
 
 from tss import services
 from tss.models import OPEN_STATES, State, TssRequest
-from vaults.management.command_helpers import print_json, service_errors, shell_actor, the_organisation
+from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
 from vaults.models import EnrolmentCode, Holder, Node, NodeKind, Organisation
-from vaults.text_validation import read_list, same_name
+from vaults.text_validation import normalize_name, split_commas
 
 
 class Command(BaseCommand):
@@ -27,10 +27,10 @@ class Command(BaseCommand):
         parser.add_argument("--organisation", default="", help="its id (default: the only one)")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        organisation = the_organisation(options["organisation"])
-        nodes = _find_nodes(organisation, read_list(options["holders"]))
-        with service_errors():
-            request = services.ask_for_first_key(
+        organisation = resolve_organisation(options["organisation"])
+        nodes = _find_nodes(organisation, split_commas(options["holders"]))
+        with as_command_errors():
+            request = services.request_first_key(
                 actor=shell_actor(),
                 organisation=organisation,
                 vault_name=options["vault"],
@@ -56,7 +56,7 @@ def _find_nodes(organisation: Organisation, names: list[str]) -> list[Node]:
     usable = Node.objects.filter(Q(organisation=organisation) | Q(kind=NodeKind.SERVICE))
     nodes, faults = [], []
     for name in names:
-        match [*usable.filter(Q(name__in=(name, same_name(name))) | Q(pk=name)).order_by("enrolled_at")]:
+        match [*usable.filter(Q(name__in=(name, normalize_name(name))) | Q(pk=name)).order_by("enrolled_at")]:
             case [node]:
                 nodes.append(node)
             case []:

@@ -10,14 +10,14 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from vaults import services
 from vaults.management.command_helpers import (
+    as_command_errors,
     find_member,
     print_json,
-    service_errors,
+    resolve_organisation,
     shell_actor,
-    the_organisation,
 )
 from vaults.models import ApiKey, Node, Role
-from vaults.services.api_keys import key_text
+from vaults.services.api_keys import normalize_key_hex
 
 
 class Command(BaseCommand):
@@ -66,18 +66,18 @@ class Command(BaseCommand):
             "set-email": _set_email,
             "disable-user": partial(_set_enabled, enabled=False),
             "enable-user": partial(_set_enabled, enabled=True),
-            "site-administrator": _site_administrator,
-            "own-node": _own_node,
+            "site-administrator": _set_site_administrator,
+            "own-node": _set_node_owner,
             "revoke-key": _revoke_key,
-            "response-key": _response_key,
-            "service-signer": _service_signer,
+            "response-key": _set_response_key,
+            "service-signer": _set_service_signer,
         }
-        with service_errors():
+        with as_command_errors():
             print_json(self.stdout, **actions[options["act"]](options))
 
 
 def _add_member(options: dict[str, Any]) -> dict[str, Any]:
-    organisation = the_organisation(options["organisation"])
+    organisation = resolve_organisation(options["organisation"])
     user = User.objects.filter(username=User.normalize_username(options["username"])).first()
     secret = {}
     if user is None:
@@ -95,7 +95,7 @@ def _add_member(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _change_role(options: dict[str, Any]) -> dict[str, Any]:
-    member = find_member(the_organisation(options["organisation"]), options["username"])
+    member = find_member(resolve_organisation(options["organisation"]), options["username"])
     services.change_role(actor=shell_actor(), member=member, role=options["role"])
     # The `site_administrator` privilege is shown because it is separate: changing the role does not remove
     # it.
@@ -106,7 +106,7 @@ def _change_role(options: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _site_administrator(options: dict[str, Any]) -> dict[str, Any]:
+def _set_site_administrator(options: dict[str, Any]) -> dict[str, Any]:
     enabled = options["enabled"] == "yes"
     user = services.set_site_administrator(
         actor=shell_actor(), user=_find_user(options["username"]), enabled=enabled
@@ -133,7 +133,7 @@ def _find_user(username: str) -> User:
     return user
 
 
-def _own_node(options: dict[str, Any]) -> dict[str, Any]:
+def _set_node_owner(options: dict[str, Any]) -> dict[str, Any]:
     node = Node.objects.filter(pk=options["node"]).select_related("organisation").first()
     if node is None or node.organisation is None:
         raise CommandError(f"no organisation has a node {options['node']}")
@@ -143,17 +143,17 @@ def _own_node(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _find_api_key(public_key: str) -> ApiKey:
-    api_key = ApiKey.objects.filter(public_key=key_text(public_key)).first()
+    api_key = ApiKey.objects.filter(public_key=normalize_key_hex(public_key)).first()
     if api_key is None:
         raise CommandError(f"there is no API key {public_key}")
     return api_key
 
 
-def _response_key(options: dict[str, Any]) -> dict[str, Any]:
+def _set_response_key(options: dict[str, Any]) -> dict[str, Any]:
     api_key = services.set_response_key(
         actor=shell_actor(),
         api_key=_find_api_key(options["public_key"]),
-        response_key=key_text(options["response_key"]),
+        response_key=normalize_key_hex(options["response_key"]),
     )
     usable = ApiKey.objects.filter(revoked_at__isnull=True)
     others = usable.exclude(response_key=api_key.response_key).order_by("name")
@@ -170,8 +170,8 @@ def _revoke_key(options: dict[str, Any]) -> dict[str, Any]:
     return {"api_key_id": str(api_key.id), "revoked": True}
 
 
-def _service_signer(options: dict[str, Any]) -> dict[str, Any]:
-    organisation = the_organisation(options["organisation"])
+def _set_service_signer(options: dict[str, Any]) -> dict[str, Any]:
+    organisation = resolve_organisation(options["organisation"])
     enabled = options["enabled"] == "yes"
     services.set_service_signer(actor=shell_actor(), organisation=organisation, enabled=enabled)
     return {"organisation_id": str(organisation.id), "service_signer_enabled": enabled}

@@ -8,16 +8,16 @@ from django.utils import timezone
 
 from vaults import services
 from vaults.management.command_helpers import (
+    as_command_errors,
     find_member,
+    int_in_range,
     print_json,
-    service_errors,
+    resolve_organisation,
     shell_actor,
-    the_organisation,
-    whole_number,
 )
 from vaults.models import KeyCurve
 from vaults.scopes import ALL_SCOPES
-from vaults.text_validation import read_list
+from vaults.text_validation import split_commas
 
 # The limit keeps the expiry date below the year 9999, the maximum of a datetime.
 _MAX_DAYS = 1_000_000
@@ -35,19 +35,19 @@ class Command(BaseCommand):
         parser.add_argument("--member", help="user name of the member whose key it is (default: a robot's)")
         parser.add_argument(
             "--expires-days",
-            type=whole_number(0, _MAX_DAYS),
+            type=int_in_range(0, _MAX_DAYS),
             help="how long it is valid (default: until revoked)",
         )
         parser.add_argument("--valid-ips", default="", help="IP addresses and ranges (default: any)")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        organisation = the_organisation(options["organisation"])
+        organisation = resolve_organisation(options["organisation"])
         member = find_member(organisation, options["member"]) if options["member"] else None
-        scopes, valid_ips = read_list(options["scopes"]), read_list(options["valid_ips"])
+        scopes, valid_ips = split_commas(options["scopes"]), split_commas(options["valid_ips"])
         days = options["expires_days"]
         expires_at = None if days is None else timezone.now() + timedelta(days=days)
         secret = None
-        with service_errors():
+        with as_command_errors():
             if options["public_key"]:
                 api_key = services.register_api_key(
                     actor=shell_actor(),

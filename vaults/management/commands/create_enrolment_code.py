@@ -6,11 +6,11 @@ from django.core.management.base import BaseCommand, CommandParser
 
 from vaults import services
 from vaults.management.command_helpers import (
+    as_command_errors,
     find_member,
     print_json,
-    service_errors,
+    resolve_organisation,
     shell_actor,
-    the_organisation,
 )
 
 
@@ -25,9 +25,9 @@ class Command(BaseCommand):
         parser.add_argument("--owner", help="user name of the member who owns the node")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        organisation = None if options["service"] else the_organisation(options["organisation"])
+        organisation = None if options["service"] else resolve_organisation(options["organisation"])
         owner = find_member(organisation, options["owner"]) if organisation and options["owner"] else None
-        with service_errors():
+        with as_command_errors():
             code = services.create_enrolment_code(
                 actor=shell_actor(),
                 organisation=organisation,

@@ -6,7 +6,7 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.db import transaction
 
 from vaults import services
-from vaults.management.command_helpers import print_json, service_errors, shell_actor
+from vaults.management.command_helpers import as_command_errors, print_json, shell_actor
 
 
 class Command(BaseCommand):
@@ -19,7 +19,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         username = options["admin_username"]
-        with service_errors(), transaction.atomic():
+        with as_command_errors(), transaction.atomic():
             organisation = services.create_organisation(actor=shell_actor(), name=options["name"])
             admin = services.create_admin(
                 actor=shell_actor(),

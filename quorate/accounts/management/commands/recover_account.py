@@ -19,6 +19,6 @@ class Command(BaseCommand):
         user = User.objects.filter(username=User.normalize_username(options["username"])).first()
         if user is None:
             raise CommandError(f"there is no user {options['username']}")
-        code = recovery.make_code(actor=shell_actor(), user=user)
+        code = recovery.create_recovery_code(actor=shell_actor(), user=user)
         minutes = int(recovery.LIFETIME.total_seconds() // 60)
         print_json(self.stdout, page="/account/recover", code=code, valid_minutes=minutes)

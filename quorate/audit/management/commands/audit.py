@@ -12,7 +12,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from quorate.audit import selectors, services
-from quorate.audit.hash_chain import BrokenChain, Entry, walk
+from quorate.audit.hash_chain import AuditEntry, BrokenChainError, verify_chain
 from wire.audit_checkpoint import Checkpoint, parse_checkpoint
 from wire.canonical_json import CanonicalError, parse_json
 from wire.fields import WireError
@@ -42,7 +42,7 @@ class Command(BaseCommand):
         getattr(self, f"_{options['act']}")(options)
 
     def _verify(self, options: dict[str, Any]) -> None:
-        keys = {_key(text) for text in options["key"]}
+        keys = {_parse_public_key(text) for text in options["key"]}
         if options["file"] is None:
             keys.add(bytes(services.signing_key().verify_key))
         checkpoints = [_read_checkpoint(name) for name in options["checkpoint"]]
@@ -53,18 +53,18 @@ class Command(BaseCommand):
                 )
         try:
             if options["file"] is None:
-                sequence, digest = selectors.checked(checkpoints, keys=keys)
+                sequence, digest = selectors.verify_log(checkpoints, keys=keys)
             else:
-                sequence, digest = walk(
-                    _exported(options["file"]), sorted(checkpoints, key=lambda each: each.sequence)
+                sequence, digest = verify_chain(
+                    _read_export(options["file"]), sorted(checkpoints, key=lambda each: each.sequence)
                 )
-        except BrokenChain as error:
+        except BrokenChainError as error:
             raise CommandError(f"the log is broken at {error}") from None
         self.stdout.write(json.dumps({"rows": sequence, "head": digest}, indent=2))
 
     def _export(self, options: dict[str, Any]) -> None:
         try:
-            for entry in selectors.entries():
+            for entry in selectors.iter_entries():
                 self.stdout.write(json.dumps(asdict(entry), ensure_ascii=False, separators=(",", ":")))
         except BrokenPipeError:
             # The reader closed the pipe. Redirect stdout, or Python fails again when it flushes on exit.
@@ -73,14 +73,14 @@ class Command(BaseCommand):
     def _checkpoint(self, options: dict[str, Any]) -> None:
         try:
             checkpoint = services.checkpoint()
-        except BrokenChain as error:
+        except BrokenChainError as error:
             raise CommandError(f"nothing was signed, the log is broken at {error}") from None
         if checkpoint is None:
             raise CommandError("the log is empty")
         self.stdout.write(json.dumps(checkpoint.to_json(), indent=2))
 
 
-def _key(text: str) -> bytes:
+def _parse_public_key(text: str) -> bytes:
     with suppress(ValueError):
         if len(key := bytes.fromhex(text)) == 32:
             return key
@@ -96,18 +96,18 @@ def _read_checkpoint(name: str) -> Checkpoint:
         raise CommandError(f"{name} is no checkpoint: {error}") from None
 
 
-def _exported(name: str) -> Iterator[Entry]:
+def _read_export(name: str) -> Iterator[AuditEntry]:
     """Yield the entries of an exported audit log file. Raises CommandError."""
     try:
         with Path(name).open("rb") as lines:
             for number, line in enumerate(iter(lambda: lines.readline(_MAX_LINE_BYTES + 1), b""), start=1):
-                yield _entry(name, number, line)
+                yield _parse_entry(name, number, line)
     except OSError as error:
         raise CommandError(f"{name} cannot be read: {error.strerror}") from None
 
 
-def _entry(name: str, number: int, line: bytes) -> Entry:
+def _parse_entry(name: str, number: int, line: bytes) -> AuditEntry:
     try:
-        return Entry.from_json(parse_json(line, max_bytes=_MAX_LINE_BYTES), f"line {number}")
+        return AuditEntry.from_json(parse_json(line, max_bytes=_MAX_LINE_BYTES), f"line {number}")
     except (CanonicalError, WireError) as error:
         raise CommandError(f"{name}, line {number}: {error}") from None

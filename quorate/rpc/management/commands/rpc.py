@@ -12,14 +12,14 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils import timezone
 
 from quorate.rpc.models import RpcKey
-from quorate.rpc.rpc_keys import make_key, revoke_key
+from quorate.rpc.rpc_keys import create_key, revoke_key
 from vaults.management.command_helpers import (
+    as_command_errors,
     find_member,
+    int_in_range,
+    parse_typed_id,
     print_json,
-    service_errors,
     shell_actor,
-    typed_id,
-    whole_number,
 )
 from vaults.models import Vault
 
@@ -35,13 +35,13 @@ class Command(BaseCommand):
         add = subcommands.add_parser("add", help="print a new key, once: a URL, and a token for Solana")
         add.add_argument("--vault", required=True, help="its id")
         add.add_argument("--name", required=True, help="of who will have it")
-        add.add_argument("--chain", type=whole_number(1, _MAX_CHAIN), default=1, help="default: %(default)s")
+        add.add_argument("--chain", type=int_in_range(1, _MAX_CHAIN), default=1, help="default: %(default)s")
         add.add_argument(
             "--owner",
             default="",
             help="username of the member with whose account the key ends; default: the first administrator",
         )
-        add.add_argument("--expires-days", type=whole_number(1, _MAX_DAYS), help="default: no expiry")
+        add.add_argument("--expires-days", type=int_in_range(1, _MAX_DAYS), help="default: no expiry")
         subcommands.add_parser("revoke").add_argument(
             "--key", required=True, help="the part before the colon"
         )
@@ -49,17 +49,17 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         handlers = {"add": _add, "revoke": _revoke, "list": _list}
-        with service_errors():
+        with as_command_errors():
             print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _add(options: dict[str, Any]) -> dict[str, Any]:
-    id = typed_id(options["vault"])
+    id = parse_typed_id(options["vault"])
     vault = Vault.objects.filter(pk=id).first() if id else None
     if vault is None:
         raise CommandError(f"there is no vault {options['vault']}")
     days = options["expires_days"]
-    new_key = make_key(
+    new_key = create_key(
         actor=shell_actor(),
         vault=vault,
         name=options["name"],
@@ -70,11 +70,11 @@ def _add(options: dict[str, Any]) -> dict[str, Any]:
         "key": str(new_key.key.id),
         "url": new_key.url(options["chain"]),
         "token": new_key.token,
-        **_ends(new_key.key),
+        **_owner_and_expiry(new_key.key),
     }
 
 
-def _ends(key: RpcKey) -> dict[str, str | None]:
+def _owner_and_expiry(key: RpcKey) -> dict[str, str | None]:
     """Return the key's owner and expiry, either of which can end the key without a revocation."""
     return {
         "owner": key.owner.user.get_username() if key.owner else None,
@@ -83,7 +83,7 @@ def _ends(key: RpcKey) -> dict[str, str | None]:
 
 
 def _revoke(options: dict[str, Any]) -> dict[str, Any]:
-    id = typed_id(options["key"])
+    id = parse_typed_id(options["key"])
     key = RpcKey.objects.select_related("vault").filter(pk=id).first() if id else None
     if key is None:
         raise CommandError(f"there is no key {options['key']}")
@@ -100,7 +100,7 @@ def _list(_: dict[str, Any]) -> dict[str, Any]:
                 "name": key.name,
                 "vault": str(key.vault_id),
                 "revoked": bool(key.revoked_at),
-                **_ends(key),
+                **_owner_and_expiry(key),
             }
             for key in rows
         ]

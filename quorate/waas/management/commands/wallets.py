@@ -12,12 +12,12 @@ from quorate.waas import embedded_issuer
 from quorate.waas.models import Environment, IssuerKey
 from quorate.waas.services import environments
 from vaults.management.command_helpers import (
+    as_command_errors,
     find_organisation,
+    int_in_range,
+    parse_typed_id,
     print_json,
-    service_errors,
     shell_actor,
-    typed_id,
-    whole_number,
 )
 from vaults.models import Node
 from wire.user_token import ALGORITHMS
@@ -44,11 +44,11 @@ class Command(BaseCommand):
         add.add_argument("--public-key", type=Path, required=True, help="a file in PEM")
         add.add_argument("--audience", default="", help="the claim aud, where it is to be checked")
         remove = subcommands.add_parser("remove-issuer")
-        remove.add_argument("--key", type=whole_number(1, 2**63 - 1), required=True, help="its number")
+        remove.add_argument("--key", type=int_in_range(1, 2**63 - 1), required=True, help="its number")
         token = subcommands.add_parser("token", help="a token of the test issuer; embedded only")
         token.add_argument("--environment", required=True, help="its id")
         token.add_argument("--user", required=True, help="any name")
-        token.add_argument("--hours", type=whole_number(1, 1_000_000), default=24)
+        token.add_argument("--hours", type=int_in_range(1, 1_000_000), default=24)
 
     def handle(self, *args: Any, **options: Any) -> None:
         handlers = {
@@ -57,7 +57,7 @@ class Command(BaseCommand):
             "remove-issuer": _remove_issuer,
             "token": _token,
         }
-        with service_errors():
+        with as_command_errors():
             print_json(self.stdout, **handlers[options["act"]](options))
 
 
@@ -74,7 +74,7 @@ def _create(options: dict[str, Any]) -> dict[str, Any]:
     )
     output: dict[str, Any] = {"environment_id": str(environment.pk)}
     if options["test_issuer"]:
-        issuer = embedded_issuer.issuer()
+        issuer = embedded_issuer.get_issuer()
         environments.add_issuer(actor=shell_actor(), environment=environment, issuer=issuer)
         output["issuer"] = vars(issuer)
         if options["user"]:
@@ -83,7 +83,7 @@ def _create(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _add_issuer(options: dict[str, Any]) -> dict[str, Any]:
-    issuer = environments.read_issuer(
+    issuer = environments.parse_issuer(
         options["issuer"], options["algorithm"], options["public_key"].read_text(), options["audience"]
     )
     environment = _environment(options["environment"])
@@ -103,14 +103,14 @@ def _token(options: dict[str, Any]) -> dict[str, Any]:
     environment = _environment(options["environment"])
     lifetime_s = options["hours"] * 3600
     return {
-        "token": embedded_issuer.token(
+        "token": embedded_issuer.issue_token(
             environment=environment, subject=options["user"], lifetime_s=lifetime_s
         )
     }
 
 
 def _environment(text: str) -> Environment:
-    key = typed_id(text)
+    key = parse_typed_id(text)
     environment = Environment.objects.filter(pk=key).first() if key else None
     if environment is None:
         raise CommandError(f"there is no environment {text}")

@@ -9,7 +9,7 @@ from django.utils.dateparse import parse_datetime
 
 from quorate.webhooks import representation, selectors, services, signing
 from quorate.webhooks.models import WebhookEndpoint
-from vaults.management.command_helpers import find_organisation, print_json, service_errors, shell_actor
+from vaults.management.command_helpers import as_command_errors, find_organisation, print_json, shell_actor
 
 
 class Command(BaseCommand):
@@ -39,7 +39,7 @@ class Command(BaseCommand):
             "resend": _resend,
             "test": _test,
         }
-        with service_errors():
+        with as_command_errors():
             print_json(self.stdout, **handlers[options["act"]](options))
 
 
@@ -49,13 +49,13 @@ def _list(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _secret(options: dict[str, Any]) -> dict[str, Any]:
-    secrets = signing.signer_of(_endpoint(options), timezone.now()).secrets[0]
+    secrets = signing.build_signer(_get_endpoint(options), timezone.now()).secrets[0]
     return {"secret": secrets.secret, "public_key": secrets.public_key}
 
 
 def _rotate_secret(options: dict[str, Any]) -> dict[str, Any]:
     rotated = services.rotate_secret(
-        actor=shell_actor(), endpoint=_endpoint(options), overlap_hours=options["overlap_hours"]
+        actor=shell_actor(), endpoint=_get_endpoint(options), overlap_hours=options["overlap_hours"]
     )
     return dict(representation.endpoint(rotated))
 
@@ -63,8 +63,8 @@ def _rotate_secret(options: dict[str, Any]) -> dict[str, Any]:
 def _resend(options: dict[str, Any]) -> dict[str, Any]:
     count = services.resend_since(
         actor=shell_actor(),
-        endpoint=_endpoint(options),
-        since=_moment(options["since"]),
+        endpoint=_get_endpoint(options),
+        since=_parse_time(options["since"]),
         delivered=options["delivered"],
     )
     return {"resent": count}
@@ -72,16 +72,16 @@ def _resend(options: dict[str, Any]) -> dict[str, Any]:
 
 def _test(options: dict[str, Any]) -> dict[str, Any]:
     organisation = find_organisation(options["organisation"])
-    event = services.send_test(actor=shell_actor(), organisation=organisation, type=options["type"])
+    event = services.send_test_event(actor=shell_actor(), organisation=organisation, type=options["type"])
     return {"event_id": str(event.event_id)}
 
 
-def _endpoint(options: dict[str, Any]) -> WebhookEndpoint:
+def _get_endpoint(options: dict[str, Any]) -> WebhookEndpoint:
     organisation = find_organisation(options["organisation"])
     return selectors.get_endpoint(organisation=organisation, endpoint_id=options["endpoint"])
 
 
-def _moment(text: str) -> datetime:
+def _parse_time(text: str) -> datetime:
     try:
         moment = parse_datetime(text)
     except ValueError:

@@ -5,14 +5,22 @@ import time
 import pytest
 from django.test import Client as Browser
 
-from tests.quorate.dashboard.conftest import _no_rationing, ann, browser_of, keyed, recovery_group, root, site
-from tests.tss.request_helpers import member
-from tests.tss.simulation import Site
+from tests.quorate.dashboard.conftest import (
+    _reset_throttles,
+    ann,
+    browser_of,
+    coordinator,
+    keyed,
+    recovery_group,
+    root,
+)
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SimulatedCoordinator
 
-__all__ = ["_no_rationing", "ann", "keyed", "recovery_group", "root", "site"]
+__all__ = ["_reset_throttles", "ann", "coordinator", "keyed", "recovery_group", "root"]
 
 
-def at_work(username: str) -> Browser:
+def recently_logged_in(username: str) -> Browser:
     """Return the client of a user who logged in a moment ago."""
     browser = browser_of(username)
     session = browser.session
@@ -22,14 +30,14 @@ def at_work(username: str) -> Browser:
 
 
 @pytest.fixture
-def ada(site: Site) -> Browser:
+def ada(coordinator: SimulatedCoordinator) -> Browser:
     """The client of an administrator of the organisation."""
-    member(site, "ada", "admin")
-    return at_work("ada")
+    create_member(coordinator, "ada", "admin")
+    return recently_logged_in("ada")
 
 
 @pytest.fixture
-def olga(site: Site) -> Browser:
+def olga(coordinator: SimulatedCoordinator) -> Browser:
     """The client of an operator."""
-    member(site, "olga", "operator")
-    return at_work("olga")
+    create_member(coordinator, "olga", "operator")
+    return recently_logged_in("olga")

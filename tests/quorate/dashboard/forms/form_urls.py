@@ -5,14 +5,14 @@ import re
 from django.urls import URLPattern, reverse
 
 from quorate.dashboard.forms import urls
-from quorate.rpc.rpc_keys import make_key
+from quorate.rpc.rpc_keys import create_key
 from quorate.webhooks.models import WebhookEndpoint
-from tests.tss.simulation import Site
+from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
 
 
-def addresses(site: Site, request: TssRequest) -> dict[str, str]:
+def urls_of_forms(site: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
     """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
     request.
     """
@@ -30,7 +30,7 @@ def addresses(site: Site, request: TssRequest) -> dict[str, str]:
         "tss_node_id": site.signers[1].node_id,
         "key_id": ApiKey.objects.first().id,  # type: ignore[union-attr]
         "endpoint_id": endpoint.id,
-        "tool_id": make_key(actor=site.actor, vault=site.vault, name="cast").key.id,
+        "tool_id": create_key(actor=site.actor, vault=site.vault, name="cast").key.id,
     }
     paths = [each for each in urls.urlpatterns if isinstance(each, URLPattern)]
     return {

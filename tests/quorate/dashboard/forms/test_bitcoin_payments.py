@@ -11,43 +11,45 @@ from embit.psbt import PSBT
 
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.quorate.dashboard.forms.conftest import at_work
-from tests.quorate.dashboard.forms.test_forms import asked, post, text
-from tests.quorate.dashboard.test_signed_messages import made
-from tests.tss.simulation import SYSTEM, Site
+from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.test_signed_messages import mark_signed
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tests.wire.test_address_list import ROOT
-from tss.documents import intent_of
+from tss.documents import parse_intent
 from tss.models import TssRequest
 from vaults import services as vaults
 
 
-def built(site: Site, *kinds: str) -> PSBT:
+def build_psbt(site: SimulatedCoordinator, *kinds: str) -> PSBT:
     """Return a PSBT that spends a coin of each script type."""
     xpub = site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     coins = [Coin(10**8, kind) for kind in kinds]
     return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
 
 
-def signed(request: TssRequest) -> None:
+def mark_psbt_signed(request: TssRequest) -> None:
     TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
-    made(request, recovery_id=0, der="")
+    mark_signed(request, recovery_id=0, der="")
 
 
-def test_a_file_goes_in_and_comes_out_signed(keyed: Site, olga: Browser) -> None:
-    psbt = built(keyed, "p2wpkh")
+def test_a_file_goes_in_and_comes_out_signed(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    psbt = build_psbt(keyed, "p2wpkh")
     file = SimpleUploadedFile("payment.psbt", psbt.serialize())
     # The second press of the button brings no file.
-    preview = unescape(text(post(olga, "bitcoins", keyed.vault.id, file=file)))
+    preview = unescape(response_text(submit_form(olga, "bitcoins", keyed.vault.id, file=file)))
     assert "Pay 0.1 BTC" in preview
     assert f'name="data" value="{b64encode(psbt.serialize()).decode()}"' in preview
-    request = asked(olga, "bitcoins", keyed.vault.id, data=psbt.to_base64(), description="September")
-    assert (request.description, len(intent_of(request.intent).readings)) == ("September", 1)
+    request = preview_and_submit(
+        olga, "bitcoins", keyed.vault.id, data=psbt.to_base64(), description="September"
+    )
+    assert (request.description, len(parse_intent(request.intent).decoded_payloads)) == ("September", 1)
 
     page = reverse("admin:request", args=[request.id])
-    assert ".psbt" not in text(olga.get(page))
-    signed(request)
+    assert ".psbt" not in response_text(olga.get(page))
+    mark_psbt_signed(request)
     links = [reverse("admin:request_signed", args=[request.id, 1, form]) for form in ("psbt", "txn")]
-    assert [each for each in links if each in text(olga.get(page))] == links
+    assert [each for each in links if each in response_text(olga.get(page))] == links
     answer, transaction = map(olga.get, links)
     assert answer.headers["Content-Disposition"] == f'attachment; filename="{request.id}-1.psbt"'
     witness = PSBT.parse(answer.content).inputs[0].final_scriptwitness
@@ -57,26 +59,30 @@ def test_a_file_goes_in_and_comes_out_signed(keyed: Site, olga: Browser) -> None
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     user = User.objects.create(username="gus")
     vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
-    assert at_work("gus").get(links[0]).status_code == 404
+    assert recently_logged_in("gus").get(links[0]).status_code == 404
 
 
-def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(keyed: Site, olga: Browser) -> None:
-    request = asked(olga, "bitcoins", keyed.vault.id, data=built(keyed, "p2wpkh", "p2tr").to_base64())
-    signed(request)
+def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
+    request = preview_and_submit(
+        olga, "bitcoins", keyed.vault.id, data=build_psbt(keyed, "p2wpkh", "p2tr").to_base64()
+    )
+    mark_psbt_signed(request)
     more = f"{reverse('desk:bitcoins', args=[keyed.vault.id])}?of={request.id}"
-    page = text(olga.get(reverse("admin:request", args=[request.id])))
+    page = response_text(olga.get(reverse("admin:request", args=[request.id])))
     assert (f'href="{more}"' in page, "Not mined yet" in page) == (True, False)
-    form = unescape(text(olga.get(more)))
+    form = unescape(response_text(olga.get(more)))
     (half,) = [line for line in form.splitlines() if line.startswith("cHNidP")]
-    rest = asked(olga, "bitcoins", keyed.vault.id, data=half.partition("<")[0])
-    batch = intent_of(rest.intent).sign
+    rest = preview_and_submit(olga, "bitcoins", keyed.vault.id, data=half.partition("<")[0])
+    batch = parse_intent(rest.intent).sign
     assert batch is not None
     assert batch.scheme == "bip340"
 
 
-def test_what_cannot_be_paid_is_refused_beside_its_field(keyed: Site, olga: Browser) -> None:
+def test_what_cannot_be_paid_is_refused_beside_its_field(keyed: SimulatedCoordinator, olga: Browser) -> None:
     def refusal(data: str) -> str:
-        return unescape(text(post(olga, "bitcoins", keyed.vault.id, data=data), 400))
+        return unescape(response_text(submit_form(olga, "bitcoins", keyed.vault.id, data=data), 400))
 
     assert "Choose a file, or paste its text." in refusal("")
     assert "This is no PSBT" in refusal("bitcoin:bc1")

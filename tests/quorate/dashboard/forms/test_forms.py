@@ -16,10 +16,10 @@ from quorate.accounts.models import RecoveryCode
 from quorate.audit.models import AuditRow
 from quorate.rpc.models import RpcKey
 from quorate.webhooks.models import Delivery, WebhookEndpoint
-from tests.quorate.dashboard.forms.conftest import at_work
-from tests.tss.request_helpers import ids, member, own, policy
-from tests.tss.simulation import SYSTEM, Site, fresh
-from tss.documents import intent_of
+from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
+from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults import policies
@@ -27,22 +27,22 @@ from vaults import services as vaults
 from vaults.models import ApiKey, Group, Holder, Member, Node, Vault
 
 
-def post(browser: Browser, job: str, /, *args: Any, **form: Any) -> HttpResponseBase:
+def submit_form(browser: Browser, job: str, /, *args: Any, **form: Any) -> HttpResponseBase:
     return browser.post(reverse(f"desk:{job}", args=args), form)
 
 
-def text(answer: Any, status: int = 200) -> str:
+def response_text(answer: Any, status: int = 200) -> str:
     assert answer.status_code == status, answer.content.decode()
     return str(answer.content.decode())
 
 
-def asked(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
+def preview_and_submit(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
     """Submit the form twice: the preview creates nothing, and the confirmation creates the request."""
     before = TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count()
-    assert "Nobody has been asked yet" in text(post(browser, job, *args, **form))
+    assert "Nobody has been asked yet" in response_text(submit_form(browser, job, *args, **form))
     assert before == (TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count())
-    assert "Show what it will need" in text(post(browser, job, *args, act="change", **form))
-    answer = post(browser, job, *args, act="send", **form)
+    assert "Show what it will need" in response_text(submit_form(browser, job, *args, act="change", **form))
+    answer = submit_form(browser, job, *args, act="send", **form)
     assert answer.status_code == 302, answer.content.decode()  # type: ignore[attr-defined]
     found = re.fullmatch(r"/admin/request/(\d+)/", answer.headers["Location"])
     assert found is not None
@@ -50,75 +50,81 @@ def asked(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
 
 
 @pytest.mark.slow
-def test_a_vault_and_its_key_in_one_step(site: Site, olga: Browser) -> None:
-    form = {"name": "Payroll", "key_share_holders": ids(*site.signers), "threshold": 2}
-    request = asked(olga, "new_vault", site.organisation.id, **form)
+def test_a_vault_and_its_key_in_one_step(coordinator: SimulatedCoordinator, olga: Browser) -> None:
+    form = {"name": "Payroll", "key_share_holders": node_ids_of(*coordinator.signers), "threshold": 2}
+    request = preview_and_submit(olga, "new_vault", coordinator.organisation.id, **form)
     assert (request.type, request.vault.name, request.state) == ("KeyGen", "Payroll", "AwaitingApproval")
     olga_id = Member.objects.get(name="olga").id
-    assert intent_of(request.intent).requester.id == str(olga_id)
+    assert parse_intent(request.intent).requester.id == str(olga_id)
     row = AuditRow.objects.get(act="vault.created", subject=f"vault:{request.vault_id}")
     assert row.actor == f"member:{olga_id}"
     # What a service refuses stands beside its field, in words for people.
-    answer = text(post(olga, "new_vault", site.organisation.id, **form | {"threshold": 4}), 400)
+    answer = response_text(
+        submit_form(olga, "new_vault", coordinator.organisation.id, **form | {"threshold": 4}), 400
+    )
     assert "There are only 3 holders." in answer
-    taken = post(olga, "rename", request.vault_id, name=site.vault.name)
-    assert "the organisation has a vault called" in text(taken, 400).lower()
+    taken = submit_form(olga, "rename", request.vault_id, name=coordinator.vault.name)
+    assert "the organisation has a vault called" in response_text(taken, 400).lower()
 
 
-def test_shares_for_other_holders(keyed: Site, olga: Browser) -> None:
+def test_shares_for_other_holders(keyed: SimulatedCoordinator, olga: Browser) -> None:
     dora, erin = keyed.join("Dora", "Erin")
     form = {
         "key_share_holder_group_type": "SigningGroup",
-        "key_share_holders": ids(dora, erin),
+        "key_share_holders": node_ids_of(dora, erin),
         "threshold": 2,
         "description": "For the shop",
     }
-    request = asked(olga, "new_group", keyed.vault.id, **form)
+    request = preview_and_submit(olga, "new_group", keyed.vault.id, **form)
     assert (request.type, request.description) == ("KeyGenFromKeyGroup", "For the shop")
     assert request.target_group.type == "SigningGroup"
 
     group = str(keyed.group.id)
-    refresh = asked(olga, "refresh", keyed.vault.id, target_group_id=group)
+    refresh = preview_and_submit(olga, "refresh", keyed.vault.id, target_group_id=group)
     assert (refresh.type, str(refresh.target_group_id)) == ("Refresh", group)
-    busy = text(post(olga, "refresh", keyed.vault.id, target_group_id=group), 400)
+    busy = response_text(submit_form(olga, "refresh", keyed.vault.id, target_group_id=group), 400)
     assert "The group has another open request." in busy
 
-    assert post(olga, "schedule", keyed.vault.id, target_group_id=group, every_days=30).status_code == 302
+    assert (
+        submit_form(olga, "schedule", keyed.vault.id, target_group_id=group, every_days=30).status_code == 302
+    )
     assert Group.objects.get(pk=group).refresh_every == timedelta(days=30)
 
-    assert post(olga, "cancel", refresh.id).status_code == 302
-    assert fresh(refresh).state == "Cancelled"
+    assert submit_form(olga, "cancel", refresh.id).status_code == 302
+    assert reload_request(refresh).state == "Cancelled"
     again = TssRequest.objects.exclude(pk=refresh.pk).filter(type="Refresh")
-    assert post(olga, "again", refresh.id).status_code == 302
+    assert submit_form(olga, "again", refresh.id).status_code == 302
     assert again.get().state == "AwaitingApproval"
     assert (
         "a request that is cancelled cannot be cancelled"
-        in text(post(olga, "cancel", refresh.id), 400).lower()
+        in response_text(submit_form(olga, "cancel", refresh.id), 400).lower()
     )
 
 
-def test_a_lost_holder_is_replaced_step_by_step(keyed: Site, olga: Browser) -> None:
+def test_a_lost_holder_is_replaced_step_by_step(keyed: SimulatedCoordinator, olga: Browser) -> None:
     (dora,) = keyed.join("Dora")
     lost = keyed.signers[1]
     address = reverse("desk:replace", args=[lost.node_id])
-    assert "It still counts as a holder here." in text(olga.get(address))
+    assert "It still counts as a holder here." in response_text(olga.get(address))
     assert olga.post(address, {"new_tss_node_id": dora.node_id}).status_code == 302
     holder = Holder.objects.get(group=keyed.group, node=lost.node_id)
     assert (holder.status, holder.replacement_id) == ("Changed", dora.node_id)
-    page = text(olga.get(address))
+    page = response_text(olga.get(address))
     next_step = reverse("desk:reshare", args=[keyed.vault.id, keyed.group.id])
     assert next_step in page
     # The form has the new holder in the place of the lost one.
-    form = text(olga.get(next_step))
+    form = response_text(olga.get(next_step))
     checked = re.findall(r'value="(\w+)"[^>]* checked', form)
     assert set(checked) == {keyed.signers[0].node_id, keyed.signers[2].node_id, dora.node_id}
-    request = asked(olga, "reshare", keyed.vault.id, keyed.group.id, key_share_holders=checked, threshold=2)
-    assert [each.new for each in intent_of(request.intent).replaces] == [dora.node_id]
-    assert "The change is asked for." in text(olga.get(address))
+    request = preview_and_submit(
+        olga, "reshare", keyed.vault.id, keyed.group.id, key_share_holders=checked, threshold=2
+    )
+    assert [each.new for each in parse_intent(request.intent).replaces] == [dora.node_id]
+    assert "The change is asked for." in response_text(olga.get(address))
 
 
-def test_rules_change_by_their_difference(keyed: Site, olga: Browser) -> None:
-    page = text(olga.get(reverse("desk:rules", args=[keyed.vault.id])))
+def test_rules_change_by_their_difference(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    page = response_text(olga.get(reverse("desk:rules", args=[keyed.vault.id])))
     form: dict[str, Any] = {
         "required_approvals": 3,
         "request_lifetime": 72,
@@ -126,137 +132,152 @@ def test_rules_change_by_their_difference(keyed: Site, olga: Browser) -> None:
         "shared_nodes": "on",
         **{
             f"may_{type}": list(who)
-            for type, who in policies.current(Vault.objects.get(pk=keyed.vault.pk)).creators.items()
+            for type, who in policies.current_policy(Vault.objects.get(pk=keyed.vault.pk)).creators.items()
         },
     }
     assert 'name="may_Export" value="admin"' in page
-    request = asked(olga, "rules", keyed.vault.id, **form)
+    request = preview_and_submit(olga, "rules", keyed.vault.id, **form)
     new = json.loads(request.new_policy)
     old = json.loads(request.policy)
     assert {name for name in new if new[name] != old.get(name)} == {"required_approvals", "predecessor"}
-    shown = text(post(olga, "cancel", request.id) and olga.get(reverse("admin:request", args=[request.id])))
+    shown = response_text(
+        submit_form(olga, "cancel", request.id) and olga.get(reverse("admin:request", args=[request.id]))
+    )
     assert "Change the rules" in shown
 
 
-def test_people_come_and_change(site: Site, ada: Browser) -> None:
+def test_people_come_and_change(coordinator: SimulatedCoordinator, ada: Browser) -> None:
     form = {"name": "Ben", "username": "ben", "email": "ben@example.com", "role": "approver"}
-    page = text(post(ada, "invite", site.organisation.id, **form))
+    page = response_text(submit_form(ada, "invite", coordinator.organisation.id, **form))
     ben = Member.objects.get(name="Ben")
     assert (ben.role, ben.user.email, ben.user.is_staff) == ("approver", "ben@example.com", False)
     code = re.search(r'class="q-secret q-mono">(\S+)<', page)
     assert code is not None
     assert RecoveryCode.objects.get().user == ben.user
-    assert code[1] not in text(ada.get(reverse("desk:people", args=[site.organisation.id])))
+    assert code[1] not in response_text(ada.get(reverse("desk:people", args=[coordinator.organisation.id])))
 
     change = {"role": "operator", "email": "", "enabled": ""}
-    assert post(ada, "person", ben.id, **change).status_code == 302
+    assert submit_form(ada, "person", ben.id, **change).status_code == 302
     ben = Member.objects.select_related("user").get(pk=ben.pk)
     assert (ben.role, ben.user.email, ben.user.is_active) == ("operator", "", False)
     # Nobody is left outside, and no account is taken that has rights elsewhere.
     herself = Member.objects.get(name="ada")
-    last = post(ada, "person", herself.id, role="auditor", email="", enabled="on")
-    assert "This is the last administrator" in text(last, 400)
+    last = submit_form(ada, "person", herself.id, role="auditor", email="", enabled="on")
+    assert "This is the last administrator" in response_text(last, 400)
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     vaults.add_member(actor=SYSTEM, organisation=other, user=ben.user, role="admin", name="Ben")
-    taken = post(ada, "person", ben.id, act="code", role="operator", email="", enabled="")
-    assert "The account has rights elsewhere too" in text(taken, 400)
+    taken = submit_form(ada, "person", ben.id, act="code", role="operator", email="", enabled="")
+    assert "The account has rights elsewhere too" in response_text(taken, 400)
     assert RecoveryCode.objects.count() == 1
 
 
-def test_what_opens_a_way_in_needs_a_recent_login(site: Site, ada: Browser) -> None:
+def test_what_opens_a_way_in_needs_a_recent_login(coordinator: SimulatedCoordinator, ada: Browser) -> None:
     session = ada.session
     session["authenticated_at"] = 1
     session.save()
     for name in ("invite", "new_node", "new_key"):
-        address = reverse(f"desk:{name}", args=[site.organisation.id])
-        assert f"/account/login?next={address.replace('/', '%2F')}" in text(ada.get(address))
+        address = reverse(f"desk:{name}", args=[coordinator.organisation.id])
+        assert f"/account/login?next={address.replace('/', '%2F')}" in response_text(ada.get(address))
     form = {"name": "Eve", "username": "eve", "role": "admin"}
-    text(post(ada, "invite", site.organisation.id, **form), 400)
+    response_text(submit_form(ada, "invite", coordinator.organisation.id, **form), 400)
     assert not User.objects.filter(username="eve").exists()
 
 
-def test_nodes_join_and_belong_to_somebody(site: Site, ada: Browser) -> None:
+def test_nodes_join_and_belong_to_somebody(coordinator: SimulatedCoordinator, ada: Browser) -> None:
     owner = Member.objects.get(name="ada")
-    page = text(post(ada, "new_node", site.organisation.id, name="Dora", owner=owner.id))
+    page = response_text(
+        submit_form(ada, "new_node", coordinator.organisation.id, name="Dora", owner=owner.id)
+    )
     assert re.search(r"join http://testserver [0-9a-f]{40} --start", page)
-    node = site.signers[1].node_id
-    assert post(ada, "owner", node, owner=owner.id).status_code == 302
+    node = coordinator.signers[1].node_id
+    assert submit_form(ada, "owner", node, owner=owner.id).status_code == 302
     assert Node.objects.get(pk=node).owner == owner
 
 
-def test_keys_of_programs(site: Site, ada: Browser) -> None:
+def test_keys_of_programs(coordinator: SimulatedCoordinator, ada: Browser) -> None:
     form = {"name": "shop", "scopes": "read", "member": "", "valid_ips": "10.0.0.1"}
-    page = text(post(ada, "new_key", site.organisation.id, **form))
+    page = response_text(submit_form(ada, "new_key", coordinator.organisation.id, **form))
     made = ApiKey.objects.get(name="shop")
     assert made.public_key in page
     assert all(scope.endswith(".read") for scope in made.scopes)
-    assert post(ada, "revoke_key", made.id).status_code == 302
+    assert submit_form(ada, "revoke_key", made.id).status_code == 302
     made.refresh_from_db()
     assert made.revoked_at is not None
 
 
-def test_urls_of_ethereums_tools(site: Site, ada: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
-    vault = site.vault.id
-    assert "for Solana" in text(ada.get(reverse("desk:tools", args=[vault])))
-    text(post(ada, "new_tool", vault, name="cast", chain=1), 400)
+def test_urls_of_ethereums_tools(
+    coordinator: SimulatedCoordinator, ada: Browser, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    vault = coordinator.vault.id
+    assert "for Solana" in response_text(ada.get(reverse("desk:tools", args=[vault])))
+    response_text(submit_form(ada, "new_tool", vault, name="cast", chain=1), 400)
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: "https://node.example"})
-    assert "future" in text(post(ada, "new_tool", vault, name="cast", chain=1, expires_at="2020-01-01"), 400)
-    page = text(post(ada, "new_tool", vault, name="cast", chain=1, expires_at="2999-01-31"))
+    assert "future" in response_text(
+        submit_form(ada, "new_tool", vault, name="cast", chain=1, expires_at="2020-01-01"), 400
+    )
+    page = response_text(submit_form(ada, "new_tool", vault, name="cast", chain=1, expires_at="2999-01-31"))
     made = RpcKey.objects.get(owner__user__username="ada", expires_at__date="2999-01-31")
     assert re.search(rf"http://{made.id}:[0-9a-f]{{64}}@localhost:8700/rpc/{vault}/1\b", page)
-    solana = text(post(ada, "new_tool", vault, name="keychain", chain=0))
+    solana = response_text(submit_form(ada, "new_tool", vault, name="keychain", chain=0))
     token = f"{RpcKey.objects.get(name='keychain').id}:"
     assert re.search(rf"{token}[0-9a-f]{{64}}\b.*http://localhost:8700\b.*{vault}", solana, re.S)
-    assert post(ada, "revoke_tool", made.id).status_code == 302
-    assert "revoked" in text(ada.get(reverse("desk:tools", args=[vault])))
+    assert submit_form(ada, "revoke_tool", made.id).status_code == 302
+    assert "revoked" in response_text(ada.get(reverse("desk:tools", args=[vault])))
 
 
 @pytest.mark.slow
-def test_webhooks_with_a_test_event(site: Site, olga: Browser) -> None:
+def test_webhooks_with_a_test_event(coordinator: SimulatedCoordinator, olga: Browser) -> None:
     form = {"url": "https://hooks.example.com/a", "subscribed_events": ["mpc_vaults.created"]}
-    assert post(olga, "new_webhook", site.organisation.id, **form).status_code == 302
+    assert submit_form(olga, "new_webhook", coordinator.organisation.id, **form).status_code == 302
     endpoint = WebhookEndpoint.objects.get()
-    assert post(olga, "webhook", endpoint.id, act="test").status_code == 302
+    assert submit_form(olga, "webhook", endpoint.id, act="test").status_code == 302
     assert Delivery.objects.get().type == "mpc_vaults.created"
-    assert post(olga, "webhook", endpoint.id, act="STATUS_INACTIVE").status_code == 302
-    assert "make it active" not in text(olga.get(reverse("desk:webhook", args=[endpoint.id])))
-    assert "No active endpoint subscribes" in text(post(olga, "webhook", endpoint.id, act="test"), 400)
+    assert submit_form(olga, "webhook", endpoint.id, act="STATUS_INACTIVE").status_code == 302
+    assert "make it active" not in response_text(olga.get(reverse("desk:webhook", args=[endpoint.id])))
+    assert "No active endpoint subscribes" in response_text(
+        submit_form(olga, "webhook", endpoint.id, act="test"), 400
+    )
 
 
 @pytest.mark.slow
-def test_the_audit_log_is_read_taken_away_and_checked(site: Site, ada: Browser) -> None:
-    address = reverse("desk:log", args=[site.organisation.id])
-    assert "Holder A" in text(ada.get(address))
-    assert "Holder A" not in text(ada.get(f"{address}?text=member"))
-    assert "rows are as they were written" in text(ada.post(address))
+def test_the_audit_log_is_read_taken_away_and_checked(
+    coordinator: SimulatedCoordinator, ada: Browser
+) -> None:
+    address = reverse("desk:log", args=[coordinator.organisation.id])
+    assert "Holder A" in response_text(ada.get(address))
+    assert "Holder A" not in response_text(ada.get(f"{address}?text=member"))
+    assert "rows are as they were written" in response_text(ada.post(address))
     row = AuditRow.objects.order_by("sequence").first()
     assert row is not None
     AuditRow.objects.filter(pk=row.pk).update(act="vault.created")
-    assert f"THE LOG IS BROKEN at row {row.pk}" in text(ada.post(address)).replace("sequence", "row")
-    lines = b"".join(ada.get(reverse("desk:log_export", args=[site.organisation.id]) + "?as=json"))  # type: ignore[arg-type]
-    assert len(lines.splitlines()) == AuditRow.objects.filter(organisation_id=site.organisation.id).count()
+    assert f"THE LOG IS BROKEN at row {row.pk}" in response_text(ada.post(address)).replace("sequence", "row")
+    lines = b"".join(ada.get(reverse("desk:log_export", args=[coordinator.organisation.id]) + "?as=json"))  # type: ignore[arg-type]
+    assert (
+        len(lines.splitlines())
+        == AuditRow.objects.filter(organisation_id=coordinator.organisation.id).count()
+    )
 
 
 def test_a_request_that_failed_is_tried_again_or_asked_for_anew(
-    keyed: Site, olga: Browser, ann: Browser
+    keyed: SimulatedCoordinator, olga: Browser, ann: Browser
 ) -> None:
-    own(Member.objects.get(name="ann"), keyed.signers[0])
+    assign_nodes(Member.objects.get(name="ann"), keyed.signers[0])
     request = keyed.request(type="Refresh")
     page = reverse("admin:request", args=[request.id])
-    assert reverse("desk:cancel", args=[request.id]) in text(olga.get(page))
-    assert reverse("desk:cancel", args=[request.id]) not in text(ann.get(page))
+    assert reverse("desk:cancel", args=[request.id]) in response_text(olga.get(page))
+    assert reverse("desk:cancel", args=[request.id]) not in response_text(ann.get(page))
     cancel_request(actor=keyed.actor, request=request)
-    assert reverse("desk:again", args=[request.id]) in text(at_work("olga").get(page))
-    member(keyed, "zoe", "auditor")
-    assert post(at_work("zoe"), "again", request.id).status_code == 403
+    assert reverse("desk:again", args=[request.id]) in response_text(recently_logged_in("olga").get(page))
+    create_member(keyed, "zoe", "auditor")
+    assert submit_form(recently_logged_in("zoe"), "again", request.id).status_code == 403
 
 
 def test_an_erase_is_requested_from_the_page_of_a_group(
-    keyed: Site, recovery_group: Group, olga: Browser
+    keyed: SimulatedCoordinator, recovery_group: Group, olga: Browser
 ) -> None:
     ids = keyed.vault.id, recovery_group.id
-    assert "nobody may ask" in text(post(olga, "erase", *ids, description=""), 400)
-    policy(keyed, creators={"Erase": ["operator"]})
-    assert "LAST Recovery group" in text(post(olga, "erase", *ids, description=""))
-    request = asked(olga, "erase", *ids, description="")
+    assert "nobody may ask" in response_text(submit_form(olga, "erase", *ids, description=""), 400)
+    overwrite_policy(keyed, creators={"Erase": ["operator"]})
+    assert "LAST Recovery group" in response_text(submit_form(olga, "erase", *ids, description=""))
+    request = preview_and_submit(olga, "erase", *ids, description="")
     assert (request.type, request.target_group) == ("Erase", recovery_group)

@@ -7,15 +7,15 @@ import pytest
 from django.test import Client as Browser
 from django.urls import reverse
 
-from chains.decoders.ethereum import Transaction
-from quorate.dashboard.forms.csv_export import cell
+from chains.decoders.ethereum import EvmTransaction
+from quorate.dashboard.forms.csv_export import format_cell
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT
-from tests.quorate.dashboard.forms.test_forms import asked, post, text
-from tests.tss.request_helpers import policy
-from tests.tss.simulation import Site
-from tss.documents import intent_of, policy_of
+from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.tss.request_helpers import overwrite_policy
+from tests.tss.simulation import SimulatedCoordinator
+from tss.documents import parse_intent, parse_policy
 from tss.models import TssRequest
-from wire.summaries.effects import sentence
+from wire.summaries.effects import describe_effect
 
 PAID = {
     "payee": "payroll",
@@ -27,21 +27,23 @@ PAID = {
 }
 
 
-def signed(request: TssRequest) -> tuple[str, Transaction, tuple[int, ...]]:
+def summary_and_payload(request: TssRequest) -> tuple[str, EvmTransaction, tuple[int, ...]]:
     """Return the summary that approvers read, and which bytes are signed by which key."""
-    (reading,) = intent_of(request.intent).readings
-    said = sentence(reading.effects[0], policy_of(request.policy).book)
-    return said, Transaction.parse(reading.data), reading.items[0].path
+    (reading,) = parse_intent(request.intent).decoded_payloads
+    said = describe_effect(reading.effects[0], parse_policy(request.policy).book)
+    return said, EvmTransaction.parse(reading.data), reading.items[0].path
 
 
-def test_a_payment_to_somebody_in_the_book(keyed: Site, olga: Browser) -> None:
-    policy(keyed, book=BOOK.to_json())
-    said, payment, path = signed(asked(olga, "pay", keyed.vault.id, **PAID, description="September"))
+def test_a_payment_to_somebody_in_the_book(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    overwrite_policy(keyed, book=BOOK.to_json())
+    said, payment, path = summary_and_payload(
+        preview_and_submit(olga, "pay", keyed.vault.id, **PAID, description="September")
+    )
     assert said == f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum."
     assert (payment.nonce, payment.gas_price, path) == (0, 30 * 10**9, (44, 60, 0, 0, 0))
     coin = PAID | {"payee": "", "to": PAYEE_TEXT, "amount": "0.5", "asset": "ETH chain 137"}
     coin["asset"] = "ETH chain 1"
-    said, payment, _ = signed(asked(olga, "pay", keyed.vault.id, **coin))
+    said, payment, _ = summary_and_payload(preview_and_submit(olga, "pay", keyed.vault.id, **coin))
     assert said == f"Pay 0.5 ETH to payroll ({PAYEE_TEXT}) on Ethereum."
     # The next number of the address, for the chain takes each once.
     assert (payment.nonce, payment.to, payment.value) == (1, PAYEE, 5 * 10**17)
@@ -58,36 +60,38 @@ def test_a_payment_to_somebody_in_the_book(keyed: Site, olga: Browser) -> None:
     ],
 )
 def test_a_payment_that_nobody_can_mean(
-    keyed: Site, olga: Browser, changes: dict[str, Any], why: str
+    keyed: SimulatedCoordinator, olga: Browser, changes: dict[str, Any], why: str
 ) -> None:
-    policy(keyed, book=BOOK.to_json())
-    assert why in text(post(olga, "pay", keyed.vault.id, **PAID | changes), 400)
+    overwrite_policy(keyed, book=BOOK.to_json())
+    assert why in response_text(submit_form(olga, "pay", keyed.vault.id, **PAID | changes), 400)
 
 
-def test_a_text_is_signed_as_wallets_do(keyed: Site, olga: Browser) -> None:
-    request = asked(olga, "message", keyed.vault.id, text="It is\r\nours", chain="eth")
-    batch = intent_of(request.intent).sign
+def test_a_text_is_signed_as_wallets_do(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    request = preview_and_submit(olga, "message", keyed.vault.id, text="It is\r\nours", chain="eth")
+    batch = parse_intent(request.intent).sign
     assert batch is not None
     assert batch.items[0].message == b"\x19Ethereum Signed Message:\n10It is\nours"
 
 
-def test_the_book_is_written_as_a_list(keyed: Site, olga: Browser) -> None:
+def test_the_book_is_written_as_a_list(keyed: SimulatedCoordinator, olga: Browser) -> None:
     form = {
         "payees": f"payroll, Ethereum, {PAYEE_TEXT}",
         "tokens": "",
         "spending": "5, ETH, 3",
     }
-    new = policy_of(asked(olga, "book", keyed.vault.id, **form).new_policy)
+    new = parse_policy(preview_and_submit(olga, "book", keyed.vault.id, **form).new_policy)
     assert [(each.name, each.chain) for each in new.book.payees] == [("payroll", "chain 1")]
     assert new.approvals_to_pay([]) == 0
     assert [each.approvals for each in new.spending] == [3]
-    wrong = text(post(olga, "book", keyed.vault.id, **form | {"payees": "payroll"}), 400)
+    wrong = response_text(submit_form(olga, "book", keyed.vault.id, **form | {"payees": "payroll"}), 400)
     assert "Line 1 needs 3 parts" in wrong
 
 
-def test_payments_as_a_sheet(keyed: Site, olga: Browser) -> None:
-    policy(keyed, book=BOOK.to_json())
-    request = asked(olga, "pay", keyed.vault.id, **PAID, description='=HYPERLINK("https://a.example")')
+def test_payments_as_a_sheet(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    overwrite_policy(keyed, book=BOOK.to_json())
+    request = preview_and_submit(
+        olga, "pay", keyed.vault.id, **PAID, description='=HYPERLINK("https://a.example")'
+    )
     answer = olga.get(reverse("desk:payments", args=[keyed.organisation.id]))
     assert answer.headers["Content-Disposition"].startswith("attachment")
     head, row = csv.reader(b"".join(answer).decode().removeprefix("\ufeff").splitlines())  # type: ignore[arg-type]
@@ -105,5 +109,5 @@ def test_payments_as_a_sheet(keyed: Site, olga: Browser) -> None:
 
 @pytest.mark.parametrize("text", ["=1+1", "+49 30", "-5", "@SUM(A1)", "\t=1", " =1", "\uff1d1"])
 def test_cells_stay_text(text: str) -> None:
-    assert cell(text) == f"'{text}"
-    assert (cell("Rent - May"), cell(-5)) == ("Rent - May", "-5")
+    assert format_cell(text) == f"'{text}"
+    assert (format_cell("Rent - May"), format_cell(-5)) == ("Rent - May", "-5")

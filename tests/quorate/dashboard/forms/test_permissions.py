@@ -6,12 +6,12 @@ from django.contrib.auth.models import User
 from django.test import Client as Browser
 from django.utils.html import strip_tags
 
-from tests.quorate.dashboard.forms.conftest import at_work
-from tests.quorate.dashboard.forms.form_urls import addresses
-from tests.quorate.dashboard.test_pages import everything
-from tests.services.browser import NO_WORDS
-from tests.tss.request_helpers import member
-from tests.tss.simulation import SYSTEM, Site
+from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.quorate.dashboard.forms.form_urls import urls_of_forms
+from tests.quorate.dashboard.test_pages import database_snapshot
+from tests.services.browser import LEAKED_REPR
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.services import cancel_request
 from vaults import services as vaults
 
@@ -20,16 +20,18 @@ ADMINISTRATORS |= {"tools", "new_tool", "revoke_tool"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments"}
 
 
-def test_each_job_opens_to_the_roles_that_may_do_it(keyed: Site, ada: Browser, ann: Browser) -> None:
-    member(keyed, "olga", "operator")
-    member(keyed, "rob", "auditor")
-    olga, rob = at_work("olga"), at_work("rob")
+def test_each_job_opens_to_the_roles_that_may_do_it(
+    keyed: SimulatedCoordinator, ada: Browser, ann: Browser
+) -> None:
+    create_member(keyed, "olga", "operator")
+    create_member(keyed, "rob", "auditor")
+    olga, rob = recently_logged_in("olga"), recently_logged_in("rob")
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     user = User.objects.create(username="gus")
     vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
-    gus, request = at_work("gus"), keyed.request(type="Refresh")
+    gus, request = recently_logged_in("gus"), keyed.request(type="Refresh")
     cancel_request(actor=keyed.actor, request=request)
-    found, before = addresses(keyed, request), everything()
+    found, before = urls_of_forms(keyed, request), database_snapshot()
     for name, address in found.items():
         answers = {who: browser.get(address) for who, browser in (("ada", ada), ("olga", olga), ("rob", rob))}
         allowed = {who for who, answer in answers.items() if answer.status_code == 200}
@@ -40,8 +42,8 @@ def test_each_job_opens_to_the_roles_that_may_do_it(keyed: Site, ada: Browser, a
         )
         assert allowed == wanted, (name, {who: answer.status_code for who, answer in answers.items()})
         text = b"".join(answers["ada"]).decode()  # type: ignore[arg-type]
-        assert not NO_WORDS.findall(unescape(strip_tags(text))), name
+        assert not LEAKED_REPR.findall(unescape(strip_tags(text))), name
         assert gus.get(address).status_code == (200 if name == "home" else 404), name
         assert Browser().get(address).status_code == 302, name
         assert ann.get(address).status_code == answers["rob"].status_code, name
-    assert everything() == before
+    assert database_snapshot() == before
