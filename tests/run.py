@@ -91,6 +91,7 @@ def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
     main = [
         Stage("ruff check", ["-m", "ruff", "check", "."], env),
         Stage("ruff format", ["-m", "ruff", "format", "--check", "."], env),
+        Stage("import rules", [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"], env),
         Stage("pytest", tests, env),
     ]
     code = [
