@@ -22,8 +22,11 @@ def postgres_settings(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     if not address.path and "service" not in options:
         raise InvalidSetting(f"{name} must end with the database's name, as ...@host:5432/quorate")
     host, port = options.pop("host", ""), options.pop("port", "")
+    # The import is local because a coordinator on SQLite does not need psycopg.
+    from quorate.db.connection import BatchingConnection
+
     # Under ASGI threads are short-lived, so a pool keeps the connections open between requests.
-    options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10}
+    options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10, "connection_class": BatchingConnection}
     return {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": address.path,

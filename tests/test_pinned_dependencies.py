@@ -11,6 +11,7 @@ REQUIREMENTS = Path(__file__).resolve().parent.parent / "requirements"
 PRIVATE_API = {
     "django": "the SQL compiler and execute wrappers in quorate.db; the ASGI handler's methods",
     "djangorestframework": "Request._request, in the API's authentication",
+    "psycopg": "its generators, lock and cursor internals, in quorate.db.connection",
     "celery": "the heap of beat's scheduler",
     "kombu": "the Redis channel's do_restore, basic_ack and basic_reject",
     "whitenoise": "the middleware's files and serve",

@@ -15,7 +15,7 @@ from nacl.signing import SigningKey
 from quorate.audit.hash_chain import GENESIS, AuditEntry, entry_hash, verify_chain
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from quorate.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
-from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
+from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, execute_deferred, insert_sql
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, WitnessStatement
 from wire.canonical_json import canonical_bytes
 
@@ -68,7 +68,7 @@ def _append(rows: list[AuditRow]) -> WriteSteps:
         sequence += 1
         row.sequence, row.previous_hash = sequence, previous_hash
         row.hash = previous_hash = row_hash(row)
-    yield [insert_sql(rows)]
+    execute_deferred(insert_sql(rows))
 
 
 # Audit rows are written last. A transaction that waits for the chain may hold row locks that other

@@ -3,8 +3,8 @@
 All other code uses the plain ORM. docs/database-access.md explains when and how to use this package.
 """
 
-from quorate.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, preload
-from quorate.db.pipeline import RawSql
+from quorate.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, execute_deferred, preload
+from quorate.db.raw_sql import RawSql
 from quorate.db.write_batch import (
     WriteQueue,
     WriteSteps,
@@ -22,6 +22,7 @@ __all__ = [
     "WriteSteps",
     "batched_writes",
     "execute_batch",
+    "execute_deferred",
     "insert_if_sql",
     "insert_sql",
     "preload",

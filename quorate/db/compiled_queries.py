@@ -25,8 +25,8 @@ from django.db.models.query import (
     get_related_populators,
 )
 
-from quorate.db import pipeline
-from quorate.db.pipeline import RawSql
+from quorate.db import raw_sql
+from quorate.db.raw_sql import RawSql
 
 Row = TypeVar("Row")
 
@@ -123,6 +123,17 @@ def execute_batch(*statements: BoundQuery | RawSql) -> list[list[Any]]:
         return [each() if isinstance(each, BoundQuery) else _execute_raw(each) for each in statements]
 
 
+def execute_deferred(statement: RawSql) -> None:
+    """Run a write whose result is not needed with the transaction's next round trip, at the latest its
+    COMMIT.
+
+    Later queries see the write. On Postgres an error surfaces in that round trip instead of here, and it
+    still rolls the transaction back. Outside a transaction and on SQLite, the write runs immediately.
+    """
+    if not raw_sql.defer(statement):
+        execute_batch(statement)
+
+
 @contextmanager
 def preload(*queries: BoundQuery, first: Sequence[BoundQuery | RawSql] = ()) -> Iterator[list[list[Any]]]:
     """Run the queries in one round trip and cache their rows until the block ends.
@@ -153,7 +164,7 @@ def preload(*queries: BoundQuery, first: Sequence[BoundQuery | RawSql] = ()) -> 
 
 def _invalidate(results: dict[Hashable, _Result], execute: Callable[..., Any], sql: str, *rest: Any) -> Any:
     """Drop the preloaded results that this SQL may change, then execute it. This is an execute wrapper."""
-    for statement in map(str.lstrip, sql.split(pipeline.SEPARATOR)):
+    for statement in map(str.lstrip, sql.split(raw_sql.SEPARATOR)):
         if written := _WRITTEN_TABLE.match(statement):
             for key in [key for key, result in results.items() if f'"{written[1]}"' in result.sql]:
                 del results[key]
@@ -174,7 +185,7 @@ def _execute_on_postgres(statements: Sequence[BoundQuery | RawSql]) -> list[_Res
         each if isinstance(each, RawSql) else plan.bind(each.values) if plan else None
         for each, plan in zip(statements, plans, strict=True)
     ]
-    rows = iter(pipeline.send([each for each in sql if each]) if any(sql) else ())
+    rows = iter(raw_sql.send([each for each in sql if each]) if any(sql) else ())
     return [
         _Result(each.sql, plan.convert(next(rows)) if plan else next(rows)) if each else _Result("", [])
         for each, plan in zip(sql, plans, strict=True)

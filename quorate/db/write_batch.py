@@ -15,7 +15,7 @@ from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.db.models import BooleanField, CharField, DateTimeField, IntegerField, Model, TextField, UUIDField
 
 from quorate.db.compiled_queries import BoundQuery, execute_batch
-from quorate.db.pipeline import RawSql
+from quorate.db.raw_sql import RawSql
 
 T = TypeVar("T")
 # A generator that yields the statements of each round trip, and is sent the rows of each statement.

@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from quorate.audit import throttle
-from quorate.db.pipeline import SEPARATOR
+from quorate.db.raw_sql import SEPARATOR
 from tests.tss.simulation import SimulatedCoordinator
 from tss import jobs, selectors, tasks
 from tss.models import Ceremony, TssRequest

@@ -19,7 +19,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from mpc.encoding import tagged_hash
-from quorate.db import BoundQuery, execute_batch, insert_sql, preload, update_sql
+from quorate.db import BoundQuery, execute_deferred, insert_sql, preload, update_sql
 from vaults.api import denial_audit
 from vaults.api.authentication import ApiCredential
 from vaults.api.errors import SerializedResponse, as_service_error, describe_request, serialize_error
@@ -139,7 +139,8 @@ def _try_run_once(
             if stored_response is None:
                 response = handler()
                 columns = {"status": response.status, "body": response.body}
-                execute_batch(*(update_sql(SignedRequest, {"id": row}, columns) for row in rows))
+                for row in rows:
+                    execute_deferred(update_sql(SignedRequest, {"id": row}, columns))
         return stored_response or response
     except _DuplicateRequest:
         raise

@@ -9,11 +9,12 @@ from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
 from quorate.db import RawSql, execute_batch, insert_sql
+from quorate.db.connection import BatchingConnection
 from tests.services import provide_pgbouncer
 from vaults.models import Organisation
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
-postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no pipeline")
+postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no prepared statements")
 
 
 def add(name: str, key: uuid.UUID | None = None) -> None:
@@ -65,7 +66,7 @@ def known_to_the_server(function: str) -> int:
 
 
 @postgres
-def test_a_statement_is_prepared_once() -> None:
+def test_a_statement_is_prepared_once_at_its_second_use() -> None:
     connection.connect()
 
     def ask(*words: object) -> list[object]:
@@ -75,15 +76,16 @@ def test_a_statement_is_prepared_once() -> None:
         )
         return [rows[0] for rows in execute_batch(*asked)]
 
-    for words in (("one", 1), ("it's", None), ("three", "%s;\n"), ("", "x")):
+    for uses, words in enumerate((("one", 1), ("it's", None), ("three", "%s;\n"), ("", "x")), 1):
         assert ask(*words) == [(len(words[0]), 3), (None if words[1] is None else str(words[1]),)]
-        assert known_to_the_server("char_length") == 1
+        assert known_to_the_server("char_length") == (uses > 1)
 
 
 @postgres
 def test_a_statement_is_prepared_again_after_its_batch_failed() -> None:
     connection.connect()
     good, bad = RawSql("SELECT length(%s)", ["four"]), RawSql("SELECT 1 / %s", [0])
+    assert execute_batch(good) == [[(4,)]]
     for _ in range(3):
         with pytest.raises(DataError):
             execute_batch(bad, good)
@@ -91,23 +93,15 @@ def test_a_statement_is_prepared_again_after_its_batch_failed() -> None:
 
 
 @postgres
-def test_nothing_is_prepared_behind_pgbouncer(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nothing_is_prepared_behind_pgbouncer() -> None:
     """In transaction mode the next statement may run in another server session."""
-    connection.close()
-    with provide_pgbouncer(os.environ["DATABASE_URL"]) as pooler, monkeypatch.context() as patch:
-        patch.delitem(connection.settings_dict["OPTIONS"], "pool")
-        patch.setitem(connection.settings_dict, "PORT", pooler.port)
-        try:
-            batch = (
-                RawSql("SELECT upper(%s)", ["four"]),
-                RawSql("RESET jit"),
-                RawSql("SELECT 7 %% 5"),
-            )
+    batch = RawSql("SELECT upper(%s)", ["four"]), RawSql("RESET jit"), RawSql("SELECT 7 %% 5")
+    with provide_pgbouncer(os.environ["DATABASE_URL"]) as pooler:
+        url = os.environ["DATABASE_URL"]
+        with BatchingConnection.connect(url, port=pooler.port, autocommit=True) as pooled:
             for _ in range(3):
-                assert execute_batch(*batch) == [[("FOUR",)], [], [(2,)]]
-            assert known_to_the_server("upper") == 0
-        finally:
-            connection.close()
+                assert pooled.run_batch(batch) == [[("FOUR",)], [], [(2,)]]
+            assert pooled.run_batch([RawSql("TABLE pg_prepared_statements")]) == [[]]
 
 
 @postgres
