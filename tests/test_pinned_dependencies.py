@@ -9,7 +9,7 @@ from packaging.version import Version
 
 REQUIREMENTS = Path(__file__).resolve().parent.parent / "requirements"
 PRIVATE_API = {
-    "django": "the SQL compiler and execute wrappers in quorate.db; the ASGI handler's methods",
+    "django": "the SQL compiler and execute wrappers; the ASGI handler's methods; errors_occurred",
     "djangorestframework": "Request._request, in the API's authentication",
     "psycopg": "its generators, lock and cursor internals, in quorate.db.connection",
     "celery": "the heap of beat's scheduler",

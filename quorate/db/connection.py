@@ -176,15 +176,15 @@ class BatchingConnection(psycopg.Connection[Any]):
         return super().cursor(*args, **kwargs)
 
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
-        # The empty query is the pool's health check. A server that ends a session makes its socket readable.
-        if query == "" and not self._is_readable():
+        if query == "" and self.is_quiet():  # the pool's health check
             return None
         return super().execute(query, params, **options)
 
-    def _is_readable(self) -> bool:
+    def is_quiet(self) -> bool:
+        """Return whether the socket has nothing to read. A server that ends a session makes it readable."""
         poll = select.poll()  # `select.select` fails for file descriptors above 1,023
         poll.register(self, select.POLLIN)
-        return bool(poll.poll(0))
+        return not poll.poll(0)
 
     def commit(self) -> None:
         if self._deferred:

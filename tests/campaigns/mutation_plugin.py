@@ -321,8 +321,7 @@ def _prepare_for_fork() -> None:
             connection.close_pool()
     SyncToAsync.single_thread_executor.shutdown()
     SyncToAsync.single_thread_executor = ThreadPoolExecutor(max_workers=1)
-    thread_pool.EXECUTOR.shutdown()
-    thread_pool.EXECUTOR = ThreadPoolExecutor(max_workers=16)
+    thread_pool.POOL = thread_pool.LifoThreadPool()
     # Otherwise each fork would copy the pages of all objects in its first garbage collection.
     gc.collect()
     gc.freeze()

@@ -7,7 +7,7 @@ from django.db import connection, transaction
 from django.db.models import F, QuerySet
 from django.test.utils import CaptureQueriesContext
 
-from quorate.db import CompiledQuery, RawSql, execute_batch, insert_sql, preload
+from quorate.db import CompiledQuery, RawSql, execute_batch, execute_deferred, insert_sql, preload
 from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest, Voter
@@ -95,6 +95,7 @@ WRITES = {
     "update": (lambda: Organisation.objects.update(name="new"), ["new"]),
     "create": (lambda: Organisation.objects.create(name="new"), ["new", "old"]),
     "delete": (lambda: execute_batch(RawSql("DELETE FROM vaults_organisation")), []),
+    "deferred": (lambda: execute_deferred(insert_sql([Organisation(name="new")])), ["new", "old"]),
     "batch": (lambda: execute_batch(NAMES.bind(), insert_sql([Organisation(name="new")])), ["new", "old"]),
 }
 

@@ -8,7 +8,7 @@ import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
-from quorate.db import RawSql, execute_batch, insert_sql
+from quorate.db import RawSql, execute_batch, execute_deferred, insert_sql
 from quorate.db.connection import BatchingConnection
 from tests.services import provide_pgbouncer
 from vaults.models import Organisation
@@ -18,7 +18,7 @@ postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite 
 
 
 def add(name: str, key: uuid.UUID | None = None) -> None:
-    execute_batch(insert_sql([Organisation(pk=key or uuid.uuid4(), name=name)]))
+    execute_deferred(insert_sql([Organisation(pk=key or uuid.uuid4(), name=name)]))
 
 
 def names() -> list[str]:

@@ -2,14 +2,13 @@
 
 import asyncio
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 
 from quorate.runtime import thread_pool
-from quorate.runtime.thread_pool import run_in_thread
+from quorate.runtime.thread_pool import LifoThreadPool, run_in_thread
 
 pytestmark = pytest.mark.django_db(transaction=True)
 postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite's stays with its thread")
@@ -18,7 +17,7 @@ PATIENCE = 20
 
 @pytest.fixture(autouse=True)
 def two_threads(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(thread_pool, "EXECUTOR", ThreadPoolExecutor(2))
+    monkeypatch.setattr(thread_pool, "POOL", LifoThreadPool(2))
 
 
 def backend_pid() -> int:
@@ -31,17 +30,19 @@ def has_connection() -> bool:
     return connection.connection is not None
 
 
-def test_more_work_than_threads_is_all_done() -> None:
+def test_more_work_than_threads_is_all_done_and_the_last_thread_goes_on() -> None:
     both = threading.Barrier(2, timeout=PATIENCE)
 
     def meet() -> int:
         both.wait()
         return threading.get_ident()
 
-    async def run() -> set[int]:
-        return set(await asyncio.gather(*(run_in_thread(meet) for _ in range(6))))
+    async def run() -> tuple[set[int], set[int]]:
+        busy = await asyncio.gather(*(run_in_thread(meet) for _ in range(6)))
+        return set(busy), {await run_in_thread(threading.get_ident) for _ in range(4)}
 
-    assert len(asyncio.run(run())) == 2
+    busy, later = asyncio.run(run())
+    assert (len(busy), len(later)) == (2, 1)
 
 
 @pytest.mark.parametrize(("raised", "told"), [(KeyError, KeyError), (StopIteration, RuntimeError)])
@@ -69,7 +70,6 @@ def test_work_that_nobody_waits_for_any_more_is_not_begun() -> None:
         await asyncio.sleep(0)
         for each in (busy[0], late):
             each.cancel()
-        await asyncio.wait([late])
         go.set()
         await busy[1]
         await run_in_thread(lambda: done.append("next"))
@@ -79,11 +79,32 @@ def test_work_that_nobody_waits_for_any_more_is_not_begun() -> None:
 
 
 @postgres
-def test_the_connection_returns_to_the_pool_and_a_dead_one_is_not_used(monkeypatch) -> None:
-    monkeypatch.setattr(thread_pool, "EXECUTOR", ThreadPoolExecutor(1))
-    backend_pid()  # this thread takes its own connection first
+def test_a_connection_is_reused_while_jobs_come_unless_it_is_dead(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(thread_pool, "_MAX_IDLE_S", PATIENCE)
+    monkeypatch.setattr(thread_pool, "_MAX_HOLD_S", PATIENCE)
     first = asyncio.run(run_in_thread(backend_pid))
-    assert not asyncio.run(run_in_thread(has_connection))
+    assert asyncio.run(run_in_thread(has_connection))
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_terminate_backend(%s, 10000)", [first])
-    assert first not in {asyncio.run(run_in_thread(backend_pid)) for _ in range(16)}
+    assert asyncio.run(run_in_thread(backend_pid)) != first
+    asyncio.run(run_in_thread(lambda: transaction.atomic().__enter__()))
+    assert not asyncio.run(run_in_thread(has_connection)), "a connection in a transaction is not reused"
+    asyncio.run(run_in_thread(lambda: connection.close()))
+
+
+@postgres
+@pytest.mark.parametrize("limit", ["_MAX_IDLE_S", "_MAX_HOLD_S"])
+def test_a_connection_is_released_after_either_limit(limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("_MAX_IDLE_S", "_MAX_HOLD_S"):
+        monkeypatch.setattr(thread_pool, name, 0 if name == limit else 2 * PATIENCE)
+    released, release = threading.Event(), thread_pool._release_connection
+
+    def release_and_record() -> None:
+        had_connection = has_connection()
+        release()
+        if had_connection and not has_connection():
+            released.set()
+
+    monkeypatch.setattr(thread_pool, "_release_connection", release_and_record)
+    asyncio.run(run_in_thread(backend_pid))
+    assert released.wait(PATIENCE)
