@@ -24,13 +24,13 @@ def _is_tron(address: str) -> bool:
 
 
 def _bitcoin_validator(*networks: BitcoinNetwork) -> Callable[[str], bool]:
-    versions = {version for each in networks for version in (each.key_hash, each.script_hash)}
+    versions = {version for network in networks for version in (network.key_hash, network.script_hash)}
 
     def check(address: str) -> bool:
         try:
             payload = b58decode_check(address)
         except EncodingError:
-            return any(is_segwit_address(address, each.segwit) for each in networks)
+            return any(is_segwit_address(address, network.segwit) for network in networks)
         return len(payload) == 21 and payload[:1] in versions
 
     return check

@@ -45,9 +45,7 @@ def voters_queries(request: TssRequest) -> list[BoundQuery]:
 
 
 def get_voters(request: TssRequest) -> dict[str, Voter]:
-    """Return the request's voters and notified holders by node id. Their roles never change, so they are
-    cached.
-    """
+    """Return the request's voters and notified holders by node id. They never change, so they are cached."""
     cached = _get_cached_voters(request)
     return cache_voters(request, _VOTERS(request=request.pk)) if cached is None else cached
 

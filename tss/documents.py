@@ -73,9 +73,7 @@ def find_passkey_holders(manifest: str, source_manifest: str) -> frozenset[str]:
 
 
 def get_ceremony_context(ceremony: Ceremony) -> SessionContext | SigningContext:
-    """Return the participants and session id of a dealing or signing ceremony. Raises like
-    `get_dealing_context`.
-    """
+    """Return the context of a dealing or signing ceremony. Raises like `get_dealing_context`."""
     return get_dealing_context(ceremony) if ceremony.changes_shares else get_signing_context(ceremony)
 
 

@@ -63,9 +63,7 @@ def node_freezes_query(node: Node) -> BoundQuery:
 
 
 def list_freezes_for_node(node: Node) -> list[dict[str, Any]]:
-    """Return the active freezes of the node's vaults, each with certificates proving that its signer is a
-    holder.
-    """
+    """Return the active freezes of the node's vaults, each with proof that its signer is a holder."""
     rows = _NODE_FREEZES(node=node.pk)
     return [
         {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
@@ -73,6 +71,7 @@ def list_freezes_for_node(node: Node) -> list[dict[str, Any]]:
 
 
 def _load_holder_proof(row: Freeze) -> tuple[bytes, ...]:
+    """Return the certificate chain of an active share set that the freezing node holds, if there is one."""
     sets = ShareSet.objects.filter(group__vault=row.vault_id, active=True, group__holders__node=row.node_id)
     tip = sets.values_list("certificate_hash", flat=True).first()
     return load_certificate_chain([tip]) if tip else ()

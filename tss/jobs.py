@@ -57,7 +57,7 @@ def enqueue_job(kind: JobKind, reference: str) -> None:
 
 def list_due_jobs(limit: int = 100) -> list[tuple[JobKind, str]]:
     """Return the jobs that are due and not leased, oldest first."""
-    # This reads the clock instead of using a stamp, so that the sweeper notices when the clock is changed.
+    # `db_clock.now` is used and not `now_for_write`, so that the sweeper notices when the clock is changed.
     return [(JobKind(kind), reference) for _, kind, reference in _list_oldest_due(db_clock.now(), limit)]
 
 
@@ -83,9 +83,7 @@ def release_all_leases() -> None:
 
 @dataclass(frozen=True)
 class JobLease:
-    """A worker's lease on a job. No other worker claims the row before `until`, unless the row makes
-    progress.
-    """
+    """A worker's lease on a job. Nobody else claims the row before `until`, unless it makes progress."""
 
     kind: JobKind
     reference: str
@@ -123,6 +121,7 @@ def claim_job(kind: JobKind, reference: str) -> JobLease | None:
 
 
 def _select_open(kind: JobKind) -> QuerySet[Any]:
+    """Select the requests or ceremonies that have an unfinished job of this kind."""
     if kind is JobKind.START_CEREMONY:
         return TssRequest.objects.filter(state=State.APPROVED)
     # A stalled ceremony waits only for its last message, which sets `look_at` (R26).
@@ -147,6 +146,7 @@ def _default_due_time(kind: JobKind) -> F | Least:
 
 
 def _list_oldest_due(now: datetime, limit: int) -> list[tuple[datetime, str, str]]:
+    """Return the due time, the kind and the reference of the oldest due jobs."""
     requests, ceremonies = (
         _select_due(kind, now).values_list("since", Value(kind.value), "pk") for kind in JobKind
     )

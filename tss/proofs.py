@@ -41,7 +41,7 @@ SELECT id, certificate FROM tss_shareset WHERE id IN (SELECT id FROM path) ORDER
 
 @dataclass(frozen=True)
 class VerifiedHistory:
-    """The part of a vault's history that a node has already verified.
+    """The part of a vault's history that a node has already verified. It is falsy if there is none.
 
     It covers the share sets whose certificate hashes are in `sets`, all their predecessors, and the
     governance changes up to `changes_until`.
@@ -79,9 +79,9 @@ def build_historic_documents(request: TssRequest) -> dict[str, Any]:
     """Return all documents of a successful request, without the governance changes that came after it."""
     ended = _succeeded_at(request)
     governance_changes = [
-        each
-        for each in load_governance_changes(request.vault_id, NOTHING_VERIFIED.changes_until)
-        if _succeeded_at(each) <= ended
+        change
+        for change in load_governance_changes(request.vault_id, NOTHING_VERIFIED.changes_until)
+        if _succeeded_at(change) <= ended
     ]
     return _assemble_documents(request, governance_changes, NOTHING_VERIFIED)
 
@@ -120,12 +120,12 @@ def load_certificates_for(intents: Iterable[Intent], verified: Collection[str] =
 
 def collect_certificate_hashes(intents: Iterable[Intent]) -> set[str]:
     """Return the certificate hashes of all share sets that these intents name."""
-    named = set()
+    hashes = set()
     for intent in intents:
         references = (intent.source, intent.target, *intent.retires)
-        named |= {each.certificate_hash.hex() for each in references if each}
-        named |= {intent.remaining_recovery.hex()} if intent.remaining_recovery else set()
-    return named
+        hashes |= {reference.certificate_hash.hex() for reference in references if reference}
+        hashes |= {intent.remaining_recovery.hex()} if intent.remaining_recovery else set()
+    return hashes
 
 
 def load_certificate_chain(tips: Collection[str], verified: Collection[str] = ()) -> tuple[bytes, ...]:
@@ -170,6 +170,7 @@ def load_governance_changes(
 
 
 def _succeeded_at(request: TssRequest) -> datetime:
+    """Return the time of the request's last transition, which for a successful request is its success."""
     return max(event.time for event in request.events.all() if event.kind == "transition")
 
 

@@ -41,10 +41,10 @@ def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
     """Return a request of any type, with its approvals cached. Raises ServiceError 2028."""
     bound_queries = request_queries(organisation, request_id)
     with preload(*bound_queries):
-        found, approval_rows = (query() for query in bound_queries)
-    if not found:
+        requests, approval_rows = (query() for query in bound_queries)
+    if not requests:
         raise not_found("TSS request")
-    request: TssRequest = found[0]
+    request: TssRequest = requests[0]
     # The voters are loaded later, because they matter only if a member created the request (R14).
     approval_cache.cache_approvals(request, approval_rows)
     return request

@@ -1,5 +1,6 @@
-"""Read-only admin pages for organisations, members, API keys, nodes, vaults and groups. Services make
-changes.
+"""Read-only admin pages for organisations, members, API keys, nodes, vaults and groups.
+
+The only change that they offer, the revocation of an API key, goes through its service.
 """
 
 from django.contrib import admin, messages

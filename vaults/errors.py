@@ -63,9 +63,7 @@ class ServiceError(Exception):
 
 
 class RateLimitError(ServiceError):
-    """The client has exceeded a limit. `retry_after` is the value of the Retry-After header, in whole
-    seconds.
-    """
+    """The client has exceeded a limit. `retry_after` is the value of the Retry-After header, in seconds."""
 
     def __init__(self, message: str, retry_after: int) -> None:
         super().__init__(ErrorCode.TOO_MANY, message)
@@ -94,6 +92,7 @@ def as_api_errors() -> Iterator[None]:
 
 
 def not_found(what: str) -> ServiceError:
+    """Return the error for an object that does not exist or belongs to another organisation (2028)."""
     return ServiceError(ErrorCode.NOT_FOUND, f"{what} not found")
 
 

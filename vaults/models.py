@@ -57,9 +57,7 @@ class KeyCurve(models.TextChoices):
 
 
 class ApiKey(models.Model):
-    """A public key that may sign API requests. It belongs to a member, or to a service account if that is
-    null.
-    """
+    """A public key that may sign API requests. It belongs to `member`, or else to a service account."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="api_keys")

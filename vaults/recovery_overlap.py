@@ -19,9 +19,7 @@ def overlap_warning(recovery: Manifest, main: Manifest) -> str:
 
 
 def overlap_warning_for_group(group: Group) -> str:
-    """Return the warning if `group` is a Recovery group that overlaps the active Main group, and otherwise
-    "".
-    """
+    """Return the warning if `group` is a Recovery group that overlaps the active Main group, else ""."""
     active = Group.objects.filter(
         vault=group.vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
     )

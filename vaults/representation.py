@@ -18,6 +18,7 @@ def to_milliseconds(time: datetime) -> int:
 
 
 def project(row: Project) -> responses.Project:
+    """Serialize a project."""
     return {
         "project_id": str(row.id),
         "org_id": str(row.organisation_id),
@@ -88,6 +89,7 @@ def group(row: Group) -> responses.KeyShareHolderGroup:
 
 
 def holder(row: Holder) -> responses.KeyShareHolder:
+    """Serialize a holder. Reads its node."""
     return {
         "name": row.name,
         "tss_node_id": row.node_id,
@@ -156,6 +158,7 @@ def is_online(node: Node) -> bool:
 
 
 def api_key(row: ApiKey) -> responses.ApiKey:
+    """Serialize an API key."""
     return {
         "name": row.name,
         "curve_type": row.curve,

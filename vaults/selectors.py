@@ -34,6 +34,7 @@ def _find_by_id(rows: QuerySet[M], text: str) -> M | None:
 
 
 def projects(*, organisation: Organisation) -> "QuerySet[Project]":
+    """Return the organisation's projects."""
     return Project.objects.filter(organisation=organisation)
 
 
@@ -78,7 +79,7 @@ def groups(*, vault: Vault, types: Collection[str] = ()) -> "QuerySet[Group]":
 
 
 def groups_in_use() -> "QuerySet[Group]":
-    """Return the active groups of all organisations, for metrics and pages that check access."""
+    """Return the groups of all organisations that have shares and are not retired. Callers check access."""
     return Group.objects.filter(status=GroupStatus.VALID, retired_at=None)
 
 

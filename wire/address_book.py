@@ -118,7 +118,7 @@ class NamedToken(Record):
     """A named token.
 
     On Cosmos chains, `contract` is the denomination. It is "" for the native coin of an EVM chain that
-    `evm_networks.evm_networks` does not list.
+    `chains.evm_networks` does not list.
     """
 
     chain: _Chain
@@ -164,15 +164,15 @@ class AddressBook(Record):
 
     @cached_property
     def _recipients_by_address(self) -> Mapping[tuple[str, str], NamedRecipient]:
-        return {(each.chain, each.address): each for each in self.payees}
+        return {(recipient.chain, recipient.address): recipient for recipient in self.payees}
 
     @cached_property
     def _tokens_by_contract(self) -> Mapping[tuple[str, str], NamedToken]:
-        return {(each.chain, each.contract): each for each in self.tokens}
+        return {(token.chain, token.contract): token for token in self.tokens}
 
     @cached_property
     def _recipients_by_ends(self) -> Mapping[tuple[str, str], NamedRecipient]:
-        return {_address_ends(each.address): each for each in self.payees}
+        return {_address_ends(recipient.address): recipient for recipient in self.payees}
 
     def find_recipient(self, chain: str, address: str, token: str = "") -> NamedRecipient | None:
         """Return the recipient with this address on `chain`, or None.
@@ -181,8 +181,11 @@ class AddressBook(Record):
         for that token also matches.
         """
         if token and address.startswith(TOKEN_ACCOUNT_LABEL):
-            owners = (each for each in self.payees if each.chain == chain)
-            return next((each for each in owners if is_token_account_of(address, each.address, token)), None)
+            owners = (recipient for recipient in self.payees if recipient.chain == chain)
+            return next(
+                (recipient for recipient in owners if is_token_account_of(address, recipient.address, token)),
+                None,
+            )
         return self._recipients_by_address.get((chain, address))
 
     def find_lookalike(self, address: str) -> NamedRecipient | None:
@@ -207,7 +210,7 @@ class AddressBook(Record):
     @property
     def symbols(self) -> frozenset[str]:
         """Return all symbols in which amounts can be stated: native coins and named tokens."""
-        return evm_networks.NATIVE_SYMBOLS.union(each.symbol for each in self.tokens)
+        return evm_networks.NATIVE_SYMBOLS.union(token.symbol for token in self.tokens)
 
     def fee_symbols(self, symbols: Iterable[str]) -> frozenset[str]:
         """Return those of `symbols` in which network fees can be paid."""

@@ -103,18 +103,18 @@ def parse_checkpoint(data: bytes) -> Checkpoint:
     return Checkpoint.from_json(value)
 
 
-def compare_checkpoints(seen: Checkpoint, shown: Checkpoint, digests: Iterable[bytes]) -> str:
-    """Return the verdict on the checkpoint `shown` for a node that already has the checkpoint `seen`.
+def compare_checkpoints(known: Checkpoint, received: Checkpoint, digests: Iterable[bytes]) -> str:
+    """Return the verdict on the checkpoint `received` for a node that already has the checkpoint `known`.
 
     `digests` are the 32-byte digests of the rows between the two checkpoints, oldest first.
     """
-    if shown.key != seen.key:
+    if received.key != known.key:
         return OTHER_KEY
-    if shown.sequence < seen.sequence:
+    if received.sequence < known.sequence:
         return WENT_BACK
     links = tuple(digests)
     extends = (
-        len(links) == shown.sequence - seen.sequence
-        and extend_hash_chain(seen.row_hash, links) == shown.row_hash
+        len(links) == received.sequence - known.sequence
+        and extend_hash_chain(known.row_hash, links) == received.row_hash
     )
     return SEEN if extends else FORK

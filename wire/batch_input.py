@@ -134,7 +134,10 @@ def parse_batch_input(value: Json) -> SignBatch:
 
 
 def resolve_batch(requested: SignBatch, expected: Iterable[ExpectedKey]) -> SignBatch:
-    """Return the batch with the items that its payloads give for these root keys. Raises WireError."""
+    """Return the batch with the items that are derived from its payloads and these root keys.
+
+    Raises `WireError`.
+    """
     batch = _complete_psbts(requested, expected)
     root = find_root_key(expected, batch)
     if not batch.payloads:

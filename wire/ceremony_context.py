@@ -52,8 +52,9 @@ def choose_dealers(intent: Intent, willing: Collection[str]) -> tuple[str, ...]:
 def early_signer_sets(intent: Intent) -> tuple[tuple[str, ...], ...]:
     """Return the sets of signers whose first round nodes may send together with their approvals.
 
-    It is not known in advance who approves first, so there is one set for each choice of t among the first t
-    + 1 eligible holders. For ECDSA this would cost more than it saves, unless only t holders are eligible.
+    Nobody knows in advance who approves first, so there is one set for each choice of t holders among the
+    first t + 1 eligible holders. For ECDSA this would cost more than it saves, unless only t holders are
+    eligible.
     """
     source, scheme = intent.source, SCHEMES.get(intent.protocol)
     if source is None or intent.sign is None or scheme is None or not scheme.early:
@@ -76,9 +77,9 @@ def signing_context(
     """
     if intent.source is None:
         raise WireError("intent.source", "is missing")
-    strangers = set(signers) - set(source_manifest.node_ids)
-    if strangers:
-        raise WireError("dealers", f"{min(strangers)} is no holder of the source group")
+    unknown_ids = set(signers) - set(source_manifest.node_ids)
+    if unknown_ids:
+        raise WireError("dealers", f"{min(unknown_ids)} is no holder of the source group")
     return SigningContext(
         domain=intent.domain,
         protocol=intent.protocol,
@@ -95,6 +96,7 @@ def signing_context(
 
 
 def _signing_items(intent: Intent) -> tuple[SigningItem, ...]:
+    """Return the protocol's input: an Export's recipient key, an Erase's digest, or a Sign's messages."""
     if intent.export is not None:
         return (SigningItem(intent.export.key),)
     if intent.type == ERASE:
@@ -135,8 +137,8 @@ def session_context(
         except KeyError:
             raise WireError("dealers", f"{node_id} is no holder of the source group") from None
     source_cards.sort(key=lambda entry: entry[0])
-    pure = [card for _, card in source_cards if card.node_id not in target_ids]
-    cards = [*manifest.holders, *pure]
+    pure_dealers = [card for _, card in source_cards if card.node_id not in target_ids]
+    cards = [*manifest.holders, *pure_dealers]
     position = {card.node_id: index for index, card in enumerate(cards, start=1)}
     sources = [(card.node_id, index) for index, card in source_cards]
     if intent.importer is not None:
@@ -159,7 +161,7 @@ def session_context(
         ),
         curves=intent.curves,
         dealers=tuple(Dealer(position[node_id], index) for node_id, index in sources),
-        pure_dealers=len(pure),
+        pure_dealers=len(pure_dealers),
         pair_setup=pair_setup_for(intent.curves, len(manifest.holders)),
     )
 

@@ -56,6 +56,7 @@ class FieldReader:
     def text(
         self, name: str, *, choices: Sequence[str] | None = None, max_length: int = 1024, empty: bool = False
     ) -> str:
+        """Take a string of at most `max_length` characters, which may be "" only with `empty`."""
         value = self.take(name)
         if not isinstance(value, str):
             raise self.error(self.path(name), "must be text")
@@ -78,6 +79,7 @@ class FieldReader:
         return value
 
     def integer(self, name: str, *, low: int = 0, high: int = MAX_SAFE_INTEGER) -> int:
+        """Take an integer from `low` to `high`."""
         value = self.take(name)
         if isinstance(value, bool) or not isinstance(value, int):
             raise self.error(self.path(name), "must be an integer")
@@ -130,6 +132,7 @@ class FieldReader:
         return [type(self)(entry, f"{path}[{position}]") for position, entry in enumerate(entries)]
 
     def list(self, name: str, *, max_length: int = 256) -> Sequence[Json]:
+        """Take a list of at most `max_length` entries, without validating them."""
         value = self.take(name)
         if not isinstance(value, list):
             raise self.error(self.path(name), "must be a list")

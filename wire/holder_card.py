@@ -70,7 +70,7 @@ class HolderCard:
             "kind": self.kind,
             "version": self.version,
             "method": self.method,
-            "credentials": [each.to_json() for each in self.credentials],
+            "credentials": [credential.to_json() for credential in self.credentials],
         }
 
     @property
@@ -78,7 +78,7 @@ class HolderCard:
         return self.method != NODE
 
     def find_credential(self, credential_id: bytes) -> PasskeyCredential | None:
-        return next((each for each in self.credentials if each.id == credential_id), None)
+        return next((credential for credential in self.credentials if credential.id == credential_id), None)
 
     def signed_bytes(self) -> bytes:
         return tagged_hash(_CARD_TAG, canonical_bytes(self.body()))
@@ -107,7 +107,7 @@ class HolderCard:
             ),
         )
         fields.end()
-        if len({each.id for each in card.credentials}) != len(card.credentials):
+        if len({credential.id for credential in card.credentials}) != len(card.credentials):
             raise WireError(fields.path("credentials"), "the same credential is there twice")
         if card.needs_passkey and not card.credentials:
             raise WireError(fields.path("method"), "needs a passkey, and the card has none")

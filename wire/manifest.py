@@ -97,7 +97,7 @@ def check_distinct(holders: tuple[HolderCard, ...]) -> None:
     for name in ("node_id", "signing_key", "encryption_key"):
         if len({getattr(card, name) for card in holders}) != len(holders):
             raise WireError("manifest.holders", f"two holders have the same {name}")
-    credentials = [each for card in holders for each in card.credentials]
+    credentials = [credential for card in holders for credential in card.credentials]
     for name in ("id", "public_key"):
-        if len({getattr(each, name) for each in credentials}) != len(credentials):
+        if len({getattr(credential, name) for credential in credentials}) != len(credentials):
             raise WireError("manifest.holders", f"two passkeys have the same {name}")

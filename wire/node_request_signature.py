@@ -22,9 +22,7 @@ _TAG = "quorate/node-request/v1"
 def sign_request(
     sign: Callable[[bytes], bytes], *, node_id: str, method: str, path: str, time: int, body: bytes
 ) -> dict[str, str]:
-    """Return the headers that authenticate a request. `time` is in Unix milliseconds, and `path` has no
-    query.
-    """
+    """Return the headers that authenticate a request. `time` is in Unix milliseconds; `path` has no query."""
     signature = sign(_signed_bytes(node_id, method, path, time, body))
     return {NODE_HEADER: node_id, TIME_HEADER: str(time), SIGNATURE_HEADER: signature.hex()}
 

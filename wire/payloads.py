@@ -58,7 +58,7 @@ class DecodedPayload(Protocol):
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the effects with the amounts that release 0.2.0 found (see chains.decoders)."""
+        """Return the effects with the amounts that release 0.2.0 found (see `chains.decoders`)."""
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         """Return the signed transaction or wallet signature, as result fields of the API.
@@ -148,7 +148,7 @@ class _PayloadKind:
     """The rules for one kind of payload.
 
     `schemes` are the signature schemes that its chain accepts. `hash` is the chain's hash function, or "" if
-    the requester chooses it. `_PayloadKind.decode` raises `DecodeError` for invalid data.
+    the requester chooses it. `decode` raises `DecodeError` for invalid data.
     """
 
     schemes: Collection[str]
@@ -223,9 +223,9 @@ def complete_new_batch(batch: SignBatch, root: ExtendedPublicKey) -> SignBatch:
 
 
 def check_networks(payloads: Sequence[DecodedPayload]) -> None:
-    """Raise WireError for a PSBT that mixes test and main paths.
+    """Raise `WireError` for a PSBT that mixes the derivation paths of test networks and mainnet.
 
-    The check is not part of parsing, because intents that release 0.2.0 stored must still open.
+    The check is not part of parsing, because intents that release 0.2.0 stored must still be readable.
     """
     for position, payload in enumerate(payloads):
         if isinstance(payload, BitcoinSpend) and payload.mixes_networks:
@@ -241,10 +241,10 @@ def derive_items(batch: SignBatch, root: ExtendedPublicKey) -> SignBatch:
 
     The payloads are retained only if the items alone do not show all effects. Raises `WireError`.
     """
-    hashes = {batch.hash, *(_KINDS[each.kind].hash for each in batch.payloads)} - {""}
+    hashes = {batch.hash, *(_KINDS[payload.kind].hash for payload in batch.payloads)} - {""}
     if len(hashes) != 1:
         raise WireError("hash", "is missing" if not hashes else "must be that of all payloads")
     batch = replace(batch, hash=hashes.pop())
-    items = tuple(item for each in decode_payloads(batch, root) for item in each.items)
-    needs_payloads = any(each.kind in DIGEST_KINDS for each in batch.payloads)
+    items = tuple(item for payload in decode_payloads(batch, root) for item in payload.items)
+    needs_payloads = any(payload.kind in DIGEST_KINDS for payload in batch.payloads)
     return replace(batch, items=items, payloads=batch.payloads if needs_payloads else ())

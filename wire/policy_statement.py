@@ -18,9 +18,7 @@ _TAG = "quorate/policy-statement/v1"
 
 @dataclass(frozen=True)
 class KnownGroup(Record):
-    """The latest share set of a Main or Signing group that a node knows. `retired` means that it is out of
-    use.
-    """
+    """The latest share set of a Main or Signing group that a node knows. A `retired` group is out of use."""
 
     group_id: Id
     epoch: Positive

@@ -4,7 +4,8 @@
 def overlap_warning(threshold: int, holders: int, service_signers: int) -> str:
     """Return a warning if two quorums need not share an honest node when the coordinator is compromised.
 
-    Two quorums share at least 2t - n nodes, and service signers fall with the coordinator (R1).
+    Two quorums share at least 2t - n nodes, and service signers count as compromised together with the
+    coordinator (R1). Return "" if the threshold is high enough.
     """
     if 2 * threshold - holders > service_signers:
         return ""

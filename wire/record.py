@@ -39,22 +39,27 @@ class Codec:
 
 
 def text(**rules: Any) -> Codec:
+    """Return the codec for a string. `rules` are the options of `FieldReader.text`."""
     return Codec(partial(FieldReader.text, **rules))
 
 
 def identifier(**rules: Any) -> Codec:
+    """Return the codec for an id of visible ASCII. `rules` are the options of `FieldReader.identifier`."""
     return Codec(partial(FieldReader.identifier, **rules))
 
 
 def integer(**rules: Any) -> Codec:
+    """Return the codec for an integer within the limits `low` and `high`."""
     return Codec(partial(FieldReader.integer, **rules))
 
 
 def integers(**rules: Any) -> Codec:
+    """Return the codec for a list of integers. `rules` are the options of `FieldReader.integers`."""
     return Codec(partial(FieldReader.integers, **rules), list)
 
 
 def texts(**rules: Any) -> Codec:
+    """Return the codec for a list of strings. `rules` are the options of `FieldReader.texts`."""
     return Codec(partial(FieldReader.texts, **rules), list)
 
 
@@ -105,8 +110,8 @@ class Record:
     * `NAME` is the start of the field paths in error messages.
     * `VERSION` is the value of the field "v", or 0 for a part of another object, which has no such field.
     * `MAX_BYTES` is the maximum size of the canonical encoding.
-    * `Record.ALLOW_DEFAULTS` allows omitting fields that have a default, for input that people write.
-    * `Record.IGNORE_UNKNOWN_FIELDS` ignores unknown fields, for objects that are not signed.
+    * `ALLOW_DEFAULTS` allows omitting fields that have a default, for input that people write.
+    * `IGNORE_UNKNOWN_FIELDS` ignores unknown fields, for objects that are not signed.
     """
 
     NAME: ClassVar[str] = ""

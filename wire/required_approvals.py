@@ -95,8 +95,8 @@ def source_approvals_needed(
 def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> tuple[int, int]:
     """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
     return (
-        policy.approvals_to_pay(effect for each in payloads for effect in each.effects),
-        policy.approvals_to_pay(effect for each in payloads for effect in each.legacy_effects),
+        policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects),
+        policy.approvals_to_pay(effect for payload in payloads for effect in payload.legacy_effects),
     )
 
 

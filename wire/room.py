@@ -61,8 +61,7 @@ def _envelope_list_codec(limit: int) -> Codec:
 
 @dataclass(frozen=True)
 class RoomRequest(Record):
-    """A party's request to a room: join it if necessary, submit envelopes, and wait for the others'
-    envelopes.
+    """A party's request to a room: join if necessary, submit envelopes, and wait for those of the others.
 
     `ticket` is the party's signature of the room's id. `round` is the round whose envelopes the party waits
     for, or -1 to wait until all parties have joined.

@@ -30,10 +30,11 @@ from wire.sign_batch import SignBatch
 
 # The same limit as for the header Idempotency-Key, so that a client can use one value for both.
 MAX_EXTERNAL_ID = 255
-# The coordinator accepts a client's clock that is two minutes off; the rest is for a slow coordinator.
+# This limits the time between the client's signature and the creation of the intent. The coordinator accepts
+# a client's clock that is two minutes off, and the rest allows for a slow coordinator.
 MAX_CREATION_DELAY_MS = 10 * 60 * 1000
 # The limit counts the request that created a payment and all requests that have replaced it since.
-MAX_CALLS = 32
+MAX_HTTP_REQUESTS = 32
 _MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|[^|]*\|(.*)", re.DOTALL)
 _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/requests")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
@@ -60,7 +61,7 @@ class SignedRequestChain(Record):
 
     NAME, VERSION, MAX_BYTES = "signed_request", 1, 1 << 19
 
-    calls: Annotated[tuple[SignedHttpRequest, ...], list_of(SignedHttpRequest, MAX_CALLS)]
+    calls: Annotated[tuple[SignedHttpRequest, ...], list_of(SignedHttpRequest, MAX_HTTP_REQUESTS)]
 
     def check(self, fields: FieldReader) -> None:
         if not self.calls:
@@ -110,8 +111,8 @@ def verify(text: str, intent: Intent) -> VerifiedRequest:
         raise WireError(SignedRequestChain.NAME, str(error)) from None
 
 
-def _verify(signed: SignedRequestChain, intent: Intent) -> VerifiedRequest:
-    requests = [_verify_http_request(each, intent.requester.api_key) for each in signed.calls]
+def _verify(chain: SignedRequestChain, intent: Intent) -> VerifiedRequest:
+    requests = [_verify_http_request(each, intent.requester.api_key) for each in chain.calls]
     first, last = requests[0], requests[-1]
     external_id, *others = (read_external_id(each.body) for each in requests)
     _require_equal("external_id", {external_id}, {external_id, *others})
@@ -121,7 +122,7 @@ def _verify(signed: SignedRequestChain, intent: Intent) -> VerifiedRequest:
     path = _CREATE.fullmatch(first.path)
     if path is None or not all(_REPLACE.fullmatch(each.path) for each in requests[1:]):
         raise WireError("path", "is not the path that creates or replaces a request")
-    # A client signs each retry of a fee bump anew, and the path shows that they are all the same bump.
+    # A client signs each retry of a fee bump again, and the path shows that they are all the same bump.
     if len({each.path for each in requests}) < len(requests):
         raise WireError("path", "replaces the same request twice")
     _require_equal("vault_id", path[1].decode().lower(), intent.vault_id)
@@ -150,13 +151,14 @@ def _verify(signed: SignedRequestChain, intent: Intent) -> VerifiedRequest:
         requester=intent.requester.api_key,
         external_id=external_id,
         payments_hash=_payments_hash(original),
-        message_hash=sha256(intent.requester.api_key.encode() + signed.calls[-1].message).hexdigest(),
+        message_hash=sha256(intent.requester.api_key.encode() + chain.calls[-1].message).hexdigest(),
         first_signed_at=first.signed_at,
         signed_at=last.signed_at,
     )
 
 
 def _verify_http_request(request: SignedHttpRequest, api_key: str) -> _ParsedHttpRequest:
+    """Verify that the API key signed a POST request, and return its path, timestamp and body."""
     if not re.fullmatch("[0-9a-f]{64}|[0-9a-f]{66}", api_key):
         raise WireError("requester", "the intent names no API key")
     if not is_signed_by(bytes.fromhex(api_key), request.signature, request.message):
@@ -168,6 +170,7 @@ def _verify_http_request(request: SignedHttpRequest, api_key: str) -> _ParsedHtt
 
 
 def _with_batch(intent: Intent, batch: SignBatch) -> Intent:
+    """Return a copy of the intent that signs `batch`, with its payloads resolved."""
     return replace(intent, sign=resolve_batch(batch, intent.expected))
 
 
@@ -207,6 +210,6 @@ def _without_fee(intent: Intent, payload: DecodedPayload) -> Iterator[Json]:
         yield [transaction.data.hex(), [each.hex() for each in transaction.blobs]]
         yield [[part.hex() for part in each] for each in transaction.authorizations]
     elif batch := intent.sign:
-        # No chain makes two such messages exclude each other, so only identical bytes count as the same
-        # payment.
+        # Other messages have no nonce or coin that makes them exclude each other, so only identical bytes
+        # count as the same payment.
         yield [batch.scheme, batch.hash, [each.to_json() for each in payload.items]]

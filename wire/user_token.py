@@ -78,10 +78,10 @@ def claimed_environment(text: str) -> str:
 
 
 def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
-    """Verify a token's signature, issuer, audience and times, and return its claims. `now` is in Unix
-    seconds.
+    """Verify a token's signature, issuer, audience and times, and return its claims.
 
-    Raises `TokenError` with the code malformed, unknown_issuer, bad_signature, expired or not_yet_valid.
+    `now` is in Unix seconds. Raises `TokenError` with the code malformed, unknown_issuer, bad_signature,
+    expired or not_yet_valid.
     """
     name = _unverified_claims(text).get("iss")
     candidates = [issuer for issuer in issuers if issuer.name == name]

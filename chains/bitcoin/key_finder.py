@@ -65,7 +65,7 @@ class ScriptKey:
 
     @property
     def is_standard_account(self) -> bool:
-        """Return whether the key is in an account of the vault's descriptors (wire.address_list)."""
+        """Return whether the key is in an account of the vault's descriptors (`wire.address_list`)."""
         return self.path[:-2] in ((self.kind.purpose, _MAIN, 0), (self.kind.purpose, _TEST, 0))
 
     @property

@@ -45,8 +45,8 @@ class _FieldSpec(NamedTuple):
     """The validation rules for one type of PSBT field.
 
     `keys` and `values` are the allowed sizes in bytes, without the type byte. `version` is the only PSBT
-    version that has the field, and `_FieldSpec.required` tells whether that version requires it. `read`
-    raises `DecodeError` for a malformed value.
+    version that has the field, and `required` tells whether that version requires it. `read` raises
+    `DecodeError` for a malformed value.
     """
 
     keys: Container[int] = (0,)
@@ -131,9 +131,9 @@ _INPUT: Mapping[bytes, _FieldSpec] = {
     b"\x18": _FieldSpec(values=(32,)),
 }
 _REMOVED_WHEN_FINAL = {
-    each
-    for each, form in _INPUT.items()
-    if form.version is None and each not in (NON_WITNESS_UTXO, WITNESS_UTXO)
+    field_type
+    for field_type, spec in _INPUT.items()
+    if spec.version is None and field_type not in (NON_WITNESS_UTXO, WITNESS_UTXO)
 }
 _OUTPUT: Mapping[bytes, _FieldSpec] = {
     b"\x00": _FieldSpec(),
@@ -194,8 +194,8 @@ class Psbt:
     def encode(self) -> bytes:
         parts = (self.common, *self.inputs, *self.outputs)
         return MAGIC + b"".join(
-            b"".join(encode_var_bytes(key) + encode_var_bytes(value) for key, value in each.items()) + b"\0"
-            for each in parts
+            b"".join(encode_var_bytes(key) + encode_var_bytes(value) for key, value in fields.items()) + b"\0"
+            for fields in parts
         )
 
     def with_signed_inputs(self, inputs: Iterable[PsbtMap]) -> "Psbt":
@@ -216,8 +216,10 @@ class Psbt:
         new_outputs, maps = zip(*outputs, strict=True)
         transaction = replace(self.transaction, outputs=new_outputs)
         common = {_UNSIGNED: transaction.encode(), **_strip_signatures(self.common, _GLOBAL)}
-        inputs = tuple(_strip_signatures(each, _INPUT) for each in self.inputs)
-        return Psbt(0, common, inputs, tuple(_strip_signatures(each, _OUTPUT) for each in maps), transaction)
+        inputs = tuple(_strip_signatures(fields, _INPUT) for fields in self.inputs)
+        return Psbt(
+            0, common, inputs, tuple(_strip_signatures(fields, _OUTPUT) for fields in maps), transaction
+        )
 
     def minimized(self) -> "Psbt":
         """Return a copy without large data that proves nothing.
@@ -262,6 +264,7 @@ def _strip_signatures(fields: PsbtMap, specs: Mapping[bytes, _FieldSpec]) -> Psb
 
 
 def _minimize_input(fields: PsbtMap, keep_previous: bool) -> PsbtMap:
+    """Return an input without its previous transaction, or with only the witnesses removed from it."""
     if NON_WITNESS_UTXO not in fields:
         return fields
     if not keep_previous:
@@ -336,13 +339,13 @@ def _build_v2_transaction(
         _little_endian(common[_TX_VERSION]),
         tuple(
             TxInput(
-                each[_TXID],
-                _little_endian(each[_INDEX]),
-                _little_endian(each.get(_SEQUENCE, u32(SEQUENCE_FINAL))),
+                fields[_TXID],
+                _little_endian(fields[_INDEX]),
+                _little_endian(fields.get(_SEQUENCE, u32(SEQUENCE_FINAL))),
             )
-            for each in inputs
+            for fields in inputs
         ),
-        tuple(TxOutput(_little_endian(each[_AMOUNT]), each[_SCRIPT]) for each in outputs),
+        tuple(TxOutput(_little_endian(fields[_AMOUNT]), fields[_SCRIPT]) for fields in outputs),
         _determine_lock_time(common, inputs),
     )
 
@@ -352,10 +355,10 @@ def _determine_lock_time(common: PsbtMap, inputs: tuple[PsbtMap, ...]) -> int:
 
     It is the latest lock time of the kind that all inputs support. Heights are preferred to times.
     """
-    bound = [each for each in inputs if _AFTER_HEIGHT in each or _AFTER_TIME in each]
-    if not bound:
+    constrained = [fields for fields in inputs if _AFTER_HEIGHT in fields or _AFTER_TIME in fields]
+    if not constrained:
         return _little_endian(common.get(_FALLBACK_LOCK_TIME, b""))
     for kind in (_AFTER_HEIGHT, _AFTER_TIME):
-        if all(kind in each for each in bound):
-            return max(_little_endian(each[kind]) for each in bound)
+        if all(kind in fields for fields in constrained):
+            return max(_little_endian(fields[kind]) for fields in constrained)
     raise DecodeError("a PSBT whose inputs want a height and a time")

@@ -32,11 +32,11 @@ def finalize_psbt(
         return unsigned.with_signed_inputs(signed), None
     inputs = (
         replace(
-            spending,
+            tx_input,
             script=fields.get(psbt.FINAL_SCRIPT, b""),
             witness=read_witness(BitcoinReader(fields.get(psbt.FINAL_WITNESS, b"\0"))),
         )
-        for spending, fields in zip(unsigned.transaction.inputs, complete, strict=True)
+        for tx_input, fields in zip(unsigned.transaction.inputs, complete, strict=True)
     )
     return unsigned.with_signed_inputs(complete), replace(unsigned.transaction, inputs=tuple(inputs))
 

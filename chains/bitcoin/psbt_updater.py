@@ -29,7 +29,7 @@ def add_key_paths(data: bytes, root: ExtendedPublicKey) -> bytes:
     comparing scripts with the first standard addresses. Raises `DecodeError`.
     """
     parsed = Psbt.parse(data)
-    if all(psbt.is_final(each) or psbt.key_paths(each, INPUT_KEYS) for each in parsed.inputs):
+    if all(psbt.is_final(fields) or psbt.key_paths(fields, INPUT_KEYS) for fields in parsed.inputs):
         return data
     inputs = _add_key_origins(parsed.inputs, spent_outputs(parsed, BIP340), root, INPUT_KEYS)
     outputs = _add_key_origins(parsed.outputs, parsed.transaction.outputs, root, OUTPUT_KEYS)

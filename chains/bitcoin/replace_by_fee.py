@@ -7,8 +7,8 @@ from chains.bitcoin.psbt import Psbt, key_origins_for_output
 from chains.bitcoin.spend import BitcoinSpend
 from chains.bitcoin.transaction import TxOutput
 
-# Nodes do not relay an output that is worth less than it costs to spend. This is Bitcoin Core's dust limit
-# for the largest script type.
+# Bitcoin nodes do not relay an output that is worth less than it costs to spend. This is Bitcoin Core's dust
+# limit for the largest script type.
 _DUST = 546
 # The maximum number of bytes that signing adds to an input.
 _MAX_SIGNATURE_SIZE = 108
@@ -37,7 +37,9 @@ def build_replacement(stuck: BitcoinSpend, rise: int, *, call_off: bool) -> Psbt
         inputs = zip(stuck.keys, stuck.spent, stuck.psbt.inputs, strict=True)
         destinations += [(key, spent.script, key_origins_for_output(fields)) for key, spent, fields in inputs]
         standard = (
-            each for each in destinations if each[0] and each[0].is_standard_account and is_watched(each[0])
+            destination
+            for destination in destinations
+            if destination[0] and destination[0].is_standard_account and is_watched(destination[0])
         )
         _, script, fields = next(standard, destinations[0])
         outputs, change = [(TxOutput(stuck.input_total - stuck.fee, script), fields)], [0]

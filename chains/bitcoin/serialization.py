@@ -8,6 +8,8 @@ _WIDTHS = {0xFD: 2, 0xFE: 4, 0xFF: 8}
 
 
 class BitcoinReader(ByteReader):
+    """A byte reader for Bitcoin's integers and length-prefixed fields."""
+
     def read_uint(self, width: int) -> int:
         """Read a little-endian unsigned integer of `width` bytes."""
         return int.from_bytes(self.take(width), "little")
@@ -39,4 +41,5 @@ def encode_var_bytes(data: bytes) -> bytes:
 
 
 def u32(value: int) -> bytes:
+    """Encode an unsigned integer as four little-endian bytes."""
     return value.to_bytes(4, "little")

@@ -55,8 +55,9 @@ class Sighashes:
         return hash_message("sha256d", message)
 
     def taproot(self, index: int, sighash_type: int) -> bytes:
-        """Return the BIP 341 signature hash for a key-path spend. `sighash_type` is `SIGHASH_DEFAULT` or
-        `SIGHASH_ALL`.
+        """Return the BIP 341 signature hash of an input for a key-path spend.
+
+        `sighash_type` is `SIGHASH_DEFAULT` or `SIGHASH_ALL`.
         """
         transaction = self.transaction
         message = bytes([0, sighash_type]) + u32(transaction.version) + u32(transaction.lock_time)

@@ -49,15 +49,15 @@ class BitcoinSpend:
     def decode(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> Self:
         """Parse and validate a PSBT. Raises `DecodeError` if the keys below `root` should not sign it."""
         parsed = Psbt.parse(data)
-        transaction, owner = parsed.transaction, KeyFinder(root)
-        if len({each.outpoint for each in transaction.inputs}) < len(transaction.inputs):
+        transaction, finder = parsed.transaction, KeyFinder(root)
+        if len({tx_input.outpoint for tx_input in transaction.inputs}) < len(transaction.inputs):
             raise DecodeError("a PSBT that spends an output twice")
         spent = spent_outputs(parsed, scheme)
         if not _total_amount(transaction.outputs) <= _total_amount(spent) <= _MAX_MONEY:
             raise DecodeError("a PSBT that pays more than its inputs have")
-        keys = input_keys(owner, spent, parsed)
+        keys = input_keys(finder, spent, parsed)
         output_keys = tuple(
-            owner.find_key(output.script, psbt.key_paths(fields, psbt.OUTPUT_KEYS))
+            finder.find_key(output.script, psbt.key_paths(fields, psbt.OUTPUT_KEYS))
             for output, fields in zip(transaction.outputs, parsed.outputs, strict=True)
         )
         spend = cls(parsed, spent, keys, output_keys, scheme)
@@ -126,12 +126,14 @@ class BitcoinSpend:
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
+        """Return the effects with the change outputs that release 0.2.0 found (see `chains.decoders`)."""
         return tuple(self._effects(legacy_change(self.keys, self.output_keys)))
 
     def _effects(self, changes: Sequence[ScriptKey | None]) -> Iterator[Effect]:
+        """Yield the effects, given for each output its key if it is change, and None if it is a payment."""
         outputs = self.psbt.transaction.outputs
-        if others := [str(index) for index, key in enumerate(self.keys) if key is None]:
-            yield UnknownEffect(f"others pay a part of it, with input {', '.join(others)}")
+        if foreign_inputs := [str(index) for index, key in enumerate(self.keys) if key is None]:
+            yield UnknownEffect(f"others pay a part of it, with input {', '.join(foreign_inputs)}")
         for output, change in zip(outputs, changes, strict=True):
             if change is None:
                 yield self._output_effect(output)
@@ -147,6 +149,7 @@ class BitcoinSpend:
 
     @property
     def data(self) -> bytes:
+        """Return the PSBT in binary."""
         return self.psbt.encode()
 
     @property
@@ -211,10 +214,10 @@ def spent_outputs(parsed: Psbt, scheme: str) -> tuple[TxOutput, ...]:
     return tuple(_verified_spent_output(f"input {index}", *each, scheme) for index, each in enumerate(inputs))
 
 
-def input_keys(owner: KeyFinder, spent: Sequence[TxOutput], parsed: Psbt) -> tuple[ScriptKey | None, ...]:
+def input_keys(finder: KeyFinder, spent: Sequence[TxOutput], parsed: Psbt) -> tuple[ScriptKey | None, ...]:
     """Return the vault's key for each input, or None for a foreign input."""
     return tuple(
-        owner.find_key(output.script, psbt.key_paths(fields, psbt.INPUT_KEYS))
+        finder.find_key(output.script, psbt.key_paths(fields, psbt.INPUT_KEYS))
         for output, fields in zip(spent, parsed.inputs, strict=True)
     )
 

@@ -44,7 +44,7 @@ class CosmosTransaction:
         if not signers or not body[1] or fee[3] or fee[4]:
             raise DecodeError("no payment on a chain of Cosmos")
         chain = chain_name(document[3])
-        paid = [each for packed_message in body[1] for each in _decode_send(chain, packed_message)]
+        paid = [payment for packed_message in body[1] for payment in _decode_send(chain, packed_message)]
         fees = [_decode_coin(chain, coin, NETWORK, paid[0].payer) for coin in fee[1]]
         return cls(document[1], document[2], signers, (*paid, *decode_memo(body[2]), *fees))
 
@@ -113,7 +113,8 @@ def decode_memo(data: bytes) -> Iterator[TextEffect]:
         yield TextEffect(text)
 
 
-def _match_text(form: re.Pattern[bytes], value: bytes) -> str:
-    if not form.fullmatch(value):
+def _match_text(pattern: re.Pattern[bytes], value: bytes) -> str:
+    """Return the value as text. Raises `DecodeError` unless it matches the pattern."""
+    if not pattern.fullmatch(value):
         raise DecodeError("a transaction on a chain of Cosmos in another form")
     return value.decode()

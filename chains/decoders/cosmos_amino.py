@@ -43,7 +43,9 @@ def _iter_effects(text: str) -> Iterator[Effect]:
         raise DecodeError("amino JSON in a non-canonical form")
     document.pop("timeout_height", None)
     chain = cosmos.chain_name(_expect_string(_expect_object(document, _DOCUMENT)["chain_id"]))
-    payments = [each for message in _expect_list(document["msgs"]) for each in _decode_send(chain, message)]
+    payments = [
+        payment for message in _expect_list(document["msgs"]) for payment in _decode_send(chain, message)
+    ]
     if not payments:
         raise DecodeError("a payment of nothing")
     yield from payments

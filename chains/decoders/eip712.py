@@ -16,8 +16,8 @@ from chains.confusables import is_visible
 from chains.decoders.effects import DecodeError
 from mpc.message_hash import hash_message
 
-# An integer, a string, an `ChecksumAddress`, bytes, a boolean, a list, or a dict with the members of a
-# struct.
+# A value is an integer, a string, a `ChecksumAddress`, bytes, a boolean, a list, or a dict with the members
+# of a struct.
 Value = Any
 
 _DOMAIN = "EIP712Domain"
@@ -189,11 +189,11 @@ class _StructEncoder:
         members = self._types.members[type]
         self._add_line(depth, name or type, "")
         raw = _drop_data_gas_alias(raw) if type == "SafeTx" else raw
-        fields = _expect_object(raw, tuple(each.name for each in members))
+        fields = _expect_object(raw, tuple(member.name for member in members))
         values, encoded = {}, [self._types.type_hash(type)]
-        for each in members:
-            values[each.name], word = self._encode_value(
-                each.name, each.base, each.sizes, fields[each.name], depth + 1
+        for member in members:
+            values[member.name], word = self._encode_value(
+                member.name, member.base, member.sizes, fields[member.name], depth + 1
             )
             encoded.append(word)
         return values, b"".join(encoded)

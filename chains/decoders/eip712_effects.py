@@ -38,6 +38,7 @@ class _Eip712Context:
     legacy: bool
 
     def token(self) -> Asset:
+        """Return the verifying contract as a token."""
         return Asset(self.chain, self.contract)
 
     def owner_field(self, owner: str) -> str:
@@ -105,23 +106,23 @@ def _decodes(*types: str) -> Callable[[_MessageDecoder], _MessageDecoder]:
 
 
 @_decodes("Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)")
-def _decode_permit(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_permit(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the allowance that an ERC-2612 permit grants."""
-    owner, deadline = signed.owner_field(message["owner"]), permit_deadline(message["deadline"])
+    owner, deadline = context.owner_field(message["owner"]), permit_deadline(message["deadline"])
     yield AllowanceEffect(
-        signed.token(), message["value"], message["spender"], owner=owner, deadline=deadline
+        context.token(), message["value"], message["spender"], owner=owner, deadline=deadline
     )
 
 
 @_decodes("Permit(address holder,address spender,uint256 nonce,uint256 expiry,bool allowed)")
-def _decode_dai_permit(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_dai_permit(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the allowance of a DAI permit, which predates ERC-2612 and is either unlimited or zero.
 
     An expiry of 0 means that the permit never expires.
     """
-    amount, owner = UNLIMITED if message["allowed"] else 0, signed.owner_field(message["holder"])
+    amount, owner = UNLIMITED if message["allowed"] else 0, context.owner_field(message["holder"])
     deadline = permit_deadline(message["expiry"])
-    yield AllowanceEffect(signed.token(), amount, message["spender"], owner=owner, deadline=deadline)
+    yield AllowanceEffect(context.token(), amount, message["spender"], owner=owner, deadline=deadline)
 
 
 @_decodes(
@@ -131,10 +132,10 @@ def _decode_dai_permit(signed: _Eip712Context, message: Mapping[str, Value]) -> 
         for name in ("Transfer", "Receive")
     )
 )
-def _decode_transfer_authorization(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_transfer_authorization(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the payment that an ERC-3009 authorization allows."""
-    payer, deadline = signed.owner_field(message["from"]), deadline_or_none(message["validBefore"])
-    yield PaymentEffect(signed.token(), message["value"], message["to"], payer, deadline)
+    payer, deadline = context.owner_field(message["from"]), deadline_or_none(message["validBefore"])
+    yield PaymentEffect(context.token(), message["value"], message["to"], payer, deadline)
 
 
 # Permit2, a contract that can transfer every token for which the owner has approved it
@@ -151,7 +152,7 @@ _TRANSFER_FROM = re.compile(
     f"PermitSingle(PermitDetails details,address spender,uint256 sigDeadline){_DETAILS}",
     f"PermitBatch(PermitDetails[] details,address spender,uint256 sigDeadline){_DETAILS}",
 )
-def _decode_permit2_allowances(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_permit2_allowances(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     for details in _as_list(message["details"]):
         amount = UNLIMITED if details["amount"] == _PERMIT2_UNLIMITED else details["amount"]
         # Expiration 0 means the block in which the permit is submitted (Allowance.updateAll), and the
@@ -160,7 +161,7 @@ def _decode_permit2_allowances(signed: _Eip712Context, message: Mapping[str, Val
             deadline_or_none(details["expiration"] or message["sigDeadline"]),
             deadline_or_none(message["sigDeadline"]),
         )
-        token = Asset(signed.chain, details["token"])
+        token = Asset(context.chain, details["token"])
         yield AllowanceEffect(token, amount, message["spender"], until=until, deadline=deadline)
 
 
@@ -190,11 +191,11 @@ _PERMIT2_DECODERS = (_decode_permit2_allowances, _decode_permit2_transfer)
         for gas in ("dataGas", "baseGas")
     )
 )
-def _decode_safe_transaction(signed: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
+def _decode_safe_transaction(context: _Eip712Context, message: Mapping[str, Value]) -> Iterator[Effect]:
     """Yield the effects of a Safe transaction that the key signs as one of the Safe's owners."""
     yield from decode_safe_transaction(
-        ContractCaller(signed.chain, legacy=signed.legacy),
-        signed.contract,
+        ContractCaller(context.chain, legacy=context.legacy),
+        context.contract,
         _address_to_int(message["to"]),
         message["value"],
         message["data"],

@@ -92,6 +92,7 @@ class EvmTransaction:
         return self._encode(v, int.from_bytes(r), int.from_bytes(s))
 
     def _encode(self, *end: int) -> bytes:
+        """Encode the transaction's fields, followed by the integers in `end`."""
         fields = [*(getattr(self, name) for name in _FIELDS[self.type]), *end]
         items = [rlp.encode_integer(each) if isinstance(each, int) else each for each in fields]
         return (bytes([self.type]) if self.type else b"") + rlp.encode(items)

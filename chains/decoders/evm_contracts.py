@@ -60,7 +60,7 @@ class ContractCaller:
 
     `account` is "" for the signing key. `depth` is the number of Safes through which the key acts. `native`
     overrides the native coin on a chain that is not an ordinary EVM chain. `legacy` is explained in
-    `evm_networks.decoders`.
+    `chains.decoders`.
     """
 
     chain: str
@@ -88,8 +88,7 @@ class ContractCaller:
             yield from decoder(self, contract, *arguments)
 
     def find_safe_takeovers(self, contract: str, data: bytes) -> Iterator[Action]:
-        """Yield the ways in which a call that is not fully decoded could take over a Safe or change its
-        owners.
+        """Yield the ways in which a partly decoded call could take over a Safe or change its owners.
 
         Contracts accept arguments in many non-canonical forms, and none of them may hide such a change.
         """
@@ -299,6 +298,7 @@ def _execute_as_module(
 
 
 def _takeover(role: str, _caller: ContractCaller, safe: str, contract: int) -> Iterator[Action]:
+    """Yield the danger of giving `contract` a `role` in which it controls the Safe."""
     yield UnknownEffect(
         f"{role} {format_address(contract)} may take Safe {safe} and all that it has", forbidden=True
     )
@@ -321,6 +321,7 @@ def _set_guard(_caller: ContractCaller, safe: str, guard: int) -> Iterator[Actio
 @_decodes_and_guards("approveHash(bytes32)")
 @_decodes_and_guards("signMessage(bytes)")
 def _approve_hash(_caller: ContractCaller, safe: str, _content: int | bytes) -> Iterator[Action]:
+    """Yield the danger of approving a hash or a message, which may stand for any transaction of the Safe."""
     yield UnknownEffect(f"an approved hash may stand for any transaction of Safe {safe}", forbidden=True)
 
 
@@ -352,6 +353,7 @@ _SafeOperation = tuple[int, int | bytes, int, bytes]
 def _decode_operation(
     safe: ContractCaller, operation: int, to: int | bytes, value: int, data: bytes
 ) -> Iterator[Action]:
+    """Yield the effects of one operation of a Safe. Anything but an ordinary call is forbidden."""
     if operation == _OPERATION_CALL:
         yield from safe.decode_call(to, value, data)
     else:

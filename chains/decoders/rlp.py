@@ -23,6 +23,7 @@ def decode(data: bytes) -> RlpItem:
 
 
 def encode(item: RlpItem) -> bytes:
+    """Return the canonical RLP encoding of a byte string or a list."""
     if isinstance(item, bytes):
         is_itself = len(item) == 1 and item[0] < _BYTES
         return item if is_itself else _length_prefix(_BYTES, len(item)) + item

@@ -56,7 +56,7 @@ class SolanaMessage(SolanaMessageFormat):
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects of the message, with the maximum fee last."""
         if self.lookups:
-            programs = dict.fromkeys(self._address(each.program) for each in self.instructions)
+            programs = dict.fromkeys(self._address(instruction.program) for instruction in self.instructions)
             called = f", and calls {', '.join(programs)}" if programs else ""
             yield UnknownEffect(
                 f"it works with accounts that are not in the message, but in tables on Solana{called}"
@@ -65,9 +65,11 @@ class SolanaMessage(SolanaMessageFormat):
             # Advancing a nonce pays nobody. `wire.summaries.transaction_expiry` explains the nonce to
             # approvers.
             advances = bool(self.durable_nonce) and self.instructions[0].matches(_ADVANCE_NONCE)
-            for each in self.instructions[advances:]:
-                if self.accounts[each.program] != _BUDGET or not (legacy or _budget_value(each) is not None):
-                    yield from self._instruction_effects(each)
+            for instruction in self.instructions[advances:]:
+                if self.accounts[instruction.program] != _BUDGET or not (
+                    legacy or _budget_value(instruction) is not None
+                ):
+                    yield from self._instruction_effects(instruction)
         yield PaymentEffect(_COIN, self._max_fee(legacy), NETWORK, self._payer(0))
 
     def _instruction_effects(self, instruction: Instruction) -> Iterator[Effect]:
@@ -106,7 +108,11 @@ class SolanaMessage(SolanaMessageFormat):
     @cached_property
     def _token_account_owners(self) -> Mapping[bytes, bytes]:
         """Return the owners of the token accounts that the message creates, by derived account address."""
-        creations = (each.accounts for each in self.instructions if self._creates_token_account(each))
+        creations = (
+            instruction.accounts
+            for instruction in self.instructions
+            if self._creates_token_account(instruction)
+        )
         parties = ([self.accounts[position] for position in positions] for positions in creations)
         return {
             solana_token_account.derive_token_account(owner, token, program): owner

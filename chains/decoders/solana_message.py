@@ -61,42 +61,42 @@ class SolanaMessageFormat:
     def parse(cls, message: bytes) -> Self:
         """Parse a message. Raises `DecodeError` unless it is valid and in its canonical encoding (R34)."""
         version = message[:1] if message[:1] in (_VERSION_0, VERSION_1) else _LEGACY
-        data = _SolanaReader(message.removeprefix(version))
-        signers, read_only = data.take(1)[0], data.take(2)
+        reader = _SolanaReader(message.removeprefix(version))
+        signers, read_only = reader.take(1)[0], reader.take(2)
         # A version 1 transaction has no byte for the number of signatures.
         size = (version != VERSION_1) + _SIGNATURE * signers + len(message)
         if size > (_MAX_TRANSACTION_1 if version == VERSION_1 else _MAX_TRANSACTION):
             raise DecodeError("more than a transaction of Solana holds")
         read = cls._parse_v1 if version == VERSION_1 else cls._parse_v0
-        parsed = read(data, version, signers, read_only)
+        parsed = read(reader, version, signers, read_only)
         if parsed.encode() != message or not parsed._is_valid():
             raise DecodeError("no message of Solana")
         return parsed
 
     @classmethod
-    def _parse_v0(cls, data: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
+    def _parse_v0(cls, reader: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
         """Parse the rest of a legacy or version 0 message."""
-        accounts = tuple(data.take(_KEY) for _ in range(data.read_compact_u16()))
-        blockhash = data.take(_KEY)
+        accounts = tuple(reader.take(_KEY) for _ in range(reader.read_compact_u16()))
+        blockhash = reader.take(_KEY)
         instructions = tuple(
-            Instruction(data.take(1)[0], data.read_var_bytes(), data.read_var_bytes())
-            for _ in range(data.read_compact_u16())
+            Instruction(reader.take(1)[0], reader.read_var_bytes(), reader.read_var_bytes())
+            for _ in range(reader.read_compact_u16())
         )
         lookups = (
-            (data.take(_KEY), data.read_var_bytes(), data.read_var_bytes())
-            for _ in range(data.read_compact_u16() if version else 0)
+            (reader.take(_KEY), reader.read_var_bytes(), reader.read_var_bytes())
+            for _ in range(reader.read_compact_u16() if version else 0)
         )
         return cls(version, signers, read_only, accounts, blockhash, instructions, tuple(lookups))
 
     @classmethod
-    def _parse_v1(cls, data: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
-        mask, blockhash = int.from_bytes(data.take(4), "little"), data.take(_KEY)
-        instructions, accounts = data.take(2)
-        keys = tuple(data.take(_KEY) for _ in range(accounts))
-        settings = data.take(4 * mask.bit_count())
-        heads = [(*data.take(2), int.from_bytes(data.take(2), "little")) for _ in range(instructions)]
+    def _parse_v1(cls, reader: "_SolanaReader", version: bytes, signers: int, read_only: bytes) -> Self:
+        mask, blockhash = int.from_bytes(reader.take(4), "little"), reader.take(_KEY)
+        instructions, accounts = reader.take(2)
+        keys = tuple(reader.take(_KEY) for _ in range(accounts))
+        settings = reader.take(4 * mask.bit_count())
+        heads = [(*reader.take(2), int.from_bytes(reader.take(2), "little")) for _ in range(instructions)]
         parts = tuple(
-            Instruction(program, data.take(account_count), data.take(size))
+            Instruction(program, reader.take(account_count), reader.take(size))
             for program, account_count, size in heads
         )
         return cls(version, signers, read_only, keys, blockhash, parts, mask=mask, settings=settings)
@@ -110,8 +110,10 @@ class SolanaMessageFormat:
         parts.append(
             _encode_list(
                 [
-                    bytes([each.program]) + _encode_var_bytes(each.accounts) + _encode_var_bytes(each.data)
-                    for each in self.instructions
+                    bytes([instruction.program])
+                    + _encode_var_bytes(instruction.accounts)
+                    + _encode_var_bytes(instruction.data)
+                    for instruction in self.instructions
                 ]
             )
         )
@@ -119,8 +121,8 @@ class SolanaMessageFormat:
             parts.append(
                 _encode_list(
                     [
-                        table + _encode_var_bytes(written) + _encode_var_bytes(read)
-                        for table, written, read in self.lookups
+                        table + _encode_var_bytes(writable) + _encode_var_bytes(read_only)
+                        for table, writable, read_only in self.lookups
                     ]
                 )
             )
@@ -134,10 +136,11 @@ class SolanaMessageFormat:
             *self.accounts,
             self.settings,
             *(
-                bytes([each.program, len(each.accounts)]) + len(each.data).to_bytes(2, "little")
-                for each in self.instructions
+                bytes([instruction.program, len(instruction.accounts)])
+                + len(instruction.data).to_bytes(2, "little")
+                for instruction in self.instructions
             ),
-            *(each.accounts + each.data for each in self.instructions),
+            *(instruction.accounts + instruction.data for instruction in self.instructions),
         )
 
     def signed(self, signature: Signature) -> bytes | None:
@@ -157,11 +160,11 @@ class SolanaMessageFormat:
         """Return whether the counts and positions are consistent, as Solana requires before execution."""
         if self.version == VERSION_1 and not self._is_valid_v1():
             return False
-        loaded = sum(len(written) + len(read) for _, written, read in self.lookups)
+        loaded = sum(len(writable) + len(read_only) for _, writable, read_only in self.lookups)
         return self.read_only[0] < self.signers <= len(self.accounts) - self.read_only[1] and all(
-            0 < each.program < len(self.accounts)
-            and max(each.accounts, default=0) < len(self.accounts) + loaded
-            for each in self.instructions
+            0 < instruction.program < len(self.accounts)
+            and max(instruction.accounts, default=0) < len(self.accounts) + loaded
+            for instruction in self.instructions
         )
 
     def _is_valid_v1(self) -> bool:

@@ -42,19 +42,19 @@ class AddressListView(ApiView):
             ),
         ),
     )
-    def handle_get(self, call: ApiRequest, **ids: str) -> AddressList:
-        vault = require_vault(call, ids["vault_id"])
-        if not call.query_value("chain"):
+    def handle_get(self, request: ApiRequest, **ids: str) -> AddressList:
+        vault = require_vault(request, ids["vault_id"])
+        if not request.query_value("chain"):
             raise missing("chain")
         try:
             query = AddressQuery(
-                **{name: call.query_value(name) for name in ("chain", "type", "path", "prefix")},
-                first=call.query_int("from", high=HARDENED - 1, default=0),
-                count=call.query_int("count", low=1, high=MAX_COUNT, default=DEFAULT_COUNT),
+                **{name: request.query_value(name) for name in ("chain", "type", "path", "prefix")},
+                first=request.query_int("from", high=HARDENED - 1, default=0),
+                count=request.query_int("count", low=1, high=MAX_COUNT, default=DEFAULT_COUNT),
             )
             result = representation.addresses(vault, query)
         except WireError as error:
             raise invalid(error.field, error.message) from None
-        if call.query_int("attest", high=1, default=0):
+        if request.query_int("attest", high=1, default=0):
             result["attested"] = build_attestation(vault)
         return result

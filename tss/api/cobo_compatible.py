@@ -29,9 +29,9 @@ class CompatibleRequestListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.TSSRequest]:
-        vault = require_vault(call, ids["vault_id"])
-        group_id = call.query_value("key_share_holder_group_id")
+    def handle_get(self, request: ApiRequest, **ids: str) -> Page[responses.TSSRequest]:
+        vault = require_vault(request, ids["vault_id"])
+        group_id = request.query_value("key_share_holder_group_id")
         if not group_id:
             raise missing("key_share_holder_group_id")
         if parse_id(group_id) is None:
@@ -39,19 +39,19 @@ class CompatibleRequestListView(ApiView):
         group = get_group(vault=vault, group_id=group_id)
         rows = selectors.select_compatible_requests(vault=vault, group_id=group.id)
         return paginate(
-            rows, call, total=selectors.count_compatible_requests(group.id), shape=serialize_request
+            rows, request, total=selectors.count_compatible_requests(group.id), shape=serialize_request
         )
 
     @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        vault = require_vault(call, ids["vault_id"])
-        body = call.body()
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        vault = require_vault(request, ids["vault_id"])
+        body = request.body()
         type = body.text("type")
         if type not in COMPATIBLE_TYPES:
             raise invalid("type", f"must be one of {', '.join(COMPATIBLE_TYPES)}")
         source_group_id, source_node_ids = _parse_source(body, type)
         params = RequestParams(
-            actor=call.actor,
+            actor=request.actor,
             vault=vault,
             type=type,
             target_group_id=body.text(COMPATIBLE.target),
@@ -65,14 +65,14 @@ class CompatibleRequestListView(ApiView):
 
 class CompatibleRequestDetailView(ApiView):
     @ApiOperation("mpc_key_group.read", "Get a TSS request", "TSS requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        return serialize_request(_get_request(request, ids))
 
 
 class CompatibleRequestCancelView(ApiView):
     @ApiOperation("mpc_key_group.delete", "Cancel a TSS request", "TSS requests")
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        cancelled = services.cancel_request(actor=call.actor, request=_get_request(call, ids))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        cancelled = services.cancel_request(actor=request.actor, request=_get_request(request, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
         return {**serialize_request(cancelled), "status": "Success"}
 
@@ -94,6 +94,6 @@ def _parse_source(body: RequestBody, type: str) -> tuple[str, list[str] | None]:
     )
 
 
-def _get_request(call: ApiRequest, ids: dict[str, str]) -> TssRequest:
-    vault = require_vault(call, ids["vault_id"])
+def _get_request(request: ApiRequest, ids: dict[str, str]) -> TssRequest:
+    vault = require_vault(request, ids["vault_id"])
     return selectors.get_compatible_request(vault=vault, request_id=ids["tss_request_id"])

@@ -32,41 +32,41 @@ TIME_FILTERS = {
 MIN_TEXT, MAX_TEXT = 3, 100
 
 
-def apply_filters(rows: "QuerySet[TssRequest]", call: ApiRequest) -> "QuerySet[TssRequest]":
+def apply_filters(rows: "QuerySet[TssRequest]", request: ApiRequest) -> "QuerySet[TssRequest]":
     """Apply the query's filters. A repeated filter matches any of its values.
 
     Raises ServiceError 2006 with the name of the invalid parameter.
     """
-    if types := call.query_choices("type", RequestType.values):
+    if types := request.query_choices("type", RequestType.values):
         rows = rows.filter(type__in=types)
-    if states := call.query_choices("state", State.values):
+    if states := request.query_choices("state", State.values):
         rows = rows.filter(state__in=states)
-    if statuses := call.query_choices("status", STATUSES):
+    if statuses := request.query_choices("status", STATUSES):
         rows = rows.filter(state__in=[state for state, name in COMPATIBLE_STATUS.items() if name in statuses])
-    if groups := parse_uuids(call, "group"):
+    if groups := parse_uuids(request, "group"):
         rows = rows.filter(target_group__in=groups)
     for name, lookup in TIME_FILTERS.items():
-        if text := call.query_value(name):
+        if text := request.query_value(name):
             rows = rows.filter(**{lookup: _parse_time(name, text)})
-    if text := unicodedata.normalize("NFC", call.query_value("text")):
+    if text := unicodedata.normalize("NFC", request.query_value("text")):
         if not MIN_TEXT <= len(text) <= MAX_TEXT or "\x00" in text:
             raise invalid("text", f"must have {MIN_TEXT} to {MAX_TEXT} characters")
         rows = selectors.filter_by_description(rows, text)
     return rows
 
 
-def parse_order(call: ApiRequest) -> PageOrder:
+def parse_order(request: ApiRequest) -> PageOrder:
     """Return the requested sort order, newest first by default. Raises ServiceError 2006."""
     for name, allowed in (("sort_by", SORT_BY), ("direction", DIRECTIONS)):
-        call.query_choices(name, allowed)
-    sort_by = call.query_value("sort_by") or "created_timestamp"
-    return PageOrder(SORT_BY[sort_by], descending=call.query_value("direction") != "ASC")
+        request.query_choices(name, allowed)
+    sort_by = request.query_value("sort_by") or "created_timestamp"
+    return PageOrder(SORT_BY[sort_by], descending=request.query_value("direction") != "ASC")
 
 
-def parse_uuids(call: ApiRequest, name: str) -> list[uuid.UUID]:
+def parse_uuids(request: ApiRequest, name: str) -> list[uuid.UUID]:
     """Return the values of a query parameter as UUIDs. Raises ServiceError 2006."""
-    ids = [key for text in call.query_values(name) if (key := parse_id(text))]
-    if len(ids) != len(call.query_values(name)):
+    ids = [key for text in request.query_values(name) if (key := parse_id(text))]
+    if len(ids) != len(request.query_values(name)):
         raise invalid(name, "must be a UUID")
     return ids
 

@@ -24,8 +24,8 @@ _DELETION_WARNING = (
 
 class GroupDetailView(ApiView):
     @ApiOperation("mpc_key_group.read", "Get a group", "Groups")
-    def handle_get(self, call: ApiRequest, **ids: str) -> KeyShareHolderGroup:
-        return representation.group(require_group(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> KeyShareHolderGroup:
+        return representation.group(require_group(request, ids))
 
     @ApiOperation(
         "mpc_key_group.update",
@@ -36,27 +36,27 @@ class GroupDetailView(ApiView):
             {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
         ),
     )
-    def handle_put(self, call: ApiRequest, **ids: str) -> responses.GroupPromotion:
-        group = require_group(call, ids)
-        body = call.body()
+    def handle_put(self, request: ApiRequest, **ids: str) -> responses.GroupPromotion:
+        group = require_group(request, ids)
+        body = request.body()
         if body.text("update_key_share_holder_group_action") != _UPGRADE_ACTION:
             raise invalid("update_key_share_holder_group_action", f"must be {_UPGRADE_ACTION}")
         handling = body.optional_text("original_main_group_handling") or _DEFAULT_HANDLING
         if handling not in _HANDLINGS:
             raise invalid("original_main_group_handling", f"must be one of {', '.join(_HANDLINGS)}")
-        request = group_changes.upgrade_group(
-            actor=call.actor,
+        role_change = group_changes.upgrade_group(
+            actor=request.actor,
             group=group,
             original_main=_HANDLINGS[handling],
             accept_overlap=body.boolean("accept_overlap"),
         )
-        return {**representation.group(group), "pending_request_id": request.id}
+        return {**representation.group(group), "pending_request_id": role_change.id}
 
 
 class GroupDeleteView(ApiView):
     @ApiOperation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.GroupDeletion:
-        group = group_changes.delete_group(actor=call.actor, group=require_group(call, ids))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.GroupDeletion:
+        group = group_changes.delete_group(actor=request.actor, group=require_group(request, ids))
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
         return {"submitted": True, "warning": _DELETION_WARNING}
@@ -71,14 +71,14 @@ class HolderReplaceView(ApiView):
         "Groups",
         body=body_object({"new_tss_node_id": NODE_ID}),
     )
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.HolderReplacement:
-        group = require_group(call, ids)
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.HolderReplacement:
+        group = require_group(request, ids)
         holder = selectors.get_group_holder(group=group, tss_node_id=ids["tss_node_id"])
-        new_node_id = call.body().text("new_tss_node_id")
-        group_changes.replace_holder(actor=call.actor, holder=holder, new_tss_node_id=new_node_id)
+        new_node_id = request.body().text("new_tss_node_id")
+        group_changes.replace_holder(actor=request.actor, holder=holder, new_tss_node_id=new_node_id)
         changed = selectors.get_group(vault=group.vault, group_id=str(group.id))
         memberships = selectors.memberships_elsewhere(
-            organisation=call.organisation, tss_node_id=holder.node_id, group=group
+            organisation=request.organisation, tss_node_id=holder.node_id, group=group
         )
         return {
             **representation.group(changed),
@@ -90,21 +90,21 @@ class VaultBackupsView(ApiView):
     """The backup status: whether the keys would survive the loss of all nodes. Not part of Cobo's API."""
 
     @ApiOperation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.VaultBackups:
-        return backup_status.serialize_backup_status(require_vault(call, ids["vault_id"]))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.VaultBackups:
+        return backup_status.serialize_backup_status(require_vault(request, ids["vault_id"]))
 
 
 class VaultPolicyView(ApiView):
     """A vault's policy, which can be set directly only until it has a key. Not part of Cobo's API."""
 
     @ApiOperation("mpc_vault.read", "Get the current policy", "Vaults")
-    def handle_get(self, call: ApiRequest, **ids: str) -> Policy:
-        return representation.policy(require_vault(call, ids["vault_id"]))
+    def handle_get(self, request: ApiRequest, **ids: str) -> Policy:
+        return representation.policy(require_vault(request, ids["vault_id"]))
 
     @ApiOperation("mpc_vault.update", "Set the first policy's rules", "Vaults", body=schemas.POLICY_CHANGES)
-    def handle_put(self, call: ApiRequest, **ids: str) -> Policy:
-        vault = require_vault(call, ids["vault_id"])
-        changes = call.body().fields()
+    def handle_put(self, request: ApiRequest, **ids: str) -> Policy:
+        vault = require_vault(request, ids["vault_id"])
+        changes = request.body().fields()
         return representation.policy(
-            group_changes.set_first_policy(actor=call.actor, vault=vault, changes=changes)
+            group_changes.set_first_policy(actor=request.actor, vault=vault, changes=changes)
         )

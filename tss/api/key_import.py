@@ -17,9 +17,10 @@ class KeyImportBody(Importer):
     keys: Annotated[tuple[ExpectedKey, ...], list_of(ExpectedKey, len(CURVES))]
 
     def check(self, fields: FieldReader) -> None:
-        given = [key.curve for key in self.keys]
-        if not given or given != [name for name in CURVES if name in given]:
+        curves = [key.curve for key in self.keys]
+        if not curves or curves != [name for name in CURVES if name in curves]:
             raise WireError(fields.path("keys"), f"must be of some of {', '.join(CURVES)}, in that order")
 
     def imported_keys(self) -> ImportedKeys:
+        """Convert the body to the parameter of an Import request."""
         return ImportedKeys(Importer(self.node_id), self.keys)

@@ -53,10 +53,14 @@ class VaultRequestListView(ApiView):
         return vault_queries(request.organisation, ids["vault_id"])
 
     @ApiOperation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.RequestPage:
-        vault = require_vault(call, ids["vault_id"])
-        rows = filters.apply_filters(selectors.select_requests(call.organisation).filter(vault=vault), call)
-        return paginate_without_total(rows, call, shape=serialize_request, order=filters.parse_order(call))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.RequestPage:
+        vault = require_vault(request, ids["vault_id"])
+        rows = filters.apply_filters(
+            selectors.select_requests(request.organisation).filter(vault=vault), request
+        )
+        return paginate_without_total(
+            rows, request, shape=serialize_request, order=filters.parse_order(request)
+        )
 
     @ApiOperation(
         "mpc_key_group.create",
@@ -65,14 +69,14 @@ class VaultRequestListView(ApiView):
         body=ref("NewRequest"),
         waits_until=_UNTIL_ENDED,
     )
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        vault = require_vault(call, ids["vault_id"])
-        body = call.body()
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        vault = require_vault(request, ids["vault_id"])
+        body = request.body()
         holders = body.records("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
         key_import = body.optional_record("import", KeyImportBody)
         external_id = _parse_external_id(body)
         params = RequestParams(
-            actor=call.actor,
+            actor=request.actor,
             vault=vault,
             type=body.text("type"),
             target_group_id=body.optional_text(NATIVE.target),
@@ -80,7 +84,9 @@ class VaultRequestListView(ApiView):
             source_node_ids=body.strings(NATIVE.source_nodes, max_length=MAX_PARTICIPANTS),
             description=parse_description(body),
             accept_overlap=body.boolean("accept_overlap"),
-            holders=[HolderChoice(each.tss_node_id, each.name, signer=each.signer) for each in holders],
+            holders=[
+                HolderChoice(holder.tss_node_id, holder.name, signer=holder.signer) for holder in holders
+            ],
             threshold=body.optional_integer("threshold"),
             policy=body.optional_dict("policy"),
             original_main=body.optional_text("original_main"),
@@ -88,13 +94,13 @@ class VaultRequestListView(ApiView):
             recipient=body.optional_record("export", ExportRecipient),
             brought=key_import.imported_keys() if key_import else None,
             external_id=external_id,
-            signed_call=call.credential.call if external_id else None,
+            signed_call=request.credential.signed_request if external_id else None,
             names=NATIVE,
         )
-        request = services.create_request(params, savepoint=False)
-        call.listen(end_wakeup_key(request.pk))
-        _wait(call, request.pk)
-        return _serialize_with_notes(request)
+        tss_request = services.create_request(params, savepoint=False)
+        request.listen(end_wakeup_key(tss_request.pk))
+        _wait_until_ended(request, tss_request.pk)
+        return _serialize_with_notes(tss_request)
 
 
 def _parse_batch(body: RequestBody) -> SignBatch | None:
@@ -114,13 +120,16 @@ class RequestListView(ApiView):
         (QueryParameter("vault_id", UUID, "Filter by vault"), *LIST_PARAMETERS),
         references_objects=True,
     )
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.RequestPage:
-        rows = selectors.select_requests(call.organisation)
-        if vault_ids := filters.parse_uuids(call, "vault_id"):
-            vaults = [get_vault(organisation=call.organisation, vault_id=str(id)) for id in vault_ids]
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.RequestPage:
+        rows = selectors.select_requests(request.organisation)
+        if vault_ids := filters.parse_uuids(request, "vault_id"):
+            vaults = [get_vault(organisation=request.organisation, vault_id=str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
         return paginate_without_total(
-            filters.apply_filters(rows, call), call, shape=serialize_request, order=filters.parse_order(call)
+            filters.apply_filters(rows, request),
+            request,
+            shape=serialize_request,
+            order=filters.parse_order(request),
         )
 
 
@@ -128,43 +137,47 @@ class RequestDetailView(ApiView):
     """A single request. A Sign request includes its signatures once they exist."""
 
     @ApiOperation(_READ_SCOPE, "Get a request", "Requests", waits_until=_UNTIL_ENDED)
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         request_id = ids["tss_request_id"]
-        call.listen(end_wakeup_key(request_id))
-        with preload(*_queries(call, request_id)):
-            result, ended = _load_request(call, request_id)
+        request.listen(end_wakeup_key(request_id))
+        with preload(*_request_queries(request, request_id)):
+            result, ended = _load_request(request, request_id)
         if not ended:
-            _wait(call, request_id)
+            _wait_until_ended(request, request_id)
         return result
 
 
-def _queries(call: ApiRequest, request_id: str) -> list[BoundQuery]:
+def _request_queries(request: ApiRequest, request_id: str) -> list[BoundQuery]:
+    """Return the queries that `_load_request` runs, for `preload`."""
     return [
-        *selectors.request_queries(call.organisation, request_id),
+        *selectors.request_queries(request.organisation, request_id),
         signatures.signatures_query(request_id),
     ]
 
 
-def _load_request(call: ApiRequest, request_id: str) -> tuple[responses.TSSRequest, bool]:
+def _load_request(request: ApiRequest, request_id: str) -> tuple[responses.TSSRequest, bool]:
     """Return the request with its signatures, and whether the request has ended."""
-    request = selectors.get_request(organisation=call.organisation, request_id=request_id)
-    ended = request.state not in OPEN_STATES
-    if request.type != RequestType.SIGN:
-        return serialize_request(request), ended
-    stored = signatures.serialize_signatures(request)
-    # The decoders in `wire` build these entries, and `wire` cannot import the response type.
-    signed = cast(list[responses.Signed], signatures.assemble_signed_payloads(request, stored))
-    return {**_serialize_with_notes(request), "signatures": stored, "signed": signed}, ended
+    tss_request = selectors.get_request(organisation=request.organisation, request_id=request_id)
+    ended = tss_request.state not in OPEN_STATES
+    if tss_request.type != RequestType.SIGN:
+        return serialize_request(tss_request), ended
+    stored = signatures.serialize_signatures(tss_request)
+    # The decoders in `chains` and `wire` build these entries, and cannot import the response type.
+    signed = cast(list[responses.Signed], signatures.assemble_signed_payloads(tss_request, stored))
+    return {**_serialize_with_notes(tss_request), "signatures": stored, "signed": signed}, ended
 
 
-def _wait(call: ApiRequest, request_id: str) -> None:
-    call.wait_until_final(_READ_SCOPE, lambda: _load_request(call, request_id), _queries(call, request_id))
+def _wait_until_ended(request: ApiRequest, request_id: str) -> None:
+    """Delay the response until the TSS request has ended, if the client sent `Prefer: wait`."""
+    request.wait_until_final(
+        _READ_SCOPE, lambda: _load_request(request, request_id), _request_queries(request, request_id)
+    )
 
 
-def _serialize_with_notes(request: TssRequest) -> responses.TSSRequest:
+def _serialize_with_notes(tss_request: TssRequest) -> responses.TSSRequest:
     """Serialize a request with the notes that the requester of a signature should read before the vote."""
-    batch = parse_intent(request.intent).sign
-    result = serialize_request(request)
+    batch = parse_intent(tss_request.intent).sign
+    result = serialize_request(tss_request)
     if batch:
         result["notes"] = [*transaction_expiry.expiry_notes(batch)]
     return result
@@ -174,64 +187,68 @@ class ExportPackageView(ApiView):
     """The result of an Export, which the recipient's node opens with `export open`."""
 
     @ApiOperation(_READ_SCOPE, "Get an Export's package, which only its recipient can open", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.ExportPackage:
-        return verification_documents.build_export_package(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.ExportPackage:
+        return verification_documents.build_export_package(_get_request(request, ids))
 
 
 class ExplanationView(ApiView):
     @ApiOperation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Explanation:
-        return explanation.explain_request(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Explanation:
+        return explanation.explain_request(_get_request(request, ids))
 
 
 class TimelineView(ApiView):
     @ApiOperation(_READ_SCOPE, "List a request's events in order", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Timeline:
-        return timeline.build_timeline(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Timeline:
+        return timeline.build_timeline(_get_request(request, ids))
 
 
-class IntentDossierView(ApiView):
+class IntentDocumentsView(ApiView):
     """The documents that the offline verifier needs (R3)."""
 
     @ApiOperation(_READ_SCOPE, "Get the documents for the offline verifier", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.IntentDossier:
-        return verification_documents.build_intent_documents(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.IntentDossier:
+        return verification_documents.build_intent_documents(_get_request(request, ids))
 
 
 class ReceiptView(ApiView):
     """A receipt from which the offline verifier reports who approved which signature."""
 
     @ApiOperation(_READ_SCOPE, "Get a receipt to verify approvals and signatures offline", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Receipt:
-        return verification_documents.build_receipt(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Receipt:
+        return verification_documents.build_receipt(_get_request(request, ids))
 
 
 class ApprovalsView(ApiView):
     """The holders' decisions, exactly as they were signed."""
 
     @ApiOperation(_READ_SCOPE, "List signed decisions and refusals", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Approvals:
-        return verification_documents.serialize_decisions(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Approvals:
+        return verification_documents.serialize_decisions(_get_request(request, ids))
 
 
 class EvidenceView(ApiView):
     """Pairs of conflicting signed messages, which cannot both be honest (R22)."""
 
     @ApiOperation(_READ_SCOPE, "List conflicting signed messages", "Requests")
-    def handle_get(self, call: ApiRequest, **ids: str) -> responses.Evidence:
-        return verification_documents.serialize_evidence(_get_request(call, ids))
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Evidence:
+        return verification_documents.serialize_evidence(_get_request(request, ids))
 
 
 class RequestCancelView(ApiView):
     @ApiOperation("mpc_key_group.delete", "Cancel a request", "Requests")
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(services.cancel_request(actor=call.actor, request=_get_request(call, ids)))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        return serialize_request(
+            services.cancel_request(actor=request.actor, request=_get_request(request, ids))
+        )
 
 
 class RequestRetryView(ApiView):
     @ApiOperation("mpc_key_group.create", "Retry a failed request", "Requests")
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(services.retry_request(actor=call.actor, request=_get_request(call, ids)))
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        return serialize_request(
+            services.retry_request(actor=request.actor, request=_get_request(request, ids))
+        )
 
 
 class RequestReplaceView(ApiView):
@@ -240,20 +257,20 @@ class RequestReplaceView(ApiView):
     @ApiOperation(
         "mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=ref("Replacement")
     )
-    def handle_post(self, call: ApiRequest, **ids: str) -> responses.TSSRequest:
-        body = call.body()
+    def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
+        body = request.body()
         external_id = _parse_external_id(body)
         replacement = services.replace_request(
-            actor=call.actor,
-            request=_get_request(call, ids),
+            actor=request.actor,
+            request=_get_request(request, ids),
             call_off=body.boolean("call_off"),
             rise=body.optional_integer("rise"),
             description=parse_description(body),
             external_id=external_id,
-            signed_call=call.credential.call if external_id else None,
+            signed_call=request.credential.signed_request if external_id else None,
         )
         return serialize_request(replacement)
 
 
-def _get_request(call: ApiRequest, ids: dict[str, str]) -> TssRequest:
-    return selectors.get_request(organisation=call.organisation, request_id=ids["tss_request_id"])
+def _get_request(request: ApiRequest, ids: dict[str, str]) -> TssRequest:
+    return selectors.get_request(organisation=request.organisation, request_id=ids["tss_request_id"])

@@ -25,7 +25,7 @@ urlpatterns = [
     path(_NATIVE_REQUEST, native.RequestDetailView.as_view()),
     path(f"{_NATIVE_REQUEST}/explain", native.ExplanationView.as_view()),
     path(f"{_NATIVE_REQUEST}/timeline", native.TimelineView.as_view()),
-    path(f"{_NATIVE_REQUEST}/intent", native.IntentDossierView.as_view()),
+    path(f"{_NATIVE_REQUEST}/intent", native.IntentDocumentsView.as_view()),
     path(f"{_NATIVE_REQUEST}/receipt", native.ReceiptView.as_view()),
     path(f"{_NATIVE_REQUEST}/export", native.ExportPackageView.as_view()),
     path(f"{_NATIVE_REQUEST}/approvals", native.ApprovalsView.as_view()),

@@ -1,5 +1,6 @@
-"""Request builders: one function for each request type, which validates a `RequestParams` and returns a
-`Draft`.
+"""Request builders: one function per request type, which validates a `RequestParams` and returns a `Draft`.
+
+The package also holds what the builders share: rosters, source holders, quorum checks and node versions.
 """
 
 from collections.abc import Callable

@@ -38,7 +38,7 @@ class SourceHolders:
     The holders are listed in order of preference (R21).
     """
 
-    held: ActiveShareSet
+    active_set: ActiveShareSet
     eligible: Sequence[Holder]
 
 

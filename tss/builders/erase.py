@@ -27,18 +27,18 @@ def build_erase(params: RequestParams) -> Draft:
         raise wrong_state("the group has no shares to erase: delete it instead", params.names.target)
     if problem := find_unfinished_dealing(group):
         raise wrong_state(problem, params.names.target)
-    held = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest))
+    erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest))
     return Draft(
         target=group,
-        manifest=held.manifest,
+        manifest=erased_set.manifest,
         seats={},
-        held=held,
+        held=erased_set,
         source=select_all_voters(require_active_set(main, params.names.source), params),
-        expected=get_expected_keys(held),
-        retires=(held.retired(),),
+        expected=get_expected_keys(erased_set),
+        retires=(erased_set.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
         told={holder.node_id: holder.name for holder in load_holders(group) if supports_erase(holder.node)},
-        remaining_recovery=_find_remaining_recovery(group) if held.manifest.role == "recovery" else b"",
+        remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
 
 

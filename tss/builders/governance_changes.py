@@ -27,19 +27,19 @@ def build_role_change(params: RequestParams) -> Draft:
     group = params.target()
     if group.type != GroupType.SIGNING:
         raise invalid(params.names.target, "only a SigningGroup can become the MainGroup")
-    held = require_active_set(group, params.names.target)
-    check_enough_approvers(held.manifest, params)
+    active_set = require_active_set(group, params.names.target)
+    check_enough_approvers(active_set.manifest, params)
     deciding = params.source() if params.source_group_id else _require_main_group(params)
     if deciding.type not in (GroupType.MAIN, GroupType.RECOVERY):
         raise invalid(params.names.source, "the MainGroup decides, or a RecoveryGroup where it is lost")
     source = select_all_voters(require_active_set(deciding, params.names.source), params)
     return Draft(
         target=group,
-        manifest=held.manifest,
+        manifest=active_set.manifest,
         seats=get_holder_info(group),
-        held=held,
+        held=active_set,
         source=source,
-        expected=get_expected_keys(held),
+        expected=get_expected_keys(active_set),
         original_main=params.original_main,
     )
 
@@ -54,7 +54,7 @@ def build_policy_change(params: RequestParams) -> Draft:
     main = _require_main_group(params)
     if params.target_group_id and params.target().pk != main.pk:
         raise invalid(params.names.target, "the MainGroup decides on the vault's policy")
-    held = require_active_set(main, params.names.target)
+    active_set = require_active_set(main, params.names.target)
     policy = policies.apply_changes(
         params.vault_policy, params.policy, predecessor=params.vault_policy.hash()
     )
@@ -64,19 +64,20 @@ def build_policy_change(params: RequestParams) -> Draft:
     if ERASE in policy.creators and ERASE not in params.vault_policy.creators:
         check_all_support_erase(params.vault)
     for name in ("required_approvals", "export_approvals"):
-        if getattr(policy, name) <= held.manifest.participants:
+        if getattr(policy, name) <= active_set.manifest.participants:
             continue
         raise invalid(
             f"policy.{name}",
-            f"the MainGroup has {held.manifest.participants} holders: nothing could be approved any more",
+            f"the MainGroup has {active_set.manifest.participants} holders: nothing could be approved"
+            " any more",
         )
     return Draft(
         target=main,
-        manifest=held.manifest,
+        manifest=active_set.manifest,
         seats={},
-        held=held,
-        source=select_all_voters(held, params),
-        expected=get_expected_keys(held),
+        held=active_set,
+        source=select_all_voters(active_set, params),
+        expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
     )

@@ -34,14 +34,14 @@ def build_export(params: RequestParams) -> Draft:
         raise wrong_state("the vault has no key yet")
     if params.source_group_id or (params.target_group_id and params.target().pk != main.pk):
         raise invalid(params.names.target, "the MainGroup alone lets the private keys go")
-    held = require_active_set(main, params.names.target)
+    active_set = require_active_set(main, params.names.target)
     return Draft(
         target=main,
-        manifest=held.manifest,
+        manifest=active_set.manifest,
         seats=get_holder_info(main),
-        held=held,
-        source=select_all_voters(held, params),
-        expected=get_expected_keys(held),
+        held=active_set,
+        source=select_all_voters(active_set, params),
+        expected=get_expected_keys(active_set),
     )
 
 

@@ -52,7 +52,7 @@ def build_key_gen_from_key_group(params: RequestParams) -> Draft:
         raise invalid(params.names.target, "KeyGenFromKeyGroup is for a SigningGroup or a RecoveryGroup")
     if group.status != GroupStatus.NEW:
         raise wrong_state(f"the group is {group.status}, it has shares already", params.names.target)
-    held = require_active_set(source, params.names.source)
+    active_set = require_active_set(source, params.names.source)
     manifest = build_first_roster(group)
     if group.type == GroupType.RECOVERY:
         check_overlap(manifest, params)
@@ -63,8 +63,8 @@ def build_key_gen_from_key_group(params: RequestParams) -> Draft:
         target=group,
         manifest=manifest,
         seats=get_holder_info(group),
-        source=choose_source_holders(held, params),
-        expected=get_expected_keys(held),
+        source=choose_source_holders(active_set, params),
+        expected=get_expected_keys(active_set),
     )
 
 
@@ -77,7 +77,7 @@ def build_recovery(params: RequestParams) -> Draft:
     group, main, field = params.target(), params.active_main(), params.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "a Recovery is for a MainGroup")
-    held = require_active_set(source_group, params.names.source)
+    active_set = require_active_set(source_group, params.names.source)
     current_set = require_active_set(group, field) if group == main else None
     replaces: tuple[NodeReplacement, ...] = ()
     if current_set is None:
@@ -96,8 +96,8 @@ def build_recovery(params: RequestParams) -> Draft:
         manifest=manifest,
         seats=seats,
         held=current_set,
-        source=choose_source_holders(held, params),
-        expected=get_expected_keys(held),
+        source=choose_source_holders(active_set, params),
+        expected=get_expected_keys(active_set),
         replaces=replaces,
         retires=(require_active_set(main, field).retired(),) if main else (),
         # R17: all holders of the Main group are notified, including the lost holder.
@@ -111,44 +111,44 @@ def build_refresh(params: RequestParams) -> Draft:
         raise invalid("threshold", "a Refresh changes neither holders nor threshold: ask for a Reshare")
     if params.source_node_ids is not None:
         raise invalid(params.names.source_nodes, "every holder takes part in a Refresh")
-    held = _require_target_share_set(params)
-    leaving = [holder.name for holder in load_holders(held.group) if holder.replacement_id]
+    active_set = _require_target_share_set(params)
+    leaving = [holder.name for holder in load_holders(active_set.group) if holder.replacement_id]
     if leaving:
         raise wrong_state(
             f"{', '.join(leaving)} is being replaced: ask for a Recovery or a Reshare", params.names.target
         )
-    manifest = build_next_roster(held)
+    manifest = build_next_roster(active_set)
     check_service_signer(manifest, params)
     return Draft(
-        target=held.group,
+        target=active_set.group,
         manifest=manifest,
-        seats=get_holder_info(held.group),
-        held=held,
-        source=rank_all_holders(held),
-        expected=get_expected_keys(held),
-        retires=(held.retired(),),
+        seats=get_holder_info(active_set.group),
+        held=active_set,
+        source=rank_all_holders(active_set),
+        expected=get_expected_keys(active_set),
+        retires=(active_set.retired(),),
     )
 
 
 def build_reshare(params: RequestParams) -> Draft:
     """Draft a change of the holders or the threshold of a group that has shares."""
-    held = _require_target_share_set(params)
-    manifest, seats, replaces = build_reshare_roster(held, params)
-    if held.group.type == GroupType.RECOVERY:
+    active_set = _require_target_share_set(params)
+    manifest, seats, replaces = build_reshare_roster(active_set, params)
+    if active_set.group.type == GroupType.RECOVERY:
         check_overlap(manifest, params)
-    if held.group.type != GroupType.SIGNING:
+    if active_set.group.type != GroupType.SIGNING:
         check_enough_approvers(manifest, params)
     check_service_signer(manifest, params)
     check_shared_nodes(manifest, [], params)
     return Draft(
-        target=held.group,
+        target=active_set.group,
         manifest=manifest,
         seats=seats,
-        held=held,
-        source=choose_source_holders(held, params),
-        expected=get_expected_keys(held),
+        held=active_set,
+        source=choose_source_holders(active_set, params),
+        expected=get_expected_keys(active_set),
         replaces=replaces,
-        retires=(held.retired(),),
+        retires=(active_set.retired(),),
     )
 
 

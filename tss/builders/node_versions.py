@@ -38,8 +38,8 @@ _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
 _DECODING = "policy.spending.decoding"
 _ERASE = f"policy.{ERASE}"
 
-# The first node version that supports each feature. A key is a protocol, or the path of a document field such
-# as `policy.limits`. The empty key stands for no particular feature.
+# This is the first node version that supports each feature. A key is a protocol, or the path of a document
+# field such as `policy.spending`. The empty key stands for no particular feature.
 FEATURE_VERSIONS = {
     "": "0.1.0",
     KEYGEN_PROTOCOL: "0.1.0",
@@ -74,30 +74,27 @@ _POLICY_FEATURES = {"policy.book": "book", "policy.spending": "spending"}
 def find_newest_feature(
     batch: SignBatch | None, manifests: Iterable[Manifest | None], policies: Iterable[VaultPolicy | None]
 ) -> str:
-    """Return the newest feature in `FEATURE_VERSIONS` that nodes need to parse these documents, or "" for
-    none.
-    """
+    """Return the newest feature in `FEATURE_VERSIONS` that these documents use, or "" if they use none."""
     cards = (card for each in manifests if each for card in each.holders)
     features = [_RS256 for card in cards for each in card.credentials if each.algorithm == RS256]
     if batch is not None and batch.payloads:
         features.append(_PAYLOADS)
     for policy in filter(None, policies):
-        features += [member for member, name in _POLICY_FEATURES.items() if getattr(policy, name)]
+        features += [feature for feature, name in _POLICY_FEATURES.items() if getattr(policy, name)]
         features += [_ERASE] if ERASE in policy.creators else []
-    return max(features, key=lambda member: parse_version(FEATURE_VERSIONS[member]), default="")
+    return max(features, key=lambda feature: parse_version(FEATURE_VERSIONS[feature]), default="")
 
 
 def find_decoding_feature(
-    policy: VaultPolicy, signed: Sequence[DecodedPayload], threshold: int, nodes: Iterable[Node]
+    policy: VaultPolicy, payloads: Sequence[DecodedPayload], threshold: int, nodes: Iterable[Node]
 ) -> str:
-    """Return the feature in `FEATURE_VERSIONS` that keeps nodes with older decoders out of a Sign request, or
-    "".
+    """Return the feature that keeps nodes with older decoders out of a Sign request, or "" if none is needed.
 
     Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
     as long as a holder runs such a node, and the request then collects their higher number
     (`wire.required_approvals`).
     """
-    current, legacy = tier_approvals(policy, signed)
+    current, legacy = tier_approvals(policy, payloads)
     # A tier has no effect if it requires no more approvals than every request needs.
     current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
     upgraded = all(parse_version(each.software) >= parse_version(DECODING_SINCE) for each in nodes)
@@ -143,22 +140,25 @@ class RequestVoters:
     nodes: Mapping[str, Node]
     names: Mapping[str, str]
 
-    def choose_protocol(self, values: Iterable[str], held: str = "") -> tuple[str, str]:
+    def choose_protocol(self, protocols: Iterable[str], feature: str = "") -> tuple[str, str]:
         """Choose one of several equivalent protocols, and return it with the node version that it requires.
 
-        `values` lists the protocols, newest first. The chosen protocol excludes the fewest nodes as too old,
-        and the remaining nodes must be able to win every vote. `held` is a feature that the request uses in
-        any case. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
+        `protocols` is ordered newest first. The chosen protocol excludes the fewest nodes as too old, and the
+        remaining nodes must be able to win every vote. The request uses `feature` whichever protocol is
+        chosen. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
         """
-        base_version = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[held], key=parse_version)
-        choices = [(value, max(base_version, FEATURE_VERSIONS[value], key=parse_version)) for value in values]
+        base_version = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[feature], key=parse_version)
+        choices = [
+            (protocol, max(base_version, FEATURE_VERSIONS[protocol], key=parse_version))
+            for protocol in protocols
+        ]
         possible = [
-            (value, needed)
-            for value, needed in choices
-            if self._can_win_without(self._find_older_nodes(needed))
+            (protocol, version)
+            for protocol, version in choices
+            if self._can_win_without(self._find_older_nodes(version))
         ]
         if not possible:
-            raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(held, ""))
+            raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(feature, ""))
         return min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
 
     def _find_older_nodes(self, version: str) -> set[str]:
@@ -170,13 +170,14 @@ class RequestVoters:
         }
 
     def _can_win_without(self, node_ids: set[str]) -> bool:
+        """Return whether every vote can still be won if these nodes do not approve."""
         return all(len(set(vote.node_ids) - node_ids) >= vote.needed for vote in self.votes)
 
-    def _build_too_old_error(self, version: str, why: str) -> ServiceError:
+    def _build_too_old_error(self, version: str, hint: str) -> ServiceError:
         holders = sorted(
             f"{self.names[node_id]} ({self.nodes[node_id].software or 'unknown'})"
             for node_id in self._find_older_nodes(version)
         )
         return wrong_state(
-            f"software_too_old: it needs {version} or newer on the holders' nodes: {', '.join(holders)}{why}"
+            f"software_too_old: it needs {version} or newer on the holders' nodes: {', '.join(holders)}{hint}"
         )

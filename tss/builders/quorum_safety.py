@@ -36,12 +36,12 @@ def unerased_sets_query(vault_id: uuid.UUID) -> BoundQuery:
     return _UNERASED_SETS.bind(vault=vault_id)
 
 
-def count_operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
+def count_operators_needed(vault: Vault, manifest: Manifest, loaded: Mapping[str, Node]) -> int:
     """Return the smallest number of operators that could use the key once the new share set exists.
 
     The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
-    stays usable until n - t + 1 holders have erased their shares (R28). `known` has the nodes that the caller
-    has already loaded, by id.
+    stays usable until n - t + 1 holders have erased their shares (R28). `loaded` has the nodes that the
+    caller has already loaded, by id.
     """
     rosters = [
         roster
@@ -50,7 +50,7 @@ def count_operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str,
     ]
     rosters.append(manifest)
     node_ids = {node_id for roster in rosters for node_id in roster.node_ids}
-    operators = {node.pk: _get_operator(node) for node in load_nodes(node_ids, known).values()}
+    operators = {node.pk: _get_operator(node) for node in load_nodes(node_ids, loaded).values()}
     return min(
         _count_fewest_operators([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters
     )
@@ -84,10 +84,10 @@ def check_enough_approvers(manifest: Manifest, params: RequestParams) -> None:
         )
 
 
-def load_nodes(node_ids: Collection[str], known: Mapping[str, Node]) -> dict[str, Node]:
-    """Return the nodes with these ids, querying only those that are missing from `known`."""
-    cached = {node_id: known[node_id] for node_id in node_ids if node_id in known}
-    missing_ids = [node_id for node_id in node_ids if node_id not in known]
+def load_nodes(node_ids: Collection[str], loaded: Mapping[str, Node]) -> dict[str, Node]:
+    """Return the nodes with these ids, querying only those that are missing from `loaded`."""
+    cached = {node_id: loaded[node_id] for node_id in node_ids if node_id in loaded}
+    missing_ids = [node_id for node_id in node_ids if node_id not in loaded]
     return cached | (Node.objects.in_bulk(missing_ids) if missing_ids else {})
 
 
@@ -104,8 +104,8 @@ def _get_operator(node: Node) -> str:
 def _count_fewest_operators(operators: Sequence[str], threshold: int) -> int:
     """Return the fewest operators that together hold `threshold` shares. Pass one operator per share."""
     shares = 0
-    for number, (_, held) in enumerate(Counter(operators).most_common(), start=1):
-        shares += held
+    for number, (_, count) in enumerate(Counter(operators).most_common(), start=1):
+        shares += count
         if shares >= threshold:
             return number
     raise ValueError("fewer shares than the threshold")

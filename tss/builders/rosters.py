@@ -31,21 +31,21 @@ def build_first_roster(group: Group) -> Manifest:
     return _with_newest_cards(parse_manifest(group.manifest))
 
 
-def build_next_roster(held: ActiveShareSet) -> Manifest:
+def build_next_roster(active_set: ActiveShareSet) -> Manifest:
     """Return the group's roster for the next epoch, with the latest cards and its current role (R16)."""
-    role = GroupType(held.group.type).removesuffix("Group").lower()
-    return replace(_with_newest_cards(held.manifest), role=role, epoch=held.manifest.epoch + 1)
+    role = GroupType(active_set.group.type).removesuffix("Group").lower()
+    return replace(_with_newest_cards(active_set.manifest), role=role, epoch=active_set.manifest.epoch + 1)
 
 
 def build_roster_with_replacements(
-    held: ActiveShareSet,
+    active_set: ActiveShareSet,
 ) -> tuple[Manifest, dict[str, HolderInfo], tuple[NodeReplacement, ...]]:
     """Return the next epoch's roster in which every Changed holder is swapped for its replacement.
 
     The result also has the holder information by node id, and the list of replacements.
     """
-    cards, seats, replaces, roster = [], {}, [], build_next_roster(held)
-    for holder in load_holders(held.group):
+    cards, seats, replaces, roster = [], {}, [], build_next_roster(active_set)
+    for holder in load_holders(active_set.group):
         node_id = holder.node_id
         card = roster.card_of(node_id)
         if holder.replacement is not None:
@@ -57,7 +57,7 @@ def build_roster_with_replacements(
 
 
 def build_reshare_roster(
-    held: ActiveShareSet, params: RequestParams
+    active_set: ActiveShareSet, params: RequestParams
 ) -> tuple[Manifest, dict[str, HolderInfo], tuple[NodeReplacement, ...]]:
     """Return the next epoch's roster with the holders and threshold that a Reshare names, in the given order.
 
@@ -71,7 +71,7 @@ def build_reshare_roster(
     if not 2 <= len(params.holders) <= MAX_PARTICIPANTS:
         raise invalid("holders", f"must have between 2 and {MAX_PARTICIPANTS} entries")
     check_threshold(len(params.holders), params.threshold)
-    current_holders = {holder.node_id: holder for holder in load_holders(held.group)}
+    current_holders = {holder.node_id: holder for holder in load_holders(active_set.group)}
     replaced = {holder.replacement_id: holder for holder in current_holders.values() if holder.replacement_id}
     nodes = Node.objects.in_bulk([choice.tss_node_id for choice in params.holders])
     cards, name_choices = [], dict[str, tuple[str, str]]()
@@ -92,9 +92,9 @@ def build_reshare_roster(
         node_id: HolderInfo(name, choice.signer)
         for node_id, name, choice in zip(name_choices, names, params.holders, strict=True)
     }
-    if set(seats) == set(current_holders) and params.threshold == held.manifest.threshold:
+    if set(seats) == set(current_holders) and params.threshold == active_set.manifest.threshold:
         raise invalid("holders", "neither members nor threshold would change: ask for a Refresh")
-    manifest = replace(build_next_roster(held), threshold=params.threshold, holders=tuple(cards))
+    manifest = replace(build_next_roster(active_set), threshold=params.threshold, holders=tuple(cards))
     replaces = tuple(NodeReplacement(holder.node_id, new) for new, holder in replaced.items() if new in seats)
     return manifest, seats, replaces
 
@@ -145,6 +145,7 @@ def _with_newest_cards(manifest: Manifest) -> Manifest:
 
 
 def _require_node(choice: HolderChoice, nodes: Mapping[str, Node], params: RequestParams, field: str) -> Node:
+    """Return the chosen node. Raises ServiceError 2003 or 2006 unless the vault may use it."""
     if not choice.tss_node_id:
         raise missing(f"{field}.tss_node_id")
     node = nodes.get(choice.tss_node_id)

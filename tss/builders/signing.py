@@ -37,8 +37,8 @@ _MAX_CACHED_VAULTS = 4096
 
 def expected_sign_queries(vault_id: uuid.UUID) -> tuple[BoundQuery, ...]:
     """Return the queries that `build_sign` will probably run, for `preload`."""
-    likely = _last_signing_group.get(vault_id)
-    return _SIGNING_GROUPS.bind(vault=vault_id), *(group_queries(likely) if likely else ())
+    likely_group_id = _last_signing_group.get(vault_id)
+    return _SIGNING_GROUPS.bind(vault=vault_id), *(group_queries(likely_group_id) if likely_group_id else ())
 
 
 def build_sign(params: RequestParams) -> Draft:
@@ -56,25 +56,25 @@ def build_sign(params: RequestParams) -> Draft:
 
 
 def _build_draft(params: RequestParams, requested_batch: SignBatch, group: Group) -> Draft:
-    held = require_active_set(group, params.names.target)
-    expected = get_expected_keys(held)
+    active_set = require_active_set(group, params.names.target)
+    expected = get_expected_keys(active_set)
     with as_api_errors():
         batch = resolve_batch(requested_batch, expected)
-    _check_items(held, batch)
+    _check_items(active_set, batch)
     return Draft(
         target=group,
-        manifest=held.manifest,
+        manifest=active_set.manifest,
         seats=get_holder_info(group),
-        held=held,
-        source=choose_source_holders(held, params, decode_batch(batch, find_root_key(expected, batch))),
+        held=active_set,
+        source=choose_source_holders(active_set, params, decode_batch(batch, find_root_key(expected, batch))),
         expected=expected,
         batch=batch,
     )
 
 
-def _check_items(held: ActiveShareSet, batch: SignBatch) -> None:
+def _check_items(active_set: ActiveShareSet, batch: SignBatch) -> None:
     """Raise ServiceError 2006 for an item that no holder could sign, before holders are asked to approve."""
-    statement = parse_certificate(bytes(held.share_set.certificate)).statement
+    statement = parse_certificate(bytes(active_set.share_set.certificate)).statement
     for position, item in enumerate(hash_batch_items(batch)):
         try:
             check_item(batch.protocol, statement, item)

@@ -36,9 +36,9 @@ def require_active_set(group: Group, field: str) -> ActiveShareSet:
     return ActiveShareSet(group, share_set, parse_manifest(group.manifest))
 
 
-def get_expected_keys(held: ActiveShareSet) -> tuple[ExpectedKey, ...]:
+def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
     """Return the root keys and chain codes in the set's certificate, which a request must preserve."""
-    statement = parse_certificate(bytes(held.share_set.certificate)).statement
+    statement = parse_certificate(bytes(active_set.share_set.certificate)).statement
     return tuple(ExpectedKey(key.curve, key.root_key, key.chain_code) for key in statement.curves)
 
 
@@ -47,14 +47,14 @@ def load_holders(group: Group) -> list[Holder]:
     return _HOLDERS(group=group.pk)
 
 
-def rank_all_holders(held: ActiveShareSet) -> SourceHolders:
+def rank_all_holders(active_set: ActiveShareSet) -> SourceHolders:
     """Return all holders in order of preference: the service signer, then routine signers, then by index."""
-    order = load_holders(held.group)
+    order = load_holders(active_set.group)
     order.sort(key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
-    return SourceHolders(held, order)
+    return SourceHolders(active_set, order)
 
 
-def select_all_voters(held: ActiveShareSet, params: RequestParams) -> SourceHolders:
+def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> SourceHolders:
     """Return all holders of the set as the source, for a request on which every holder may vote.
 
     Raises ServiceError 2006 if the caller named source holders, and 2025 or 2029 if the vote could never be
@@ -62,44 +62,42 @@ def select_all_voters(held: ActiveShareSet, params: RequestParams) -> SourceHold
     """
     if params.source_node_ids is not None:
         raise invalid(params.names.source_nodes, f"every holder may vote on a {params.type}")
-    source = rank_all_holders(held)
+    source = rank_all_holders(active_set)
     _check_enough_holders(_exclude_replaced(source), params)
     return source
 
 
 def choose_source_holders(
-    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload] = ()
+    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload] = ()
 ) -> SourceHolders:
-    """Return the source holders: those that the caller named, else those online, or all if too few are
-    online.
+    """Return the holders that the caller named, else those that are online, or all if too few are online.
 
-    Holders that are being replaced are never chosen. `signed` has the decoded payloads of a Sign request.
+    Holders that are being replaced are never chosen. `payloads` has the decoded payloads of a Sign request.
     Raises ServiceError 2006 for an invalid entry, and 2025 or 2029 if the vote could never be won.
     """
     if params.source_node_ids is not None:
-        named = SourceHolders(held, _validate_named_holders(held, params, params.source_node_ids))
-        _check_enough_holders(named, params, signed)
+        named = SourceHolders(active_set, _validate_named_holders(active_set, params, params.source_node_ids))
+        _check_enough_holders(named, params, payloads)
         return named
-    source = _exclude_replaced(rank_all_holders(held))
-    _check_enough_holders(source, params, signed)
+    source = _exclude_replaced(rank_all_holders(active_set))
+    _check_enough_holders(source, params, payloads)
     online_holders = [holder for holder in source.eligible if is_online(holder.node)]
     return (
-        SourceHolders(held, online_holders)
-        if len(_exclude_own_nodes(online_holders, params)) >= _count_required_approvals(held, params, signed)
+        SourceHolders(active_set, online_holders)
+        if len(_exclude_own_nodes(online_holders, params))
+        >= _count_required_approvals(active_set, params, payloads)
         else source
     )
 
 
 def find_required_decoding(
-    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload]
+    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload]
 ) -> str:
-    """Return the feature in `FEATURE_VERSIONS` that decoding a Sign request requires of this group's nodes,
-    or "".
-    """
-    if not signed or not params.vault_policy.spending:
+    """Return the decoder feature that this group's nodes need for a Sign request, or "" if none."""
+    if not payloads or not params.vault_policy.spending:
         return ""
-    nodes = (holder.node for holder in load_holders(held.group))
-    return find_decoding_feature(params.vault_policy, signed, held.manifest.threshold, nodes)
+    nodes = (holder.node for holder in load_holders(active_set.group))
+    return find_decoding_feature(params.vault_policy, payloads, active_set.manifest.threshold, nodes)
 
 
 def is_own_node(node: Node, actor: Actor) -> bool:
@@ -109,17 +107,15 @@ def is_own_node(node: Node, actor: Actor) -> bool:
 
 def _exclude_replaced(source: SourceHolders) -> SourceHolders:
     valid = [holder for holder in source.eligible if holder.status == HolderStatus.VALID]
-    return SourceHolders(source.held, valid)
+    return SourceHolders(source.active_set, valid)
 
 
 def _validate_named_holders(
-    held: ActiveShareSet, params: RequestParams, node_ids: Sequence[str]
+    active_set: ActiveShareSet, params: RequestParams, node_ids: Sequence[str]
 ) -> list[Holder]:
-    """Return the holders with these node ids. Raises ServiceError 2006 unless they are exactly t valid
-    holders.
-    """
-    field, threshold = params.names.source_nodes, held.manifest.threshold
-    by_id = {holder.node_id: holder for holder in load_holders(held.group)}
+    """Return the holders with these node ids. Raises ServiceError 2006 unless they are t valid holders."""
+    field, threshold = params.names.source_nodes, active_set.manifest.threshold
+    by_id = {holder.node_id: holder for holder in load_holders(active_set.group)}
     for position, node_id in enumerate(node_ids):
         holder = by_id.get(node_id)
         if holder is None:
@@ -134,12 +130,12 @@ def _validate_named_holders(
 
 
 def _count_required_approvals(
-    held: ActiveShareSet, params: RequestParams, signed: Sequence[DecodedPayload]
+    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload]
 ) -> int:
-    roster = held.manifest
-    software = FEATURE_VERSIONS[find_required_decoding(held, params, signed)]
+    roster = active_set.manifest
+    software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
     return source_approvals_needed(
-        params.type, roster.threshold, roster.participants, params.vault_policy, signed, software
+        params.type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
 
 
@@ -148,10 +144,10 @@ def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list
 
 
 def _check_enough_holders(
-    source: SourceHolders, params: RequestParams, signed: Sequence[DecodedPayload] = ()
+    source: SourceHolders, params: RequestParams, payloads: Sequence[DecodedPayload] = ()
 ) -> None:
     """Raise ServiceError if too few holders could approve, not counting the requester's own nodes."""
-    needed, available = _count_required_approvals(source.held, params, signed), len(source.eligible)
+    needed, available = _count_required_approvals(source.active_set, params, payloads), len(source.eligible)
     message = f"{needed} source holders must approve"
     if available < needed and params.source_node_ids is not None:
         raise invalid(

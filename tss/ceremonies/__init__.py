@@ -1,1 +1,1 @@
-"""Ceremony coordination: starting ceremonies, relaying messages, supervision and storing results."""
+"""Ceremony coordination: startup, the message mailbox, supervision, blame, retries and storing results."""

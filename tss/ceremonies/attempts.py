@@ -109,20 +109,23 @@ def choose_next_dealers(request: TssRequest, blamed: BlameHistory) -> tuple[str,
     return choose_dealers(intent, _choose_avoiding(ranked, needed, blamed.failed_together) or ranked[:needed])
 
 
-def _choose_avoiding(ranked: list[str], needed: int, apart: frozenset[frozenset[str]]) -> list[str] | None:
-    """Return the `needed` best-ranked nodes that contain no whole set of `apart`, or None if that is
-    impossible.
+def _choose_avoiding(
+    ranked: list[str], needed: int, failed_together: frozenset[frozenset[str]]
+) -> list[str] | None:
+    """Return the `needed` best-ranked nodes that include no whole set of `failed_together`, or None.
 
     There is at most one such set for each attempt, so the recursive search stays small.
     """
     if len(ranked) < needed:
         return None
     best = ranked[:needed]
-    clash = next((each for each in apart if each.issubset(best)), None)
+    clash = next((each for each in failed_together if each.issubset(best)), None)
     if clash is None:
         return best
     for left_out in reversed([node_id for node_id in best if node_id in clash]):
-        others = _choose_avoiding([node_id for node_id in ranked if node_id != left_out], needed, apart)
+        others = _choose_avoiding(
+            [node_id for node_id in ranked if node_id != left_out], needed, failed_together
+        )
         if others is not None:
             return others
     return None

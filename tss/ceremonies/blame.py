@@ -123,9 +123,9 @@ def check_abort(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
     if abort.proof and not ceremony.changes_shares:
         context = get_signing_context(ceremony)
         if proves_two_announcements(context, abort.blamed, abort.proof):
-            liar = names[abort.blamed]
+            culprit = names[abort.blamed]
             return BlameVerdict(
-                f"{liar} told two signers different things ({abort.code})", [abort.blamed], True
+                f"{culprit} told two signers different things ({abort.code})", [abort.blamed], True
             )
     if abort.code == ECHO_MISMATCH and not ceremony.changes_shares:
         # With three or more signers, the equivocating signer may be neither of the two that disagree.
@@ -135,6 +135,7 @@ def check_abort(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:
 
 
 def _is_prepared(context: SessionContext, sender: int, body: bytes) -> bool:
+    """Return whether the body is a valid `prepared` message, and not a complaint or malformed."""
     try:
         return isinstance(parse_prepared(context, sender, body), Prepared)
     except ProtocolAbort:

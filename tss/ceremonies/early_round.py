@@ -31,9 +31,7 @@ MAX_EARLY_LENGTH = 1 << 17
 
 @dataclass(frozen=True)
 class FirstRound:
-    """All round 0 `envelopes` of one signer set. `signers` has the node ids, in the order of
-    `choose_dealers`.
-    """
+    """All round 0 `envelopes` of one signer set. `signers` has the node ids, in order of preference."""
 
     signers: tuple[str, ...]
     envelopes: Sequence[Envelope]
@@ -41,9 +39,9 @@ class FirstRound:
 
 def find_early_round(request: TssRequest) -> FirstRound | None:
     """Return the first signer set whose recent early messages are complete, or None. Reads the approvals."""
-    since = timezone.now() - _MAX_AGE
+    cutoff = timezone.now() - _MAX_AGE
     early_texts = {
-        row.node_id: row.early for row in get_approvals(request) if row.early and row.received_at > since
+        row.node_id: row.early for row in get_approvals(request) if row.early and row.received_at > cutoff
     }
     if not early_texts:
         return None

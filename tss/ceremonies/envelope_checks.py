@@ -8,8 +8,9 @@ from wire.envelope import ROUND_MESSAGE, Envelope
 
 
 class ForeignEnvelopeError(ItemRefused):
-    """The submitting node is not the envelope's sender, or did not sign it. `description` is for the audit
-    log.
+    """The submitting node is not the envelope's sender, or did not sign it.
+
+    `description` describes the message for the audit log.
     """
 
     def __init__(self, code: str, message: str, description: str) -> None:

@@ -116,6 +116,7 @@ def _is_signed_by_sender(context: SessionContext | SigningContext, envelope: Env
 
 
 def _is_equivocation(first: Envelope, second: Envelope) -> bool:
+    """Return whether two envelopes have different content for the same mailbox slot."""
     return first.slot == second.slot and first.signed_bytes() != second.signed_bytes()
 
 

@@ -39,8 +39,8 @@ def accept_messages(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Except
             refused[position] = error
         else:
             accepted[position] = mailbox, envelope
-    complete, new = _store_and_advance(list(accepted.values()))
-    for (position, (mailbox, envelope)), is_new in zip(list(accepted.items()), new, strict=True):
+    complete, were_stored = _store_and_advance(list(accepted.values()))
+    for (position, (mailbox, envelope)), is_new in zip(list(accepted.items()), were_stored, strict=True):
         try:
             if not is_new:
                 _check_duplicate(mailbox.ceremony, submitted[position][0], envelope)
@@ -122,9 +122,7 @@ def _record_denial(ceremony: Ceremony, node: Node, description: str) -> None:
 
 
 def _store_and_advance(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
-    """Store the messages in their free slots. Return the complete mailboxes, and whether each message was
-    new.
-    """
+    """Store the messages in their free slots. Return the complete mailboxes, and which messages were new."""
     # A repeated message also advances the ceremony, because the process that first stored it may have been
     # killed before it could do so.
     advancing = {

@@ -93,7 +93,7 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
 
 
 def _update_group(group: Group, request: TssRequest) -> None:
-    """Give the group the request's manifest. Raise Stale if the group changed since it was read."""
+    """Give the group the request's manifest. Raises `StaleRowError` if it has changed since it was read."""
     manifest = parse_manifest(request.manifest)
     as_read = {"manifest_hash": group.manifest_hash, "status": group.status}
     changes = {
@@ -177,5 +177,6 @@ def _find_retired_group(request: TssRequest) -> uuid.UUID | None:
 
 
 def _get_root_keys(certificate: Certificate) -> dict[str, str]:
+    """Return the certificate's root extended public keys, by curve."""
     keys = certificate.statement.root_extended_public_keys()
     return {Curve(name.upper()): xpub for name, xpub in keys.items()}

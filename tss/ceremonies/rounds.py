@@ -81,12 +81,11 @@ def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
 
 
 def advance_round(ceremony: Ceremony) -> bool:
-    """Advance past the current round if it is complete, notify the nodes, and return whether all rounds are
-    done.
+    """Advance past the current round if it is complete, and return whether all rounds are done.
 
-    Also returns False if another process advances or ends the ceremony concurrently; that process then
-    handles the result. This must run after the message has committed, so that at least one of several
-    concurrent senders counts all messages.
+    The nodes are notified of the complete round. Returns False if another process advances or ends the
+    ceremony concurrently; that process then handles the result. This must run after the message has
+    committed, so that at least one of several concurrent senders counts all messages.
 
     A round is served to nodes only after the ceremony has advanced past it, which a failed ceremony never
     does. No node can therefore hold all `prepared` signatures of a ceremony that is recorded as failed and
@@ -125,18 +124,18 @@ def store_and_advance(
         (box.ceremony.pk, each.round) for box, each in new_messages if len(each.body) > _MAX_PUSHED_BODY
     }
     outdated = []
-    for mailbox, moved, [progress] in zip(unfinished, results, results, strict=True):
-        ceremony, number = mailbox.ceremony, mailbox.ceremony.round
+    for mailbox, advanced, [progress] in zip(unfinished, results, results, strict=True):
+        ceremony, round_number = mailbox.ceremony, mailbox.ceremony.round
         # This is also updated if another process advanced the ceremony, so that the driver does not consider
         # it overdue.
         ceremony.state, ceremony.round, ceremony.progress_at = progress
         ended = ceremony.round >= ceremony.rounds
-        if moved:
+        if advanced:
             complete += [mailbox] if ended else []
             # Signers do not need the last round, because they have nothing more to send.
             if ceremony.changes_shares or not ended:
-                _push_round(mailbox, number, oversized=(ceremony.pk, number) in oversized)
-        elif new_messages and ceremony.round > number and not ended:
+                _push_round(mailbox, round_number, oversized=(ceremony.pk, round_number) in oversized)
+        elif new_messages and ceremony.round > round_number and not ended:
             # The new messages may belong to the later round that the ceremony has reached in the meantime.
             outdated.append(mailbox)
     return complete + (store_and_advance(outdated)[0] if outdated else []), stored
@@ -163,7 +162,7 @@ def _push_round(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
     if oversized:
         notify_nodes.wake_nodes(members)
         return
-    envelopes = [Envelope.parse(bytes(each)) for each in _ROUND_ENVELOPES(ceremony=ceremony.pk, round=round)]
+    envelopes = [Envelope.parse(bytes(data)) for data in _ROUND_ENVELOPES(ceremony=ceremony.pk, round=round)]
     notify_nodes.wake_nodes(
         members, push_events.build_round_events(ceremony.session_id, round, envelopes, members)
     )

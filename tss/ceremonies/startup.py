@@ -1,5 +1,4 @@
-"""The start of an approved request: it opens a ceremony, resumes a stalled one, or applies a governance
-change.
+"""The start of an approved request, which opens or resumes a ceremony, or applies a governance change.
 
 A Sign starts in the process that receives its last approval. A worker starts all other types, because they
 lock the vault.
@@ -62,9 +61,7 @@ _DATABASE_TIME = CompiledQuery(
 
 
 def start_request(request_id: str) -> datetime | None:
-    """Start an approved request and notify its nodes. Return the time of the next try if it must wait, else
-    None.
-    """
+    """Start an approved request and notify its nodes. Return the time of the next try if it must wait."""
     [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
     # The lock orders a governance change either before these reads or after the start, never between them
     # (P12).
@@ -88,9 +85,7 @@ def get_next_check_time(ceremony: Ceremony) -> datetime:
 
 
 def restart_timeouts(ceremony: Ceremony, now: datetime) -> datetime:
-    """Restart an open ceremony's round timeout and deadline from `now`, and return the time of its next
-    check.
-    """
+    """Restart an open ceremony's round timeout and deadline from `now`, and return its next check time."""
     ceremony.progress_at, ceremony.deadline = now, _compute_deadline(now)
     still_open = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.OPEN)
     still_open.update(progress_at=now, deadline=ceremony.deadline)
@@ -119,6 +114,7 @@ class _StartConditions:
 
     @property
     def stalled(self) -> Ceremony | None:
+        """Return the request's stalled ceremony, or None if it has none."""
         return next((each for each in self.earlier if each.state == CeremonyState.STALLED), None)
 
 
@@ -137,6 +133,7 @@ def start_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
 
 
 def _request_queries(request: TssRequest) -> list[BoundQuery]:
+    """Return the queries that `_load_conditions` runs, for `preload`."""
     intent = parse_intent(request.intent)
     return [
         _RELATED_CEREMONIES.bind(request=request.pk, vault=request.vault_id),
@@ -156,8 +153,8 @@ def _load_conditions(request: TssRequest) -> _StartConditions:
     stalled = any(other.state == CeremonyState.STALLED for other in earlier)
     # R24: signing continues with the active set. A governance change or an Erase waits, like a change of
     # shares.
-    waits = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
-    busy = waits and any(other.state == CeremonyState.OPEN for other in ceremonies)
+    must_wait = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
+    busy = must_wait and any(other.state == CeremonyState.OPEN for other in ceremonies)
     problem = "" if stalled else find_unsatisfiable_reason(request)
     documents = (
         {}

@@ -79,6 +79,7 @@ def supervise_ceremony(session_id: str) -> datetime | None:
 
 
 def _supervise(ceremony: Ceremony) -> datetime | None:
+    """Do the work of `supervise_ceremony`, without its handling of unexpected errors."""
     # A web process may have died after storing a message and before advancing the round.
     if rounds.advance_round(ceremony) and not ceremony.changes_shares:
         (_conclude_erase if ceremony.protocol == KEY_PROOF else conclude_signing)(ceremony)
@@ -149,7 +150,7 @@ def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
             faults[each.pk] = error
 
     def step() -> None:
-        for ceremony, signed in results.items():
+        for ceremony, combined in results.items():
             request = ceremony.request
             # Checking the request is enough, because anything that ends the ceremony also ends the request.
             if request.state == State.RUNNING and request.attempt == ceremony.attempt:
@@ -157,7 +158,7 @@ def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
                     request=request,
                     to=State.SUCCEEDED,
                     actor=_DRIVER,
-                    rows=partial(_store_signing_result, ceremony, signed),
+                    rows=partial(_store_signing_result, ceremony, combined),
                 )
                 voters = get_voters(request)
                 notify_nodes.wake_nodes(
@@ -217,9 +218,9 @@ def fail_ceremony(
     `only_dealing` means that the blamed nodes cannot deal but can receive shares. `final` means that the
     coordinator can never use the result, whatever the participants hold.
 
-    R25: once all messages are present and valid, the participants have the key, so only a `final` failure is
-        possible. R26: once all shares are prepared, the ceremony stalls instead, and the missing messages can
-        still complete it.
+    Once all messages are present and valid, the participants have the key, so only a `final` failure is
+    possible (R25). Once all shares are prepared, the ceremony stalls instead, and the missing messages can
+    still complete it (R26).
     """
     blamed_ids = load_participant_ids(ceremony, blamed)
     accused_by = "".join(load_participant_ids(ceremony, [accuser])) if accuser else ""
@@ -347,6 +348,7 @@ def _end_ceremony(ceremony: Ceremony, **changes: object) -> None:
 def _plan_retry(
     request: TssRequest, ceremony: Ceremony, failure: attempts.AttemptFailure, **options: bool
 ) -> NextAttempt:
+    """Plan the next attempt from the blame of all attempts. Corrupt documents rule out a retry."""
     earlier = attempts.collect_blame(request.ceremonies.exclude(pk=ceremony.pk))
     try:
         return attempts.plan_next_attempt(
@@ -366,6 +368,7 @@ def _may_be_activated(ceremony: Ceremony) -> bool:
 
 
 def _is_certified(ceremony: Ceremony) -> bool:
+    """Return whether the ceremony's messages yield a valid certificate."""
     try:
         return certificates.build_certificate(ceremony) is not None
     except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):  # The rows are corrupt.

@@ -99,9 +99,7 @@ class Approval(models.Model):
 
 
 class Refusal(models.Model):
-    """A node's own explanation of why it will not take part in a request. It is informational and not
-    binding.
-    """
+    """A node's explanation of why it will not take part in a request. It is informational and not binding."""
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="refusals")
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")

@@ -1,6 +1,4 @@
-"""Witnessing of the audit log: each node receives the next checkpoint and submits a signed statement about
-it.
-"""
+"""Witnessing of the audit log: each node receives the next checkpoint and signs a statement about it."""
 
 from dataclasses import dataclass
 from typing import Any

@@ -80,9 +80,9 @@ def _find_updated_sets(node: Node, event: BackupEvent, column: str) -> list[Shar
     """Return the node's share sets for which the event is newer than the time stored in `column`."""
     if event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
         return []  # A fast clock must not make a backup look fresh for years.
-    known = ShareBackup.objects.filter(node=node, **{f"{column}__gte": event.time}).values("share_set")
+    up_to_date = ShareBackup.objects.filter(node=node, **{f"{column}__gte": event.time}).values("share_set")
     held = ShareSet.objects.filter(certificate_hash__in=event.sets, group__holders__node=node)
-    return list(held.exclude(pk__in=known).distinct().order_by("pk"))
+    return list(held.exclude(pk__in=up_to_date).distinct().order_by("pk"))
 
 
 def _parse_backup_event(fields: FieldReader, name: str) -> BackupEvent | None:
@@ -108,13 +108,13 @@ def select_holders_with_backups() -> QuerySet[Any]:
     These are the times of the active share's backup and of the node's last restore test, or None if there was
     none.
     """
-    of_share = ShareBackup.objects.filter(
+    share_backups = ShareBackup.objects.filter(
         node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
     )
-    of_node = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
+    restore_tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
     return Holder.objects.filter(group__in=groups_in_use()).annotate(
-        backed_up_at=Subquery(of_share.values("made_at")[:1]),
-        drilled_at=Subquery(of_node.order_by("-drilled_at").values("drilled_at")[:1]),
+        backed_up_at=Subquery(share_backups.values("made_at")[:1]),
+        drilled_at=Subquery(restore_tests.order_by("-drilled_at").values("drilled_at")[:1]),
     )
 
 

@@ -14,7 +14,7 @@ from wire.holder_card import HolderCard
 def accept_new_card(*, node: Node, value: Json) -> None:
     """Store the node's new card, and end the waiting requests that would give it a share under the old card.
 
-    Raises WireError, or ServiceError like `vaults.publish_card`.
+    Raises WireError, or ServiceError like `vaults.services.publish_card`.
     """
     card = HolderCard.from_json(value, "card")
     with transaction.atomic():

@@ -1,5 +1,4 @@
-"""Catch-up for nodes whose store is behind: they receive the certificate of their group's active set (R25,
-R30).
+"""Catch-up for nodes that are behind: they receive the certificate of their group's active set (R25, R30).
 
 A node that was offline catches up with it. A node restored from an old backup learns that it is outdated, and
 a former holder learns which set retired its share (R26).
@@ -27,10 +26,10 @@ def find_missing_certificates(node: Node, epochs: Mapping[str, int]) -> tuple[by
     `epochs` maps group ids to the epoch of the newest certified set in the node's store. The chain is needed
     because a node that missed several sets cannot verify the newest alone.
     """
-    behind = {
+    missing_sets = {
         each.pk: each for each in (*_find_newer_sets(node, epochs), *_find_successor_sets(node, epochs))
     }
-    newest = sorted(behind.values(), key=lambda share_set: share_set.pk, reverse=True)[:_MAX_SETS]
+    newest = sorted(missing_sets.values(), key=lambda share_set: share_set.pk, reverse=True)[:_MAX_SETS]
     held = Q(pk=None)
     for group_id, epoch in epochs.items() if newest else ():
         held |= Q(group=parse_id(group_id), epoch=epoch)
@@ -55,18 +54,18 @@ def _find_newer_sets(node: Node, epochs: Mapping[str, int]) -> Iterator[ShareSet
 
 def _find_successor_sets(node: Node, epochs: Mapping[str, int]) -> Iterator[ShareSet]:
     """Yield the Recovery sets by which a new group replaced a group whose shares the node still holds."""
-    held = [key for text in epochs if (key := parse_id(text)) is not None]
+    group_ids = [key for text in epochs if (key := parse_id(text)) is not None]
     # A node can report any group, even of another organisation, but learns only about groups in which it took
     # part.
     replaced = ShareSet.objects.filter(
-        group__in=held, group__retired_at__isnull=False, ceremony__members__node=node
+        group__in=group_ids, group__retired_at__isnull=False, ceremony__members__node=node
     )
     successors = ShareSet.objects.filter(
         group__vault__in=replaced.values("group__vault"),
         ceremony__request__type=RequestType.RECOVERY,
         ceremony__request__state=State.SUCCEEDED,
     )
-    for share_set in successors.exclude(group__in=held).select_related("group", "ceremony__request"):
+    for share_set in successors.exclude(group__in=group_ids).select_related("group", "ceremony__request"):
         retired = {each.group_id for each in parse_intent(share_set.ceremony.request.intent).retires}
         if retired & set(epochs):
             yield share_set

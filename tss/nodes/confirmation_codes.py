@@ -30,7 +30,7 @@ _local_codes: dict[str, tuple[float, str]] = {}
 def relay_code(node: Node, digest: str, code: str, vote: PasskeyApproval | None = None) -> None:
     """Store a code for the node's next sync request, replacing any earlier code, and wake the node.
 
-    `vote` is a passkey vote that only the node can verify. Raises ServiceError 500 if Redis is unavailable.
+    `vote` is a passkey vote that only the node can verify. Raises ServiceError 2000 if Redis is unavailable.
     """
     payload = json.dumps({"digest": digest, "code": code, "vote": vote.to_json() if vote else None})
     if settings.QUORATE["WAKEUPS"] == "redis":

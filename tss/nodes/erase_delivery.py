@@ -42,20 +42,23 @@ def current_erasures_query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
 def list_erasures_for_node(
     node: Node, epochs: Mapping[str, int], current: BoundQuery
 ) -> list[dict[str, Any]]:
-    """Return the newest Erase of each group whose shares the node still uses; repeat it once a minute."""
+    """Return the newest Erase of each group whose shares the node still uses, each at most once a minute.
+
+    `current` is the result of `current_erasures_query`.
+    """
     erasures: list[dict[str, Any]] = []
-    for group_id, pk in dict(current()).items():
-        # A node that reports as many groups as it may could hold shares of more.
+    for group_id, erasure_id in dict(current()).items():
+        # A node that reports the maximum number of groups may hold shares of groups that it did not report.
         may_hold = str(group_id) in epochs or len(epochs) >= MAX_EPOCHS
         if not (may_hold and supports_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
             continue
-        if not throttle.should_record((node.pk, "erasure", pk)):
+        if not throttle.should_record((node.pk, "erasure", erasure_id)):
             continue
         # A node may name any group, but it learns only about groups in which it took part.
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            erasures.append(_serialize_erasure(Erasure.objects.select_related("request").get(pk=pk)))
+            erasures.append(_serialize_erasure(Erasure.objects.select_related("request").get(pk=erasure_id)))
     return erasures
 
 

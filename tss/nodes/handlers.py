@@ -55,9 +55,7 @@ _NODE_CACHE: dict[str, Node] = {}
 
 @dataclass(frozen=True)
 class NodeRequest:
-    """A node's HTTP request before authentication. `time` is in Unix milliseconds; `signature` covers the
-    body.
-    """
+    """A node's HTTP request before authentication. `time` is in Unix milliseconds."""
 
     node_id: str
     path: str
@@ -79,8 +77,9 @@ class SyncResult:
 
 
 def handle_enrol(request: NodeRequest) -> dict[str, Json]:
-    """Enrol a node. Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad
-    code.
+    """Enrol a node with an enrolment code and its holder card.
+
+    Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad code.
     """
     try:
         fields = FieldReader(parse_body(request), "body")
@@ -134,8 +133,9 @@ def _load_enrolled_node(node_id: str) -> Node:
 
 
 def handle_freeze(request: NodeRequest) -> dict[str, Json]:
-    """Freeze a vault for the node's holder. Raises ServiceError like `handle_sync` and
-    `tss.services.freeze_vault`.
+    """Freeze a vault for the node's holder.
+
+    Raises ServiceError like `handle_sync` and `tss.services.freeze_vault`.
     """
     node = authenticate(request)
     try:
@@ -238,10 +238,10 @@ def handle_submissions(requests: Sequence[NodeRequest]) -> list[dict[str, Json] 
         _process_decisions(list(submissions.values())),
         _process_messages(list(submissions.values())),
     )
-    for (index, (node, items)), first, second in zip(
+    for (index, (node, items)), refused_decisions, refused_messages in zip(
         submissions.items(), decision_errors, message_errors, strict=True
     ):
-        errors = first + second
+        errors = refused_decisions + refused_messages
         try:
             # An accepted item proves that the node is still enrolled. Without one, the cached node may have
             # disappeared in a database restore.
@@ -277,10 +277,9 @@ def _parse_items(request: NodeRequest) -> _Items:
 
 
 def _parse_early_messages(fields: FieldReader, decisions: int) -> list[str]:
-    """Return each decision's early messages in the format of `Approval.early`, or "" if they cannot be
-    stored.
+    """Return each decision's early messages as `Approval.early` stores them, or "" if it cannot store them.
 
-    Raises WireError.
+    `decisions` is the number of decisions in the request. Raises WireError.
     """
     if not fields.has("early"):
         return [""] * decisions
@@ -352,6 +351,7 @@ def _store_items(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[s
 
 
 def _record_item_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
+    """Write audit events for the statements that were refused as forged or foreign."""
     for error in errors:
         if error["item"].startswith(_AUDITED_ITEMS) and error["code"] in _DENIALS:
             _record_denial(node, error["item"].partition("[")[0], error["message"])
@@ -468,6 +468,7 @@ def _record_denial(node: Node, item_kind: str, reason: str) -> None:
 
 
 def _malformed(error: WireError) -> ServiceError:
+    """Convert a parsing error of a request body to ServiceError 2006."""
     return invalid(error.field.removeprefix("body."), error.message)
 
 

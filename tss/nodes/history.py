@@ -15,8 +15,7 @@ logger = logging.getLogger(__name__)
 
 
 def handle_history(node_request: NodeRequest) -> dict[str, Json]:
-    """Restore the uploaded `requests` that verify, and return which of the node's `digests` are still
-    missing.
+    """Restore the uploaded `requests` that verify, and return which of the `digests` are still missing.
 
     Raises ServiceError like `tss.nodes.handlers.handle_sync`.
     """

@@ -1,4 +1,4 @@
-"""The node route that relays policy statements (wire.policy_statement) and delivers governance changes.
+"""The endpoint that relays policy statements (`wire.policy_statement`) and delivers governance changes.
 
 The coordinator only relays here: every node verifies the response against its own trust anchor.
 """
@@ -28,10 +28,10 @@ _MAX_CHANGES = 256
 
 
 def handle_policies(request: NodeRequest) -> dict[str, Json]:
-    """Store the node's statement, and return what the node needs to catch up and to count the others.
+    """Store the node's policy statement, and return the changes that it missed and the others' statements.
 
-    Raises ServiceError as tss.nodes.handlers.handle_sync; 2028 for a vault in which the node never held a
-    share.
+    Raises ServiceError like `tss.nodes.handlers.handle_sync`, or 2028 for a vault in which the node never
+    held a share.
     """
     node = authenticate(request)
     try:
@@ -56,15 +56,15 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         *proofs.collect_certificate_hashes(parse_intent(each.intent) for each in page),
         *(each.certificate_hash for each in sets),
     }
-    others = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
+    other_statements = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
     response: dict[str, Any] = {
         "certificates": [proofs.to_base64(each) for each in proofs.load_certificate_chain(tips, known)],
         "decrees": [proofs.serialize_governance_change(each) for each in page],
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
-        "statements": list(others.order_by("pk").values_list("statement", flat=True)),
+        "statements": list(other_statements.order_by("pk").values_list("statement", flat=True)),
     }
-    if page and (erased := erase_delivery.list_vault_erasures(node, vault)):
-        response["erasures"] = erased
+    if page and (erasures := erase_delivery.list_vault_erasures(node, vault)):
+        response["erasures"] = erasures
     return response
 
 
@@ -105,14 +105,14 @@ def _list_signing_sets(vault: Vault) -> list[ShareSet]:
         ceremony__request__type=RequestType.REFRESH
     )
     candidates = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
-    return [each for each in candidates if parse_manifest(each.manifest).role != "recovery"]
+    return [share_set for share_set in candidates if parse_manifest(share_set.manifest).role != "recovery"]
 
 
 def _find_missed_changes(vault: Vault, statement: policy_statement.SignedPolicyStatement) -> list[TssRequest]:
     """Return the governance changes from the first one that the node has not applied."""
     changes = proofs.load_governance_changes(vault.pk)
-    for position, each in enumerate(changes):
-        intent = parse_intent(each.intent)
+    for position, change in enumerate(changes):
+        intent = parse_intent(change.intent)
         if intent.type == POLICY_CHANGE:
             missed = intent.policy_hash == statement.policy_hash
         else:

@@ -1,5 +1,4 @@
-"""The response to a node's sync request: new requests, ceremonies to join, complete rounds and what has
-ended.
+"""The response to a node's sync request: new requests, ceremonies to join, complete rounds and endings.
 
 Everything is read from the database each time, so a lost response is simply built again.
 """
@@ -57,6 +56,7 @@ def _select_round_envelopes(ceremony: Any, round: Any, index: Any) -> "QuerySet[
 
 
 def _membership_subquery(model: type[Voter | Participant], **where: Any) -> Subquery:
+    """Return a subquery for the id of the `Voter` or `Participant` row that matches `where`."""
     return Subquery(model.objects.filter(**where).values("pk"))
 
 
@@ -166,14 +166,14 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
     known_queries = (
         (_CLOSED.bind(node=node.pk, known=known), proof_cache.sent_proofs_query(node, known)) if known else ()
     )
-    erased = erase_delivery.current_erasures_query(node, cursor.epochs)
+    erasures = erase_delivery.current_erasures_query(node, cursor.epochs)
     with preload(
         participations,
         awaiting,
         *known_queries,
         freezes.node_freezes_query(node),
         policy_updates.policy_updates_query(node),
-        erased,
+        erasures,
     ):
         _add_ceremonies(node, cursor, response)
         if not (again and (response.starts or response.messages)):
@@ -182,12 +182,13 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
             _add_certificates(node, cursor, response)
             _add_freezes(node, response)
             _add_policy_updates(node, response)
-            response.erasures = erase_delivery.list_erasures_for_node(node, cursor.epochs, erased)
+            response.erasures = erase_delivery.list_erasures_for_node(node, cursor.epochs, erasures)
             response.urgent |= bool(response.erasures)
     return response
 
 
 def _add_new_requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: SyncResponse) -> None:
+    """Load the requests in `awaiting`, given as request id and vault id, and add their documents."""
     # Most sync requests find no new request, and full request rows are expensive to load.
     if not awaiting:
         return
@@ -251,18 +252,26 @@ def _add_ceremonies(node: Node, cursor: SyncCursor, response: SyncResponse) -> N
     """Load the node's ceremonies with their rounds and documents, and add their updates to the response."""
     participations = _PARTICIPATIONS(node=node.pk, sessions=sorted(cursor.sessions))
     participations.sort(key=_ceremony_sort_key)
-    waits = [
+    awaited_rounds = [
         (each, cursor.sessions[each.ceremony_id])
         for each in participations
         if each.ceremony_id in cursor.sessions
     ]
-    rounds = [_round_query(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
-    others = [each.ceremony.request_id for each in participations if each.ceremony_id not in cursor.sessions]
+    rounds = [
+        _round_query(each, round) for each, round in awaited_rounds if _is_complete(each.ceremony, round)
+    ]
+    unjoined = [
+        each.ceremony.request_id for each in participations if each.ceremony_id not in cursor.sessions
+    ]
     # The remaining ceremonies start when these have ended.
-    new = sorted(others[: max(0, MAX_CEREMONIES - len(cursor.sessions))])
-    requests = (_FULL_REQUESTS.bind(requests=new), approval_cache.approvals_query(new)) if new else ()
+    new_request_ids = sorted(unjoined[: max(0, MAX_CEREMONIES - len(cursor.sessions))])
+    requests = (
+        (_FULL_REQUESTS.bind(requests=new_request_ids), approval_cache.approvals_query(new_request_ids))
+        if new_request_ids
+        else ()
+    )
     with preload(*rounds, *requests):
-        full_requests = _FULL_REQUESTS(requests=new) if new else []
+        full_requests = _FULL_REQUESTS(requests=new_request_ids) if new_request_ids else []
         load_approvals(*full_requests)
         with preload(
             *(
@@ -290,19 +299,17 @@ def _add_ceremony_updates(
     node: Node,
     cursor: SyncCursor,
     participations: Sequence[Participant],
-    new: Mapping[str, TssRequest],
+    new_requests: Mapping[str, TssRequest],
     response: SyncResponse,
 ) -> None:
-    """Add a start for each new ceremony, and the next round or the end of each ceremony that the node has
-    joined.
-    """
+    """Add a start for each new ceremony, and the next round or the end of each joined ceremony."""
     bytes_left = _MAX_RESPONSE_BYTES
     for participant in participations:
         ceremony = participant.ceremony
         if ceremony.session_id not in cursor.sessions:
-            if ceremony.request_id not in new:
+            if ceremony.request_id not in new_requests:
                 continue
-            request = new[ceremony.request_id]
+            request = new_requests[ceremony.request_id]
             documents = proofs.build_documents(request, proofs.history_verified_with(request))
             start = push_events.serialize_start(ceremony, documents)
             bytes_left -= _estimate_size(start["documents"])
@@ -320,11 +327,12 @@ def _add_ceremony_updates(
             response.ended.append(_serialize_ended_ceremony(ceremony))
             # A node that has prepared a share keeps the session until the outcome is certain, so the failure
             # need not end every long poll.
-            waits = ceremony.state == CeremonyState.FAILED and next_round >= ROUND_PREPARED
-            response.urgent |= not waits or throttle.should_record((node.pk, ceremony.session_id))
+            keeps_session = ceremony.state == CeremonyState.FAILED and next_round >= ROUND_PREPARED
+            response.urgent |= not keeps_session or throttle.should_record((node.pk, ceremony.session_id))
 
 
 def _is_complete(ceremony: Ceremony, round: int) -> bool:
+    """Return whether the round is complete and may be served, which a failed ceremony's rounds may not."""
     return ceremony.state != CeremonyState.FAILED and round < ceremony.round
 
 
@@ -357,6 +365,7 @@ def _add_round(participant: Participant, next_round: int, bytes_left: int, respo
 
 
 def _add_aborts(ceremony: Ceremony, index: int, response: SyncResponse) -> None:
+    """Add the ABORT messages of all participants except the one with this `index`."""
     aborts = Message.objects.filter(ceremony=ceremony, type=ABORT).exclude(sender=index).order_by("sender")
     response.aborts += [
         {"session_id": ceremony.session_id, "envelope": to_base64(bytes(envelope))}
@@ -378,6 +387,7 @@ def _serialize_ended_ceremony(ceremony: Ceremony) -> dict[str, Any]:
 
 
 def _add_certificates(node: Node, cursor: SyncCursor, response: SyncResponse) -> None:
+    """Add the certificates that the node lacks, unless the response already has a page of certificates."""
     # The certificates are looked up when the node's epochs change, and occasionally otherwise. A node that
     # cannot use them must not get an immediate response to every poll.
     if response.certificates or not throttle.should_record(
@@ -420,6 +430,7 @@ def _estimate_size(documents: dict[str, Any]) -> int:
 
 
 def _parse_number_map(fields: FieldReader, name: str, *, limit: int, high: int) -> dict[str, int]:
+    """Parse an object of at most `limit` integers from 0 to `high`. Raises WireError."""
     path, value = fields.path(name), fields.take(name)
     if not isinstance(value, dict) or len(value) > limit:
         raise WireError(path, f"must be an object of at most {limit} entries")
@@ -430,6 +441,7 @@ def _parse_number_map(fields: FieldReader, name: str, *, limit: int, high: int) 
 
 
 def _parse_decision_map(fields: FieldReader, name: str) -> dict[str, str]:
+    """Parse an object that maps hex digests to decisions. Raises WireError."""
     path, value = fields.path(name), fields.take(name)
     if not isinstance(value, dict) or len(value) > MAX_KNOWN_REQUESTS:
         raise WireError(path, f"must be an object of at most {MAX_KNOWN_REQUESTS} entries")

@@ -1,1 +1,1 @@
-"""Read-only reports on a request: its explanation, timeline, erasure progress and verification documents."""
+"""Read-only reports on a request: explanation, timeline, review flags, erasure and verification documents."""

@@ -106,16 +106,16 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
             waiting.append(
                 _build_reason("signature_missing", f"{_join_names(node_ids, names)}: {message}", node_ids)
             )
-    if behind or any(each.get("refusal_code") in _DATABASE_BEHIND_CODES for each in waiting):
+    if behind or any(reason.get("refusal_code") in _DATABASE_BEHIND_CODES for reason in waiting):
         return summary, waiting, _RESTORE_ADVICE
     signer = settings.QUORATE["SIGNER_COMMAND"]
     approve = f"Approve on the holders' nodes: {signer} requests, then {signer} approve."
-    return summary, waiting, _join_advice(request, waiting, names) or approve
+    return summary, waiting, _trust_anchor_advice(request, waiting, names) or approve
 
 
-def _join_advice(request: TssRequest, waiting: list[WaitReason], names: dict[str, str]) -> str:
-    """Return the step for nodes that cannot approve until they know the vault's trust anchor, or ""."""
-    joining = [each["node_ids"][0] for each in waiting if each.get("refusal_code") == "no_anchor"]
+def _trust_anchor_advice(request: TssRequest, waiting: list[WaitReason], names: dict[str, str]) -> str:
+    """Return the advice for nodes that cannot approve until they pin the vault's trust anchor, or ""."""
+    joining = [reason["node_ids"][0] for reason in waiting if reason.get("refusal_code") == "no_anchor"]
     if not joining:
         return ""
     signer = settings.QUORATE["SIGNER_COMMAND"]
@@ -145,7 +145,7 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
     if not waiting:
         waiting.append(_build_reason("queued", "a worker is about to open the ceremony"))
     default_advice = "Nothing, if nodes and workers are up; it starts by itself."
-    advice = _RESTORE_ADVICE if behind else _join_advice(request, waiting, names) or default_advice
+    advice = _RESTORE_ADVICE if behind else _trust_anchor_advice(request, waiting, names) or default_advice
     return f"It is approved and waits to start: {waiting[0]['message']}.", waiting, advice
 
 
@@ -169,14 +169,17 @@ def _explain_running(request: TssRequest) -> _StateExplanation:
         message = "all messages are in; the certificate is being checked"
         return f"{message[0].upper()}{message[1:]}.", [_build_reason("certificate", message)], "Nothing."
     ids = dict(ceremony.members.values_list("index", "node_id"))
-    who = ", ".join(names[index] for index in silent)
-    message = f"round {ceremony.round + 1} of {ceremony.rounds} (attempt {ceremony.attempt}) waits for {who}"
-    late = [ids[index] for index in silent]
+    silent_names = ", ".join(names[index] for index in silent)
+    message = (
+        f"round {ceremony.round + 1} of {ceremony.rounds} (attempt {ceremony.attempt}) "
+        f"waits for {silent_names}"
+    )
+    silent_ids = [ids[index] for index in silent]
     waiting = [
-        _build_reason("round", message, late),
-        *_find_node_problems(request, late, get_voter_names(request)),
+        _build_reason("round", message, silent_ids),
+        *_find_node_problems(request, silent_ids, get_voter_names(request)),
     ]
-    return f"It runs: {message}.", waiting, f"See that the nodes of {who} are up."
+    return f"It runs: {message}.", waiting, f"See that the nodes of {silent_names} are up."
 
 
 def _explain_failed(request: TssRequest) -> _StateExplanation:
@@ -212,28 +215,28 @@ def _explain_erased(request: TssRequest) -> _StateExplanation:
     )
     if timezone.now() >= until:
         advice = "Nodes no longer accept this Erase. Start the nodes named, and request a new Erase."
-    use = (
+    usability = (
         "are worthless"
         if progress["worthless"]
         else f"are usable until {progress['worthless_after']} of them have"
     )
-    return f"It has succeeded: {count}. The remaining shares {use}.", waiting, advice
+    return f"It has succeeded: {count}. The remaining shares {usability}.", waiting, advice
 
 
 def _explain_succeeded(request: TssRequest) -> _StateExplanation:
     if request.type == RequestType.ERASE:
         return _explain_erased(request)
-    usable_sets = [each for each in list_erasure_progress(request) if not each["worthless"]]
+    usable_sets = [progress for progress in list_erasure_progress(request) if not progress["worthless"]]
     if not usable_sets:
         return "It has succeeded.", [], "Nothing."
     waiting = [
         _build_reason(
             "erasure",
-            f"{each['erased']} of {each['participants']} retired shares of epoch {each['epoch']} are erased; "
-            f"they are worthless after {each['worthless_after']}",
-            each["not_erased"],
+            f"{progress['erased']} of {progress['participants']} retired shares of epoch "
+            f"{progress['epoch']} are erased; they are worthless after {progress['worthless_after']}",
+            progress["not_erased"],
         )
-        for each in usable_sets
+        for progress in usable_sets
     ]
     return (
         "It has succeeded; old shares are still of use.",

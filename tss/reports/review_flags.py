@@ -15,9 +15,7 @@ from wire.fields import WireError
 
 
 def list_review_flags(request: TssRequest) -> list[Notice]:
-    """Return warnings about the approvers and the requester of an open request. Reads the request's
-    approvals.
-    """
+    """Return warnings about the approvers and the requester of an open request. Reads its approvals."""
     if request.state not in OPEN_STATES:
         return []
     return [*_flag_approvers(request), *_flag_requester(request)]

@@ -216,11 +216,13 @@ def retry_on_conflict(
 
     def read_and_step() -> T:
         rows = _FRESH_REQUESTS.bind(requests=[request_id])
-        *_, found, approval_rows = execute_batch(*locks, rows, approval_cache.approvals_query([request_id]))
-        if not found:
+        *_, requests, approval_rows = execute_batch(
+            *locks, rows, approval_cache.approvals_query([request_id])
+        )
+        if not requests:
             raise TssRequest.DoesNotExist
-        approval_cache.cache_approvals(found[0], approval_rows)
-        return step(found[0])
+        approval_cache.cache_approvals(requests[0], approval_rows)
+        return step(requests[0])
 
     return _retry_transaction(read_and_step)
 
@@ -299,8 +301,8 @@ def _reload_in_place(requests: Sequence[TssRequest]) -> None:
         return
     queries = _fresh_queries(requests)
     with preload(*queries):
-        found, approval_rows = (query() for query in queries)
-    rows = {each.pk: each for each in found}
+        fresh_requests, approval_rows = (query() for query in queries)
+    rows = {each.pk: each for each in fresh_requests}
     for request in requests:
         if request.pk not in rows:
             raise TssRequest.DoesNotExist
@@ -412,6 +414,7 @@ def _record_audit_event(request: TssRequest, actor: Actor, action: str, detail: 
 
 
 def _enqueue_start(request: TssRequest) -> None:
+    """Enqueue the job that starts the request, if it is still approved after the commit."""
     # A request that has started in the same transaction needs no worker.
     if request.state == State.APPROVED:
         jobs.enqueue_job(jobs.JobKind.START_CEREMONY, request.id)

@@ -92,7 +92,10 @@ def is_past_commit_point(request: TssRequest) -> bool:
 
 
 def find_unfinished_dealing(group: Group) -> str:
-    """Return why the group cannot be erased yet, or "": its holders have dealt shares that may be in use."""
+    """Return a reason if the group has dealt another group's shares in a stalled ceremony, else "".
+
+    Such a group cannot be erased yet, because the new shares may already be in use.
+    """
     stalled = Ceremony.objects.filter(state=CeremonyState.STALLED, request__source_group=group)
     request_id = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
     return (
@@ -127,9 +130,7 @@ def _find_share_set_problem(request: TssRequest, intent: Intent) -> str:
 
 
 def _find_group_problem(request: TssRequest, intent: Intent) -> str:
-    """Return a reason if the target or source group has changed in a way that invalidates the intent, else
-    "".
-    """
+    """Return a reason if a change of the target or source group invalidates the intent, else ""."""
     target = request.target_group
     if intent.type == RequestType.ERASE:
         return _find_source_problem(request, intent) or find_unfinished_dealing(target)
@@ -150,11 +151,15 @@ def _find_group_problem(request: TssRequest, intent: Intent) -> str:
 
 def _has_same_holders(first: str, second: str) -> bool:
     """Return whether two manifests have the same holders, threshold and role, ignoring card versions."""
-    seats = [(each.node_ids, each.threshold, each.role) for each in map(parse_manifest, (first, second))]
-    return seats[0] == seats[1]
+    rosters = [
+        (manifest.node_ids, manifest.threshold, manifest.role)
+        for manifest in map(parse_manifest, (first, second))
+    ]
+    return rosters[0] == rosters[1]
 
 
 def _find_source_problem(request: TssRequest, intent: Intent) -> str:
+    """Return a reason if the source group is retired, has the wrong type or is being erased, else ""."""
     if request.source_group_id in (None, request.target_group_id):
         return ""
     source = Group.objects.get(pk=request.source_group_id)

@@ -1,3 +1,1 @@
-"""Recovery after a database restore: successful requests that the dump lacks are rebuilt from the nodes'
-copies.
-"""
+"""Recovery after a database restore: requests that the dump lacks are verified and rebuilt from the nodes."""

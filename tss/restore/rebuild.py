@@ -204,10 +204,10 @@ def _check_retires(vault: Vault, intent: Intent) -> None:
     elif intent.type == RequestType.RECOVERY:
         main = Group.objects.filter(vault=vault, type=GroupType.MAIN, status="Valid", retired_at=None)
         allowed = {str(group_id) for group_id in main.values_list("pk", flat=True)}
-    held = _select_active_set(vault, target.group_id).values_list("epoch", flat=True).first()
+    active_epoch = _select_active_set(vault, target.group_id).values_list("epoch", flat=True).first()
     if {each.group_id for each in intent.retires} != allowed:
         raise ItemRefused("bad_retires", f"a {intent.type} cannot retire these share sets")
-    if intent.makes_shares and target.epoch != (held or 0) + 1:
+    if intent.makes_shares and target.epoch != (active_epoch or 0) + 1:
         raise ItemRefused("not_yet", "the target group holds another epoch here")
 
 
@@ -217,9 +217,9 @@ def _select_active_set(vault: Vault, group_id: str) -> "QuerySet[ShareSet]":
 
 def _restore_nodes_and_group(vault: Vault, historic: HistoricRequest) -> None:
     """Restore the nodes that enrolled after the dump, and the target group if it is missing too."""
-    known = Node.objects.in_bulk(list(historic.cards))
+    nodes = Node.objects.in_bulk(list(historic.cards))
     for node_id, card in historic.cards.items():
-        node = known.get(node_id)
+        node = nodes.get(node_id)
         if node is None:
             vaults.restore_node(organisation=vault.organisation, card=card)
         elif node.organisation_id not in (None, vault.organisation_id):
@@ -299,13 +299,13 @@ def _is_about_to_publish(request: TssRequest, certificate: Certificate) -> bool:
 def _store_approvals(request: TssRequest, historic: HistoricRequest) -> None:
     """Store the missing approvals. Stored decisions remain, so no rejection or withdrawal is undone (R13)."""
     now = timezone.now()
-    known = set(request.approvals.values_list("node_id", "kind"))
+    stored = set(request.approvals.values_list("node_id", "kind"))
     Approval.objects.bulk_create(
         Approval(
             request=request, node_id=node_id, kind=kind, decision=APPROVE, signed=signed, received_at=now
         )
         for (node_id, kind), signed in historic.approvals.items()
-        if (node_id, kind) not in known
+        if (node_id, kind) not in stored
     )
 
 
@@ -347,6 +347,7 @@ def _restore_ceremony(request: TssRequest, certificate: Certificate) -> Ceremony
 
 
 def _find_requester(vault: Vault, intent: Intent) -> Member | None:
+    """Return the member who created the request, or None for a service account or an unknown member."""
     member_id = parse_id(intent.requester.id)
     if intent.requester.kind != "member" or member_id is None:
         return None

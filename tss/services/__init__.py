@@ -1,6 +1,7 @@
-"""Services that members and API clients use to create, cancel and retry requests, and to freeze a vault.
+"""Services that create, cancel, retry, resubmit and replace requests, change groups, and freeze a vault.
 
-Holders' decisions are handled in `tss.voting.node_decisions`.
+The package also creates a vault's first key and the scheduled Refresh requests. Holders' decisions are
+handled in `tss.voting`.
 """
 
 from tss.requests.expiry import expire_if_overdue, expire_overdue, expire_request, recheck_requests

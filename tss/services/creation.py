@@ -53,7 +53,7 @@ _MAX_REQUESTER = 64
 
 
 def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest:
-    """Create a request and notify the holders that must approve its intent.
+    """Create a request from the parameters in `wish`, and notify the holders that must approve its intent.
 
     Pass `savepoint=False` to save a round trip if the caller rolls back its whole transaction on any error.
     Raises ServiceError 2003 or 2006 for invalid input, 2025 if R14 or the vault's policy forbids the request,
@@ -65,8 +65,8 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
         raise invalid("type", f"must be one of {', '.join(RequestType.values)}")
     if len(wish.description) > _MAX_DESCRIPTION:
         raise invalid("description", f"must be text of at most {_MAX_DESCRIPTION} characters")
-    for field, owner in (("sign", wish.batch), ("export", wish.recipient), ("import", wish.brought)):
-        if owner is not None and wish.type.lower() != field:
+    for field, value in (("sign", wish.batch), ("export", wish.recipient), ("import", wish.brought)):
+        if value is not None and wish.type.lower() != field:
             raise invalid(field, f"does not belong to a {wish.type}")
     is_sign = wish.type == RequestType.SIGN
     with transaction.atomic(savepoint=savepoint):
@@ -78,6 +78,7 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
 
 
 def _validate_and_create(params: RequestParams, shared_locks: Sequence[RawSql]) -> TssRequest:
+    """Take the `shared_locks`, check the request against the vault's state, and build and store it."""
     vault_id = params.vault.pk
     sign_queries = signing.expected_sign_queries(vault_id) if params.type == RequestType.SIGN else ()
     queries = (
@@ -193,7 +194,7 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         vault_id=str(params.vault.id),
         request_id=_generate_id(now),
         type=params.type,
-        source=source.held.reference() if source else None,
+        source=source.active_set.reference() if source else None,
         target=draft.target_reference(),
         expected=draft.expected,
         eligible=tuple(holder.node_id for holder in source.eligible) if source else (),
@@ -219,12 +220,12 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         export=params.recipient,
         importer=params.brought.importer if params.brought else None,
     )
-    decoding = find_required_decoding(source.held, params, intent.decoded_payloads) if source else ""
+    decoding = find_required_decoding(source.active_set, params, intent.decoded_payloads) if source else ""
     if decoding:
         # The number of required approvals depends on `min_software`.
         intent = replace(intent, min_software=FEATURE_VERSIONS[decoding])
     request_voters = _collect_voters(intent, params, draft)
-    rosters = (draft.manifest, source.held.manifest if source else None)
+    rosters = (draft.manifest, source.active_set.manifest if source else None)
     rules = (params.vault_policy, parse_policy(draft.new_policy) if draft.new_policy else None)
     protocol, min_software = request_voters.choose_protocol(
         protocols, decoding or find_newest_feature(draft.batch, rosters, rules)
@@ -239,7 +240,7 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         organisation_id=params.vault.organisation_id,
         vault=params.vault,
         target_group=draft.target,
-        source_group=source.held.group if source else None,
+        source_group=source.active_set.group if source else None,
         source_node_ids=list(params.source_node_ids or ()),
         type=params.type,
         description=params.description,
@@ -250,7 +251,7 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         intent=encoded.decode(),
         digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),
-        source_manifest=source.held.group.manifest if source else "",
+        source_manifest=source.active_set.group.manifest if source else "",
         policy=params.vault.policy,
         new_policy=draft.new_policy,
         created_at=now,
@@ -262,15 +263,16 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
 
 def _get_loaded_nodes(draft: Draft) -> dict[str, Node]:
     """Return the nodes that were already loaded for the draft, by id."""
-    return {each.node_id: each.node for each in draft.source.eligible} if draft.source else {}
+    return {holder.node_id: holder.node for holder in draft.source.eligible} if draft.source else {}
 
 
 def _collect_voters(intent: Intent, params: RequestParams, draft: Draft) -> RequestVoters:
+    """Return the votes that the intent needs, with the nodes and names of the voters and notified holders."""
     all_votes = required_votes(intent, draft.manifest, params.vault_policy)
     names = dict(draft.told)
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
-    names |= {node_id: seat.name for node_id, seat in draft.seats.items()}
+    names |= {node_id: holder_info.name for node_id, holder_info in draft.seats.items()}
     nodes = quorum_safety.load_nodes(
         dict.fromkeys((*all_voters(all_votes), *draft.told)), _get_loaded_nodes(draft)
     )
@@ -321,6 +323,7 @@ def _without_policy(vote: RequiredVote, intent: Intent) -> RequiredVote:
 
 
 def _build_requester(actor: Actor) -> IntentRequester:
+    """Return the actor as an intent names it. Raises ServiceError 2025 if it may not create requests."""
     api_key = actor.api_key.public_key if actor.api_key else ""
     if actor.member is not None:
         return IntentRequester(kind="member", id=str(actor.member.id), api_key=api_key)

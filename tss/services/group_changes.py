@@ -27,11 +27,13 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
     """Retire a group that no open request uses (R16). Raises ServiceError 2029."""
     with transaction.atomic():
         vaults.lock_vault(group.vault)
-        using = (
+        open_request = (
             _select_open_requests(group.vault).filter(Q(target_group=group) | Q(source_group=group)).first()
         )
-        if using is not None:
-            raise wrong_state(f"TSS request {using.id} is {using.state} and uses the group: cancel it first")
+        if open_request is not None:
+            raise wrong_state(
+                f"TSS request {open_request.id} is {open_request.state} and uses the group: cancel it first"
+            )
         return vaults.retire_group(actor=actor, group=group)
 
 
@@ -79,11 +81,11 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
     with transaction.atomic():
         vaults.lock_vault(vault)
         # A failed KeyGen may be retried. Its intent names the policy, and its participants may hold shares.
-        may_return = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True)
-        under_way = TssRequest.objects.filter(may_return, vault=vault).first()
-        if under_way is not None:
+        may_still_run = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True)
+        pending = TssRequest.objects.filter(may_still_run, vault=vault).first()
+        if pending is not None:
             raise wrong_state(
-                f"TSS request {under_way.id} is {under_way.state} and names the policy as it is: cancel it "
+                f"TSS request {pending.id} is {pending.state} and names the policy as it is: cancel it "
                 "first, or make a PolicyChange request once the vault has a key"
             )
         return vaults.set_first_policy(actor=actor, vault=vault, changes=changes)

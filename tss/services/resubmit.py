@@ -12,7 +12,7 @@ from vaults.services import HolderChoice
 from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
-# The source group of these types differs from their target group.
+# Requests of these types are resubmitted with their source group, which differs from their target group.
 _TYPES_WITH_OTHER_SOURCE = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
 
 
@@ -24,8 +24,7 @@ def can_resubmit(request: TssRequest) -> bool:
 
 
 def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
-    """Create a new request with the same parameters, based on the vault's current state. It needs new
-    approvals.
+    """Create a new request with the same parameters and the vault's current state. It needs new approvals.
 
     Raises ServiceError 2029 if the request is open, retryable or successful, and otherwise like
     `create_request`.
@@ -39,10 +38,11 @@ def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
 
 
 def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
-    intent, reshares = parse_intent(request.intent), request.type == RequestType.RESHARE
+    """Reconstruct the parameters of a request from its stored rows and documents."""
+    intent, is_reshare = parse_intent(request.intent), request.type == RequestType.RESHARE
     manifest = parse_manifest(request.manifest)
     rows = {voter.node_id: voter for voter in request.voters.all()}
-    target_voters = [rows[node_id] for node_id in manifest.node_ids] if reshares else []
+    target_voters = [rows[node_id] for node_id in manifest.node_ids] if is_reshare else []
     source = str(request.source_group_id) if request.type in _TYPES_WITH_OTHER_SOURCE else ""
     return RequestParams(
         actor=actor,
@@ -54,7 +54,7 @@ def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
         description=request.description,
         accept_overlap=intent.overlap_accepted,
         holders=[HolderChoice(holder.node_id, holder.name, signer=holder.signer) for holder in target_voters],
-        threshold=manifest.threshold if reshares else None,
+        threshold=manifest.threshold if is_reshare else None,
         policy=_diff_policy(request) if request.new_policy else None,
         original_main=intent.original_main,
         batch=intent.sign,
@@ -64,8 +64,6 @@ def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
 
 
 def _diff_policy(request: TssRequest) -> dict[str, object]:
-    """Return the rules in which a PolicyChange's new policy differs from the policy that it would have
-    replaced.
-    """
+    """Return the rules in which a PolicyChange's new policy differs from its predecessor."""
     before, after = (parse_policy(text).to_json() for text in (request.policy, request.new_policy))
     return {name: after[name] for name in policies.RULES if after.get(name) != before.get(name)}

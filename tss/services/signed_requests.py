@@ -2,11 +2,14 @@
 
 from tss.builders import RequestParams
 from tss.documents import parse_intent
-from wire.signed_request import MAX_CALLS, SignedHttpRequest, SignedRequestChain
+from wire.signed_request import MAX_HTTP_REQUESTS, SignedHttpRequest, SignedRequestChain
 
 
 def encode_signed_request(params: RequestParams) -> str:
-    """Return the canonical text that lets nodes verify the requester, or "" if they could not."""
+    """Return the client's signed HTTP requests as canonical JSON, or "" if nodes could not verify them.
+
+    For a replacement, the result also has the signed requests of the payment that it replaces.
+    """
     if params.signed_call is None or params.actor.api_key is None or params.batch is None:
         return ""
     earlier: tuple[SignedHttpRequest, ...] = ()
@@ -16,4 +19,4 @@ def encode_signed_request(params: RequestParams) -> str:
             return ""
         earlier = SignedRequestChain.parse(replaced.signed_request.encode()).calls
     text = SignedRequestChain((*earlier, params.signed_call)).encode().decode()
-    return text if len(earlier) < MAX_CALLS and len(text) <= SignedRequestChain.MAX_BYTES else ""
+    return text if len(earlier) < MAX_HTTP_REQUESTS and len(text) <= SignedRequestChain.MAX_BYTES else ""

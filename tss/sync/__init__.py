@@ -1,1 +1,1 @@
-"""Keeping nodes up to date: wake-ups, pushed events, and what each node has verified or reported."""
+"""Node synchronization: wake-ups, pushed events, policy updates, and what nodes have verified or reported."""

@@ -26,9 +26,7 @@ def announce_governance_change(vault_id: uuid.UUID) -> None:
 
 
 def mark_policy_update(vault_id: uuid.UUID) -> None:
-    """Flag an update that each node learns of at its next sync, without waking it. The caller must lock the
-    vault.
-    """
+    """Flag an update for the nodes' next sync, without waking them. The caller must lock the vault."""
     PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
 
 

@@ -85,9 +85,7 @@ def vault_histories_query(vault_id: uuid.UUID) -> BoundQuery:
 def group_by_history(
     node_ids: Collection[str], vault_id: uuid.UUID
 ) -> list[tuple[VerifiedHistory, list[str]]]:
-    """Group the nodes by the share sets that they have verified, and return each group's history and node
-    ids.
-    """
+    """Group the nodes by the share sets that they have verified. Return each history with its node ids."""
     sets: dict[str, set[str]] = {}
     until: dict[str, datetime] = {}
     for node_id, certificate_hash, decrees_until in vault_histories_query(vault_id)():
@@ -96,8 +94,8 @@ def group_by_history(
         sets.setdefault(node_id, set()).add(certificate_hash)
         until[node_id] = max(until.get(node_id, decrees_until), decrees_until)
     groups: dict[frozenset[str], list[str]] = {}
-    for node_id, proved in sets.items():
-        groups.setdefault(frozenset(proved), []).append(node_id)
+    for node_id, hashes in sets.items():
+        groups.setdefault(frozenset(hashes), []).append(node_id)
     return [(VerifiedHistory(each, min(map(until.__getitem__, ids))), ids) for each, ids in groups.items()]
 
 
@@ -129,9 +127,9 @@ def build_proof_bundle(node: Node, request: TssRequest) -> ProofBundle:
     verified = load_verified_history(node, request)
     request_documents = build_documents(request, verified)
     if _fits_one_response(request_documents):
-        new = bool(request_documents["certificates"] or request_documents["decrees"])
+        has_proofs = bool(request_documents["certificates"] or request_documents["decrees"])
         return ProofBundle(
-            request_documents, [], (Proofs.SOME if verified else Proofs.ALL) if new else Proofs.KNOWN
+            request_documents, [], (Proofs.SOME if verified else Proofs.ALL) if has_proofs else Proofs.KNOWN
         )
     if verified:
         request_documents = build_documents(request)
@@ -139,11 +137,13 @@ def build_proof_bundle(node: Node, request: TssRequest) -> ProofBundle:
     voter = Voter.objects.get(node=node, request=request)
     offset = voter.proofs_shown if voter.proofs == Proofs.LACKING else 0
     page = _take_page(certificates[offset:], changes[max(0, offset - len(certificates)) :])
-    until = offset + len(page)
+    items_sent = offset + len(page)
     certificate_page = [each for each in page if isinstance(each, str)]
     request_documents |= {"certificates": [], "decrees": page[len(certificate_page) :]}
-    more = until < len(certificates) + len(changes)
-    return ProofBundle(request_documents, certificate_page, Proofs.PAGE if more else Proofs.ALL, until)
+    has_more = items_sent < len(certificates) + len(changes)
+    return ProofBundle(
+        request_documents, certificate_page, Proofs.PAGE if has_more else Proofs.ALL, items_sent
+    )
 
 
 def record_sent_proofs(node: Node, request: TssRequest, bundle: ProofBundle) -> None:
@@ -179,8 +179,7 @@ def sent_proofs_query(node: Node, known: Iterable[str]) -> BoundQuery:
 
 
 def confirm_sent_proofs(node: Node, known: Iterable[str]) -> list[str]:
-    """Record the history that the node has verified, given that it knows the requests with the digests in
-    `known`.
+    """Record that the node has verified the proofs of the requests whose digests it reports in `known`.
 
     Returns the digests of the requests that the node must forget, so that it receives them again with more
     proofs.
@@ -213,8 +212,8 @@ def retry_with_more_proofs(voter: Voter, code: str) -> bool:
     is_retained = request.approvals.filter(Q(node=voter.node) | ~Q(decision=Decision.APPROVE)).exists()
     if is_retained or request.state != State.AWAITING_APPROVAL:
         return False
-    until = voter.proofs_shown if voter.proofs in (Proofs.PAGE, Proofs.LACKING) else 0
-    Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.LACKING, proofs_shown=until)
+    items_sent = voter.proofs_shown if voter.proofs in (Proofs.PAGE, Proofs.LACKING) else 0
+    Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.LACKING, proofs_shown=items_sent)
     return True
 
 
@@ -224,6 +223,7 @@ def clear_verified_history(node: Node, vault_id: uuid.UUID) -> None:
 
 
 def _store_verified_sets(node: Node, request: TssRequest) -> None:
+    """Record that the node has verified the share sets that the request's intent names."""
     intent = parse_intent(request.intent)
     named = [each.certificate_hash.hex() for each in (intent.source, intent.target) if each]
     for share_set in ShareSet.objects.filter(certificate_hash__in=named):

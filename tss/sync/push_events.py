@@ -23,6 +23,7 @@ def new_request_queries(request: TssRequest) -> list[BoundQuery]:
 
 
 def _group_voters(request: TssRequest) -> list[tuple[VerifiedHistory, list[str]]]:
+    """Group the request's voters by their verified history. A request without a source has no groups."""
     return (
         proof_cache.group_by_history(get_voters(request), request.vault_id) if request.source_group_id else []
     )

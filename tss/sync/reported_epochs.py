@@ -55,8 +55,8 @@ def compare_epochs(node: Node, epochs: Mapping[str, int]) -> None:
     # While a ceremony can still succeed, the nodes may have its certificate before the coordinator does. The
     # states are combined with OR and not with IN, because each has its own partial index, without which the
     # query reads every ceremony.
-    either = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
-    unfinished = Ceremony.objects.filter(either, vault=OuterRef("vault"))
+    is_unfinished = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
+    unfinished = Ceremony.objects.filter(is_unfinished, vault=OuterRef("vault"))
     groups = Group.objects.filter(~Exists(unfinished), holders__node=node, retired_at=None)
     if len(epochs) >= MAX_EPOCHS:
         groups = groups.filter(pk__in=list(claimed))
@@ -78,25 +78,24 @@ def _is_already_reported(node: Node, group: Group, epoch: int) -> bool:
     return ReportedSet.objects.filter(group=group, node=node, epoch=epoch).exists()
 
 
-def _record_reported_epoch(node: Node, group: Group, epoch: int, known: int) -> None:
+def _record_reported_epoch(node: Node, group: Group, epoch: int, stored_epoch: int) -> None:
+    """Store the node's reported epoch, and write an audit event if it is ahead of the database."""
     ReportedSet.objects.update_or_create(group=group, node=node, defaults={"epoch": epoch})
-    if epoch > known and throttle.should_record(("later_set", node.pk, group.pk)):
+    if epoch > stored_epoch and throttle.should_record(("later_set", node.pk, group.pk)):
         Actor.of_node(node).record_audit_event(
             "share_set.missing",
             f"group:{group.pk}",
-            {"epoch": epoch, "known": known},
+            {"epoch": epoch, "known": stored_epoch},
             group.vault.organisation_id,
         )
 
 
 def _select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
-    """Select the reported epoch, the database's epoch and the node id of reports that are ahead, highest
-    first.
-    """
-    known = Coalesce(Max("group__share_sets__epoch"), 0)
+    """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
+    stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
     holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
     rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)
-    rows = rows.annotate(known=known).filter(epoch__gt=F("known"))
+    rows = rows.annotate(known=stored_epoch).filter(epoch__gt=F("known"))
     return rows.order_by("-epoch").values_list("epoch", "known", "node")
 
 

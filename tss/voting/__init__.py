@@ -1,1 +1,1 @@
-"""Holders' votes: verifying the decisions of nodes and passkeys, and counting them."""
+"""Holders' votes: verification of the decisions of nodes and passkeys, and their effect on the request."""

@@ -70,8 +70,9 @@ class _StartFailedError(Exception):
 
 
 def count_decision(voter: Voter, ballot: VerifiedDecision, on_counted: Callable[[], None]) -> None:
-    """Count one decision, and call `on_counted` in the same transaction. Raises the errors that
-    `count_decisions` returns.
+    """Count one decision, and call `on_counted` in the same transaction.
+
+    Raises the errors that `count_decisions` returns.
     """
 
     def step() -> None:
@@ -109,7 +110,7 @@ def _run_and_start_approved(voters: Sequence[Voter], step: Callable[[], T]) -> T
     new_decisions = Counter(voter.request for voter in voters)
     sign_requests = [request for request in new_decisions if request.type == RequestType.SIGN]
     # This is only a guess at which requests will start, so that preloading their queries saves a round trip.
-    likely = [
+    likely_to_start = [
         request
         for request in sign_requests
         if request.state == State.AWAITING_APPROVAL
@@ -126,7 +127,10 @@ def _run_and_start_approved(voters: Sequence[Voter], step: Callable[[], T]) -> T
     try:
         vault_ids = {request.vault_id for request in sign_requests}
         return lock_and_retry(
-            new_decisions, step_and_start, shared_vaults=vault_ids, queries=startup.start_queries(likely)
+            new_decisions,
+            step_and_start,
+            shared_vaults=vault_ids,
+            queries=startup.start_queries(likely_to_start),
         )
     except _StartFailedError:
         return lock_and_retry(new_decisions, step)
@@ -179,6 +183,7 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
 
 
 def _approve(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
+    """Approve the request if this approval wins its last vote, and otherwise only record the approval."""
     # The tally may miss an approval that commits concurrently. The compare-and-swap below then fails and the
     # step is retried, so the later of two concurrent decisions always counts both.
     if request.state == State.AWAITING_APPROVAL and all(tally.won for tally in tally_votes(request)):
@@ -227,6 +232,7 @@ def _check_open(request: TssRequest, decision: str) -> None:
 def _store_decision(
     request: TssRequest, voter: Voter, ballot: VerifiedDecision, earlier: Approval | None
 ) -> None:
+    """Queue the write of the decision, which overwrites `earlier`, and update the cached approvals."""
     others = [each for each in get_approvals(request) if each is not earlier]
     row = earlier or Approval(request_id=request.pk, node_id=voter.node_id, kind=ballot.kind)
     row.decision, row.reason, row.signed = ballot.decision, ballot.reason, ballot.signed
@@ -243,6 +249,7 @@ def _store_decision(
 
 
 def _check_time(request: TssRequest, time: int) -> None:
+    """Raise ItemRefused if the decision's time is before the request or in the future, beyond clock skew."""
     skew = timedelta(milliseconds=MAX_SKEW_MS)
     intent = parse_intent(request.intent)
     if not intent.not_before - MAX_SKEW_MS <= time <= milliseconds(timezone.now() + skew):

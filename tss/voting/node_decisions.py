@@ -1,6 +1,4 @@
-"""Verification of the nodes' signed approvals, rejections and withdrawals, and of their refusals to take
-part.
-"""
+"""Verification of the nodes' signed approvals, rejections and withdrawals, and of their refusals."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -97,8 +95,8 @@ def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
         *(query.bind(digest=digest) for digest in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
     )
     requests = {}
-    for found, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
-        for request in found:
+    for matches, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
+        for request in matches:
             cache_voters(request, voters)
             cache_approvals(request, approvals)
             requests[request.digest] = request

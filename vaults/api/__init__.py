@@ -1,0 +1,1 @@
+"""The framework of the /v2 API (authentication, errors, idempotency, pagination), and the vault endpoints."""

@@ -44,13 +44,13 @@ _API_KEY_QUERY = CompiledQuery(
 class ApiCredential:
     """The proof of an authenticated request: its API key and its signature.
 
-    `signature_hash` identifies the request and is the same for every exact replay. `call` holds the signed
-    bytes and the signature, which the nodes verify again (R35).
+    `signature_hash` identifies the request and is the same for every exact replay. `signed_request` holds the
+    signed bytes and the signature, which the nodes verify again (R35).
     """
 
     api_key: ApiKey
     signature_hash: str
-    call: SignedHttpRequest = field(repr=False)
+    signed_request: SignedHttpRequest = field(repr=False)
 
 
 class SignedRequestAuthentication(BaseAuthentication):
@@ -149,9 +149,7 @@ def _signed_parts(request: ASGIRequest, nonce: str) -> SignedRequestParts:
 
 
 def _check_request(request: ASGIRequest, signature_valid: bool, nonce: str, api_key: ApiKey | None) -> None:
-    """Raise ServiceError if the signature is invalid, the nonce is too far from now or the API key is
-    unusable.
-    """
+    """Raise ServiceError for an invalid signature, a nonce that is too far from now, or an unusable key."""
     if not signature_valid:
         raise _bad_signature(
             f"{SIGNATURE_HEADER} is not the key's signature of this method, path, nonce, query and body"

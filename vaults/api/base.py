@@ -71,9 +71,7 @@ class ApiRequest:
         return int(text)
 
     def listen(self, key: str) -> None:
-        """Subscribe to the wake-up `key` if the client sent `Prefer: wait` (see
-        `quorate.runtime.prefer_wait`).
-        """
+        """Subscribe to the wake-up `key` if the client sent `Prefer: wait`."""
         if waiter := prefer_wait.get_prefer_wait(self._request._request):
             waiter.listen(key)
 

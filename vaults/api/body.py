@@ -33,9 +33,7 @@ class RequestBody(FieldReader):
         return self._unread.get(name) is not None
 
     def is_null(self, name: str) -> bool:
-        """Return whether the field was sent as null, for the few fields where that differs from leaving it
-        out.
-        """
+        """Return whether the field was sent as null, which for a few fields differs from omitting it."""
         return name in self._unread and not self.has(name)
 
     def take(self, name: str) -> Any:
@@ -78,15 +76,15 @@ class RequestBody(FieldReader):
         """Return a nested object, or None if the field is missing."""
         return self.object(name) if self.has(name) else None
 
-    def optional_record(self, name: str, form: type[R]) -> R | None:
+    def optional_record(self, name: str, record_type: type[R]) -> R | None:
         """Parse a nested object as `record_type`, rejecting unknown fields. Return None if it is missing."""
-        return _parse_record(form, self._unread[name], self.path(name)) if self.has(name) else None
+        return _parse_record(record_type, self._unread[name], self.path(name)) if self.has(name) else None
 
-    def records(self, name: str, form: type[R], *, max_length: int) -> tuple[R, ...]:
+    def records(self, name: str, record_type: type[R], *, max_length: int) -> tuple[R, ...]:
         """Parse a list of nested objects as `record_type`. Return an empty tuple if the list is missing."""
         entries = self.list(name, max_length=max_length) if self.has(name) else ()
         path = self.path(name)
-        return tuple(_parse_record(form, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
+        return tuple(_parse_record(record_type, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
 
     def optional_dict(self, name: str) -> dict[str, Any] | None:
         """Return a nested object as a dict for a separate parser, or None if the field is missing."""
@@ -98,6 +96,6 @@ class RequestBody(FieldReader):
         return dict(self._unread)
 
 
-def _parse_record(form: type[R], value: Json, path: str) -> R:
+def _parse_record(record_type: type[R], value: Json, path: str) -> R:
     with as_api_errors():
-        return form.from_fields(ClientFields(value, path))
+        return record_type.from_fields(ClientFields(value, path))

@@ -58,7 +58,7 @@ class ApiOperation:
 
 
 class OperationsMixin:
-    """View mixin that collects `operations` by HTTP method. A method without an Operation is not served."""
+    """View mixin that collects `operations` by HTTP method. A method without `ApiOperation` is not served."""
 
     operations: ClassVar[dict[str, ApiOperation]] = {}
 
@@ -90,6 +90,7 @@ def array(items: Schema, **limits: int) -> Schema:
 
 
 def choice(*values: str) -> Schema:
+    """Return the schema of a string that must be one of `values`."""
     return {"type": "string", "enum": list(values)}
 
 

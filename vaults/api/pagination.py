@@ -1,6 +1,4 @@
-"""Cursor pagination in the format of Cobo's API. A cursor is a string, and "" means that there is no such
-page.
-"""
+"""Cursor pagination in the format of Cobo's API. An empty cursor means that there is no such page."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -85,9 +83,7 @@ def paginate_without_total(
 
 
 class _CursorSigner:
-    """Signed cursors for one kind of list. A cursor that was modified, or is for another list or order,
-    fails.
-    """
+    """A signer of one list's cursors. It rejects modified cursors, and those of another list or order."""
 
     def __init__(self, label: str, order: PageOrder) -> None:
         direction = "descending" if order.descending else "ascending"
@@ -95,6 +91,7 @@ class _CursorSigner:
         self._time = order.time
 
     def for_row(self, row: Any) -> str:
+        """Return the signed cursor that points at this row."""
         position = [str(row.pk)]
         if self._time:
             position.append(getattr(row, self._time).isoformat())

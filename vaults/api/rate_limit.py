@@ -8,8 +8,9 @@ from vaults.models import ApiKey
 
 
 def check_rate_limit(api_key: ApiKey) -> None:
-    """Count one request of the API key. Raises `RateLimitError` if it exceeds the limit. An API_RATE of 0
-    means no limit.
+    """Count one request of the API key. Raises `RateLimitError` if it exceeds the limit.
+
+    An API_RATE of 0 means no limit.
     """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
     if seconds := rate_limiter.consume(str(api_key.id), per_second=per_second, burst=burst):

@@ -11,8 +11,7 @@ _MIN_PLAUSIBLE_MS = 100_000_000_000
 
 
 def parse_timestamp(field: str, milliseconds: int) -> datetime:
-    """Convert the Unix milliseconds in the request's `field` to a datetime. 0 is allowed as the earliest
-    time.
+    """Convert the Unix milliseconds in the request's `field` to a datetime. 0 means the earliest time.
 
     Raises ServiceError 2006 if the value is out of range or seems to be in seconds.
     """

@@ -1,6 +1,4 @@
-"""URL patterns below /v2, without trailing slashes. Endpoints that involve TSS requests are in
-`tss.api.urls`.
-"""
+"""URL patterns below /v2, without trailing slashes. Those that involve TSS requests are in `tss.api.urls`."""
 
 from django.urls import path
 

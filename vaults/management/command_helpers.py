@@ -51,9 +51,7 @@ def as_command_errors() -> Iterator[None]:
 
 
 def parse_typed_id(text: str) -> str | None:
-    """Return the canonical form of an id that a user typed, ignoring case and dashes, or None if it is
-    invalid.
-    """
+    """Return the canonical form of an id that a user typed, or None if it is invalid."""
     try:
         return normalize_id(text)
     except UserInputError:

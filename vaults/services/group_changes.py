@@ -33,7 +33,7 @@ def retire_group(*, actor: Actor, group: Group) -> Group:
         raise wrong_state("this is the vault's active MainGroup: promote another group first")
     with transaction.atomic():
         _retire(group, status=group.status)
-        record_group_change(actor=actor, group=group, what="deleted", detail={"type": group.type})
+        record_group_change(actor=actor, group=group, action="deleted", detail={"type": group.type})
     return group
 
 
@@ -87,7 +87,7 @@ def replace_holder(
         if rows is not None:
             rows()
         detail = {"tss_node_id": holder.node_id, "new_tss_node_id": new_tss_node_id}
-        record_group_change(actor=actor, group=group, what="holder_changed", detail=detail)
+        record_group_change(actor=actor, group=group, action="holder_changed", detail=detail)
     return holder
 
 
@@ -106,7 +106,7 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
             _active_row(group), refresh_every=group.refresh_every, next_refresh_at=group.next_refresh_at
         )
         record_group_change(
-            actor=actor, group=group, what="refresh_scheduled", detail={"every_days": every_days}
+            actor=actor, group=group, action="refresh_scheduled", detail={"every_days": every_days}
         )
     return group
 

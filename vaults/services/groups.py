@@ -76,7 +76,7 @@ def create_group(
             holders=tuple(HolderCard.from_json(node.holder_card) for node, _ in members),
         )
         group = _create_rows(vault, type, manifest, members)
-        record_group_change(actor=actor, group=group, what="created", detail=_event_detail(group))
+        record_group_change(actor=actor, group=group, action="created", detail=_event_detail(group))
     return group
 
 
@@ -152,15 +152,15 @@ def count_group(group: Group, by: int = 1) -> None:
     row_counts.increment(selectors.holders_scope(group.vault_id), by * group.participants)
 
 
-def record_group_change(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json]) -> None:
+def record_group_change(*, actor: Actor, group: Group, action: str, detail: Mapping[str, Json]) -> None:
     """Emit the webhook event and write the audit event for a change of a group.
 
     `action` is the last part of both event names. Call this last in the transaction (see
     `quorate.audit.services.record`).
     """
-    _emit_event(group, what, detail)
+    _emit_event(group, action, detail)
     actor.record_audit_event(
-        f"group.{what}",
+        f"group.{action}",
         f"group:{group.id}",
         {"vault_id": str(group.vault_id), **detail},
         group.vault.organisation_id,

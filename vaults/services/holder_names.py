@@ -8,7 +8,7 @@ from vaults.text_validation import validate_name
 _MAX_NAME = 100
 
 
-def unique_holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[str]:
+def unique_holder_names(candidates: Sequence[tuple[str, str]], field: str) -> list[str]:
     """Return a name for each holder, so that no two names are equal when case is ignored.
 
     `candidates` has a pair for each holder: the name that the client chose (or ""), and a default name. A
@@ -17,13 +17,13 @@ def unique_holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[st
     """
     taken: dict[str, int] = {}
     chosen = []
-    for position, (name, _) in enumerate(asked):
+    for position, (name, _) in enumerate(candidates):
         path = f"{field}[{position}].name"
         chosen.append(validate_name(name, field=path, max_length=_MAX_NAME) if name else "")
         if name and (first := taken.setdefault(chosen[-1].casefold(), position)) != position:
             raise invalid(path, f"is the name of {field}[{first}] too")
     names = []
-    for name, (_, default) in zip(chosen, asked, strict=True):
+    for name, (_, default) in zip(chosen, candidates, strict=True):
         unique, number = name or default, 1
         while not name and unique.casefold() in taken:
             number += 1

@@ -100,7 +100,7 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
     """Enable or disable a user. A disabled user's sessions and API keys fail from their next request (A15).
 
     The user's nodes keep working, because the holders control them. What they have signed stays valid, and
-    `tss` flags them.
+    `tss.reports.review_flags` warns about it.
     """
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_active=enabled)

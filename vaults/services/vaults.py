@@ -126,10 +126,10 @@ def lock_vault_shared(vault: Vault) -> None:
 
     Shared locks do not block each other. They conflict only with `lock_vault`.
     """
-    if not (sharing := lock_vault_shared_sql(vault.pk)):
+    if not (lock_sql := lock_vault_shared_sql(vault.pk)):
         vault.refresh_from_db(fields=["policy"])
         return
-    [[(vault.policy,)]] = execute_batch(*sharing)
+    [[(vault.policy,)]] = execute_batch(*lock_sql)
 
 
 def lock_vault_shared_sql(vault_id: uuid.UUID) -> tuple[RawSql, ...]:

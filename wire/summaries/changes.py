@@ -47,14 +47,14 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
             before = "frozen" if documents.context.lifts_freeze else "may be frozen by another holder"
             yield ChangeRow("Freeze of the vault", before, "lifted", alarm=True)
         return
-    compared = _quorum_before(documents)
+    old_quorum = _quorum_before(documents)
     after = f"{manifest.threshold} of {manifest.participants}"
-    if compared is not None:
-        lower = manifest.threshold < compared.threshold
-        before = f"{compared.threshold} of {compared.participants}"
+    if old_quorum is not None:
+        is_lower = manifest.threshold < old_quorum.threshold
+        before = f"{old_quorum.threshold} of {old_quorum.participants}"
         if intent.type == KEY_GEN_FROM_KEY_GROUP:
             after = f"{before} of Main, or {after} of the {ROLE_NAMES[manifest.role]} group"
-        yield ChangeRow("Holders needed to use the key", before, after, lower)
+        yield ChangeRow("Holders needed to use the key", before, after, is_lower)
     elif intent.type in KEY_CREATION_TYPES:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
     elif _replaces_main(documents):
@@ -96,6 +96,7 @@ def _quorum_before(documents: ParsedDocuments) -> GroupQuorum | None:
 
 
 def erases_last_recovery(intent: Intent) -> bool:
+    """Return whether the intent erases the vault's last Recovery group."""
     return intent.type == ERASE and intent.target.role == "recovery" and not intent.remaining_recovery
 
 
@@ -123,7 +124,7 @@ def member_changes(documents: ParsedDocuments) -> tuple[MemberChange, ...]:
     )
 
 
-def guarantees(documents: ParsedDocuments) -> Iterable[str]:
+def list_guarantees(documents: ParsedDocuments) -> Iterable[str]:
     """Yield sentences about what the request leaves unchanged."""
     intent = documents.intent
     for key in intent.expected:

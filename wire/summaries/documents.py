@@ -93,6 +93,7 @@ class ParsedDocuments:
 
     @property
     def quorum_phrase(self) -> str:
+        """Return the target group's quorum as a phrase, such as "any 2 of its 3 holders"."""
         return f"any {self.manifest.threshold} of its {self.manifest.participants} holders"
 
     @property

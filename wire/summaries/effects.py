@@ -145,8 +145,8 @@ class _EffectFormatter:
                     self._format_address(asset.chain, spender),
                 )
                 where = f"{evm_networks.display_name(asset.chain)}{self._payer_phrase(asset, owner)}"
-                long = "at any time" if until is None else f"until {_format_time(until)}"
-                return f"let {counterparty} take {what} on {where}, {long}{_deadline_phrase(deadline)}"
+                duration = "at any time" if until is None else f"until {_format_time(until)}"
+                return f"let {counterparty} take {what} on {where}, {duration}{_deadline_phrase(deadline)}"
             case ContractCallEffect(where, contract, selector, caller):
                 by = f" by {self._format_address(where, caller)}" if caller else ""
                 network = evm_networks.display_name(where)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from wire.intent import Intent
-from wire.summaries.changes import MemberChange, guarantees, list_changes, member_changes
+from wire.summaries.changes import MemberChange, list_changes, list_guarantees, member_changes
 from wire.summaries.documents import ChangeRow, ParsedDocuments
 from wire.summaries.headlines import describe_intent
 from wire.summaries.warnings import request_warnings
@@ -13,9 +13,10 @@ from wire.summaries.warnings import request_warnings
 class IntentSummary:
     """The summary of an intent that approvers see.
 
-    `digest` is recomputed from the intent, in hex. `beside_service` is the number of holders that are needed
-    in addition to the service signers (R1). `operators_needed` is the smallest number of operators who could
-    use the key afterwards (R29).
+    `digest` is recomputed from the intent, in hex. `sentence` is the headline, `stays` lists what the request
+    leaves unchanged, and `cautions` are the warnings. `beside_service` is the number of holders that are
+    needed in addition to the service signers (R1). `operators_needed` is the smallest number of operators who
+    could use the key afterwards (R29).
     """
 
     intent: Intent
@@ -38,7 +39,7 @@ def summarize_intent(documents: ParsedDocuments) -> IntentSummary:
         sentence=describe_intent(documents),
         changes=tuple(list_changes(documents)),
         members=member_changes(documents),
-        stays=tuple(guarantees(documents)),
+        stays=tuple(list_guarantees(documents)),
         cautions=tuple(request_warnings(documents)),
         beside_service=max(0, manifest.threshold - manifest.count_service_signers()),
         operators_needed=intent.operators_needed,

@@ -36,7 +36,7 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
             yield ChangeRow(
                 f"Who may ask for {type}", _format_value(old_creators), _format_value(new_creators), is_wider
             )
-    # Export approvals and spending tiers also protect the policy itself (VaultPolicy.approvals).
+    # Export approvals and spending tiers also protect the policy itself (`VaultPolicy.approvals_for`).
     holders = documents.manifest.participants
     needed, needed_after = (each.approvals_for(POLICY_CHANGE, holders) for each in (policy, new_policy))
     if needed_after < needed and needed > policy.required_approvals:
@@ -59,8 +59,8 @@ def _address_book_changes(old: AddressBook, new: AddressBook) -> Iterable[Change
     entries = (
         (
             "Payee",
-            {each.name: _describe_recipient(each, old) for each in old.payees},
-            {each.name: _describe_recipient(each, old) for each in new.payees},
+            {recipient.name: _describe_recipient(recipient, old) for recipient in old.payees},
+            {recipient.name: _describe_recipient(recipient, old) for recipient in new.payees},
         ),
         ("Token", _describe_tokens(old), _describe_tokens(new)),
     )

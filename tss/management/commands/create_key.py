@@ -60,7 +60,7 @@ def _find_nodes(organisation: Organisation, names: list[str]) -> list[Node]:
             case [node]:
                 nodes.append(node)
             case []:
-                faults.append(_why_unknown(organisation, name))
+                faults.append(_explain_unknown_node(organisation, name))
             case matches:
                 faults.append(f"{name}: give an id, these have the name: {', '.join(n.pk for n in matches)}")
     if faults:
@@ -69,7 +69,8 @@ def _find_nodes(organisation: Organisation, names: list[str]) -> list[Node]:
     return nodes
 
 
-def _why_unknown(organisation: Organisation, name: str) -> str:
+def _explain_unknown_node(organisation: Organisation, name: str) -> str:
+    """Return the error message for a holder name that matches no enrolled node."""
     codes = EnrolmentCode.objects.filter(organisation=organisation, name=name, used_at=None)
     if codes.filter(expires_at__gt=timezone.now()).exists():
         return f"{name}: has not joined yet, but has a code to do so"
@@ -77,6 +78,7 @@ def _why_unknown(organisation: Organisation, name: str) -> str:
 
 
 def _next_steps(request: TssRequest) -> list[str]:
+    """Return the lines that tell the user what to do next about the KeyGen request."""
     if request.state == State.SUCCEEDED:
         return ["The key is there. Its holders compare the root keys: quorate-signer keys"]
     if request.state not in OPEN_STATES:
