@@ -54,27 +54,32 @@ def _build_parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
 
     def command(name: str, run: Run, help: str) -> argparse.ArgumentParser:
+        """Add the subcommand `name`, which calls `run`, and return its parser."""
         subparser = commands.add_parser(name, help=help, description=help)
         subparser.set_defaults(run=run)
         return subparser
 
-    watch = command("descriptors", _print_descriptors, "print what programs need to watch the vault")
-    watch.add_argument("--core", action="store_true", help="as Bitcoin Core's importdescriptors takes them")
+    descriptors = command("descriptors", _print_descriptors, "print what programs need to watch the vault")
+    descriptors.add_argument(
+        "--core", action="store_true", help="as Bitcoin Core's importdescriptors takes them"
+    )
     signing = command("sign", _sign_psbt_file, "have a PSBT signed, and wait for those who approve it")
     signing.add_argument("file", type=Path, help="as a wallet saved it; - for standard input and output")
     signing.add_argument("--note", default="", help="for those who approve")
     signing.add_argument("--timeout", type=float, default=HOUR_S, help="seconds to wait (default: an hour)")
     signing.add_argument("--again", action="store_true", help="ask anew for what was rejected or has expired")
-    core = "for Bitcoin Core, which calls it itself"
-    command("enumerate", lambda signer, _: _print_json(signer.enumerate()), core)
-    listed = command("getdescriptors", lambda signer, _: _print_json(signer.getdescriptors()), core)
-    listed.add_argument("--account", choices=["0"])
-    shown = command(
-        "displayaddress", lambda signer, options: _print_json(signer.displayaddress(options.desc)), core
+    core_help = "for Bitcoin Core, which calls it itself"
+    command("enumerate", lambda signer, _: _print_json(signer.enumerate()), core_help)
+    getdescriptors = command(
+        "getdescriptors", lambda signer, _: _print_json(signer.getdescriptors()), core_help
     )
-    shown.add_argument("--desc", required=True)
-    signed = command("signtx", lambda signer, options: _print_json(signer.signtx(options.psbt)), core)
-    signed.add_argument("psbt")
+    getdescriptors.add_argument("--account", choices=["0"])
+    displayaddress = command(
+        "displayaddress", lambda signer, options: _print_json(signer.displayaddress(options.desc)), core_help
+    )
+    displayaddress.add_argument("--desc", required=True)
+    signtx = command("signtx", lambda signer, options: _print_json(signer.signtx(options.psbt)), core_help)
+    signtx.add_argument("psbt")
     return parser
 
 

@@ -56,10 +56,10 @@ class ExternalSigner:
     def displayaddress(self, descriptor: str) -> dict[str, str]:
         """Return the coordinator's address for `descriptor`, which Core compares with its own."""
         matched = _ADDRESS_DESCRIPTOR.fullmatch(descriptor)
-        start, fingerprint, *path = matched.groups() if matched else ("", "", "")
-        if start in TYPES and fingerprint == self.fingerprint():
-            number = int("".join(path).rpartition("/")[2])
-            address = self.vault.address(CHAINS[self.chain], number, type=TYPES[start])
+        type_prefix, fingerprint, *path = matched.groups() if matched else ("", "", "")
+        if type_prefix in TYPES and fingerprint == self.fingerprint():
+            index = int("".join(path).rpartition("/")[2])
+            address = self.vault.address(CHAINS[self.chain], index, type=TYPES[type_prefix])
             if address.path == f"m{''.join(path)}":
                 return {"address": address.address}
         raise QuorateError("This is none of the addresses at which the vault is paid.")

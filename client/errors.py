@@ -101,5 +101,5 @@ class Failed(Ended):
 # The exception for each unsuccessful final state. In any other state, a request is in progress or has
 # succeeded.
 ENDS: dict[str, type[Ended]] = {
-    each.__name__: each for each in (Rejected, Expired, Cancelled, Unsatisfiable, Failed)
+    cls.__name__: cls for cls in (Rejected, Expired, Cancelled, Unsatisfiable, Failed)
 }

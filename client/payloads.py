@@ -58,10 +58,10 @@ def sign_request(wanted: SignParams) -> dict[str, Any]:
     api_name, scheme, path, encode, extra_fields = _KINDS[kind]
     value = wanted[kind]  # type: ignore[literal-required]
     payloads = [
-        {"as": api_name, "data": encode(each)} for each in (value if isinstance(value, list) else [value])
+        {"as": api_name, "data": encode(entry)} for entry in (value if isinstance(value, list) else [value])
     ]
     if path := wanted.get("path", path):
-        payloads = [{**each, "path": path} for each in payloads]
+        payloads = [{**entry, "path": path} for entry in payloads]
     body = {
         "type": "Sign",
         "sign": {"scheme": wanted.get("scheme", scheme), "payloads": payloads, **extra_fields},

@@ -72,12 +72,12 @@ def request_json(
     `ApiError`, `Unreachable` or `NotVerified`.
     """
     headers = {} if method == "GET" else {"Idempotency-Key": once or uuid.uuid4().hex}
-    call = HttpStep(method, path, query or {}, body, headers)
-    long_poll = replace(call, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
+    plain_request = HttpStep(method, path, query or {}, body, headers)
+    long_poll = replace(plain_request, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
     pause = _FIRST_PAUSE_S
     for tries in range(1, _TRIES + 1):
         # Only the first try is a long poll, because a proxy that cuts it short may be the cause of a failure.
-        response = yield long_poll if wait_s and tries == 1 else call
+        response = yield long_poll if wait_s and tries == 1 else plain_request
         if isinstance(response, httpx2.Response) and not _is_transient(response):
             break
         if tries < _TRIES:
@@ -153,7 +153,8 @@ class RequestSteps(Generic[R]):
     def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
         """Create a request in a vault. `once` is the idempotency key, which is also sent as `external_id`."""
         path, once = f"/vaults/{vault_id}/requests", once or uuid.uuid4().hex
-        # The signature does not cover the header, so nodes see the idempotency key only in the body.
+        # The request signature does not cover the Idempotency-Key header, so nodes see the key only in the
+        # body.
         body_with_id = {"external_id": once, **body}
         try:
             return self.made(

@@ -113,9 +113,7 @@ def read_networks(name: str) -> tuple[str, ...]:
 
 
 def read_rpc_providers(name: str) -> dict[int, str]:
-    """Return the URLs of RPC providers by chain id, from items of the form 1=https://... in the variable
-    `name`.
-    """
+    """Return the RPC provider URLs by chain id, from items such as 1=https://... in the variable `name`."""
     providers = {}
     for item in read_list(name):
         chain_id, _, url = item.partition("=")

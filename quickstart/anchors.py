@@ -13,7 +13,7 @@ from signers.workflow.node import open_store
 
 
 class TrustAnchors:
-    """Gives a demo node the trust anchor that it lacks, from the store of a demo node that holds the key."""
+    """A helper that copies missing trust anchors to demo nodes from the demo node that holds the key."""
 
     def __init__(self, nodes: Sequence[DemoNode], echo: Callable[[str], None]) -> None:
         self._nodes, self._echo = nodes, echo
@@ -49,6 +49,7 @@ class TrustAnchors:
 
 
 def _unknown_vaults(node: DemoNode) -> set[str]:
+    """Return the ids of the vaults whose requests the node refused, and whose anchor it still lacks."""
     # The store is read directly, because a command for each node every second would keep a processor busy.
     with closing(open_store(node.folder)) as store:
         vault_ids = {vault_id for _digest, vault_id in store.requests.refused_as("no_anchor")}

@@ -61,8 +61,8 @@ def _has_card(node: DemoNode) -> bool:
 
 
 if __name__ == "__main__":
-    act, place, *names = sys.argv[1:]
-    if act == "setup":
-        setup(Path(place))
+    subcommand, folder, *names = sys.argv[1:]
+    if subcommand == "setup":
+        setup(Path(folder))
     else:
-        run_node(Path(place), names[0], os.environ.get("COORDINATOR", "http://127.0.0.1:8000"))
+        run_node(Path(folder), names[0], os.environ.get("COORDINATOR", "http://127.0.0.1:8000"))

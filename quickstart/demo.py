@@ -74,7 +74,7 @@ class Demo:
         api = Quorate(
             self.record.data["base_url"], setup["api_secret"], self.record.data["response_public_key"]
         )
-        story = DemoScenario(
+        scenario = DemoScenario(
             api=api,
             record=self.record,
             nodes=self._nodes,
@@ -86,8 +86,8 @@ class Demo:
         if self.record.data.get("done"):
             self._echo("This state folder holds a finished demo: nothing is added.")
         else:
-            story.run()
-        story.check_keys()
+            scenario.run()
+        scenario.check_keys()
         if "recovery" not in self.record.data:
             recovery.run_recovery_test(self._nodes, self._options.state / "backups", self.record, self._echo)
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
@@ -101,6 +101,7 @@ class Demo:
         return [node for node in self._nodes.values() if node.name != self.record.data.get("lost_node")]
 
     def _choose_port(self) -> int:
+        """Return the coordinator's port after checking that it is free. Raises DemoFailed."""
         port = self._options.port
         if port is None:
             port = self.record.data.get("port", DEFAULT_PORT)

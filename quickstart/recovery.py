@@ -25,7 +25,7 @@ def run_recovery_test(
     """Back up the holders' nodes, test each restore, and verify the key's recovery without revealing it.
 
     `folder` receives the backups and passwords. It is emptied first, so that an interrupted test starts
-    again. Raises `RecoveryTestFailed` or `NodeError`.
+    again. Raises `RecoveryTestFailed` or `DemoNodeError`.
     """
     started = time.monotonic()
     folder.mkdir(mode=0o700, exist_ok=True)

@@ -82,7 +82,7 @@ class DemoScenario:
 
     def run(self) -> None:
         """Run every step that has not succeeded yet. Raises `ScenarioFailed`."""
-        now_main = tuple(SPARE if name == LOST else name for name in MAIN)
+        main_after_recovery = tuple(SPARE if name == LOST else name for name in MAIN)
         main_group, signing_group, recovery_group = "main_group_id", "signing_group_id", "recovery_group_id"
         self._make_key(
             ScenarioStep("key_gen", "KeyGen: a root key for 2 of 3", MAIN, MAIN, main_group, self._key_gen)
@@ -100,9 +100,17 @@ class DemoScenario:
         title = f"Recovery: the Recovery group gives {SPARE} the lost holder's place"
         # In the Recovery group, the service signer approves automatically, and carol's vote for Main also
         # counts.
-        self._run_step(ScenarioStep("recovery", title, now_main, now_main, main_group, self._recovery))
+        self._run_step(
+            ScenarioStep(
+                "recovery", title, main_after_recovery, main_after_recovery, main_group, self._recovery
+            )
+        )
         title = "Refresh: new shares for the Main group, old ones worthless"
-        self._run_step(ScenarioStep("refresh", title, now_main, now_main, main_group, self._refresh))
+        self._run_step(
+            ScenarioStep(
+                "refresh", title, main_after_recovery, main_after_recovery, main_group, self._refresh
+            )
+        )
         title = f"Sign: the Signing group signs {MESSAGE!r} with the key at {SIGNING_PATH}"
         self._run_step(ScenarioStep("sign", title, SIGNING, SIGNING, signing_group, self._sign))
         self._check_signature()
@@ -220,6 +228,7 @@ class DemoScenario:
         )
 
     def _wait_for_refusal(self, request_id: str) -> str:
+        """Wait until a node refuses the request, and return its reason. Raises `ScenarioFailed`."""
         deadline = time.monotonic() + _TIMEOUT_S
         while time.monotonic() < deadline:
             self._processes.check()
@@ -229,6 +238,9 @@ class DemoScenario:
         raise ScenarioFailed("No node has refused a payment above its rule for two minutes")
 
     def _create_request(self, type: str, target: str, description: str, *, source: str = "") -> str:
+        """Create a TSS request and return its ID. `target` and `source` are the state file's keys of group
+        IDs.
+        """
         data = self._record.data
         body: dict[str, Any] = {
             "type": type,
@@ -264,6 +276,7 @@ class DemoScenario:
         self._record.update(vault_id=vault["vault_id"], vaults=number)
 
     def _make_group(self, key: str, kind: str, names: tuple[str, ...]) -> None:
+        """Create a group of the nodes `names`, unless the state file already has its ID under `key`."""
         if self._record.data.get(key):
             return
         holders = [
@@ -351,6 +364,7 @@ class DemoScenario:
         self._record.update(anchor_pinned=True)
 
     def _lose_a_node(self) -> None:
+        """Simulate the loss of one holder by killing its node and deleting its state."""
         if "lost_node" in self._record.data:
             return
         self._echo(f"{LOST}'s node is lost: its process is stopped and its state deleted.")
@@ -368,20 +382,20 @@ class DemoScenario:
             for name in step.voters:
                 if name not in ("service", self._record.data.get("lost_node")):
                     self._echo(f"    {self._nodes[name].shell_command('approve', request_id)}")
-        shown = ""
-        patience = None if self._manual_approval else time.monotonic() + _TIMEOUT_S
+        last_line = ""
+        deadline = None if self._manual_approval else time.monotonic() + _TIMEOUT_S
         while True:
             self._processes.check()
             request: dict[str, Any] = self._api.get(f"/requests/{request_id}")
             votes = request["approvals"]["votes"]
             counts = (f"{vote['side']} {vote['received']} ({vote['needed']} needed)" for vote in votes)
             line = f"  {request['state']}, approvals: {', '.join(counts)}"
-            if line != shown:
+            if line != last_line:
                 self._echo(line)
-                shown = line
+                last_line = line
             if request["status"] in TERMINAL:
                 break
-            if patience is not None and time.monotonic() > patience:
+            if deadline is not None and time.monotonic() > deadline:
                 why = self._api.get(f"/requests/{request_id}/explain")["summary"]
                 raise ScenarioFailed(f"The request is still {request['state']} after two minutes: {why}")
             time.sleep(0.1)

@@ -35,7 +35,7 @@ def main() -> None:
     usernames = NODES if "--people" in sys.argv else ()
     owners = {}
     for name in usernames:
-        # Nobody learns this password. Users log in with a one-time code (see `Demo.way_in`).
+        # Nobody learns this password. Users log in with a one-time code (`Demo.create_login_code`).
         user = services.create_user(actor=actor, username=name, password=secrets.token_urlsafe())
         # No e-mail leaves the machine, because the demo writes e-mails to the coordinator's log.
         services.set_email(actor=actor, user=user, email=f"{name}@example.com")

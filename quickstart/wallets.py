@@ -166,7 +166,7 @@ def run_wallet_demo(
 ) -> None:
     """Start the wallet signer, create the user's wallet on the first run, and save its details in `record`.
 
-    Raises `NodeError` or `WalletRequestFailed`.
+    Raises `DemoNodeError` or `WalletRequestFailed`.
     """
     coordinator_url, saved = f"http://127.0.0.1:{record.data['port']}", record.data.get("waas")
     if saved:

@@ -30,9 +30,7 @@ _IDLE_S = 0.5
 
 
 class BodyLimitMiddleware:
-    """ASGI middleware that reads the body up to the limit and passes it on in one message, with its true
-    length.
-    """
+    """ASGI middleware that reads the body up to the limit, and passes it on as one message."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -96,6 +94,7 @@ async def _drain(scope: Scope, receive: Receive) -> None:
 
 
 async def _send_too_large(scope: Scope, send: Send, limit: int) -> None:
+    """Log an oversized request, and send a 400 response in the error format of its API."""
     error_id = uuid.uuid4().hex
     logger.info("%s %s %s: body above %d bytes", error_id, scope["method"], ascii(scope["path"]), limit)
     message = f"the body is larger than {limit} bytes"

@@ -18,9 +18,7 @@ _CORS_HEADERS = (
 
 
 class CorsMiddleware:
-    """ASGI middleware that responds to preflight requests and adds CORS headers to the wallet API's
-    responses.
-    """
+    """ASGI middleware that handles preflight requests and adds CORS headers for the wallet API."""
 
     def __init__(self, app: App) -> None:
         self._app = app

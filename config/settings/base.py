@@ -228,7 +228,7 @@ QUORATE: dict[str, Any] = {
     "SIGNER_COMMAND": product.command("signer"),
     # Nodes with an older software version cannot take part in new requests.
     "MIN_SOFTWARE": "0.1.0",
-    # How long polls are woken: "memory" works within one process, and "redis" works across processes.
+    # How waiting requests are woken: "memory" works within one process, and "redis" works across processes.
     "WAKEUPS": "memory",
     # How long the result of /readyz is cached.
     "READINESS_S": 1,

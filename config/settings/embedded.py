@@ -1,5 +1,4 @@
-"""Settings for the demo and a first run: one web process with SQLite, an in-memory broker and a worker
-thread.
+"""Settings for the demo and a first run: one process with SQLite, an in-memory broker and a worker thread.
 
 The coordinator accepts only loopback host names. Its data is in the folder QUORATE_STATE (default:
 `product.state_folder()`), where the secrets are generated on the first start.

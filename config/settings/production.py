@@ -55,25 +55,25 @@ DEBUG = False
 SECRET_KEY = require_secret("SECRET_KEY")
 if len(SECRET_KEY) < _MIN_SECRET_KEY:
     raise InvalidSetting(f"SECRET_KEY must have at least {_MIN_SECRET_KEY} characters")
-ALLOWED_HOSTS = [parse_host("ALLOWED_HOSTS", word) for word in read_list("ALLOWED_HOSTS")]
+ALLOWED_HOSTS = [parse_host("ALLOWED_HOSTS", host) for host in read_list("ALLOWED_HOSTS")]
 if not ALLOWED_HOSTS:
     raise InvalidSetting("ALLOWED_HOSTS or ALLOWED_HOSTS_FILE must name the site's hosts")
-CSRF_TRUSTED_ORIGINS = [f"https://{each}" for each in ALLOWED_HOSTS]
+CSRF_TRUSTED_ORIGINS = [f"https://{host}" for host in ALLOWED_HOSTS]
 # This is the host name that users see. IP addresses are for health checks and nodes on the internal network.
-_public_host = next((each for each in ALLOWED_HOSTS if not is_ip(each)), ALLOWED_HOSTS[0])
+_public_host = next((host for host in ALLOWED_HOSTS if not is_ip(host)), ALLOWED_HOSTS[0])
 # Passkeys are permanently bound to this host name, so choose a name that will not change.
 WEBAUTHN_RP_ID = parse_host("WEBAUTHN_RP_ID", read_text("WEBAUTHN_RP_ID", _public_host))
 if is_ip(WEBAUTHN_RP_ID) and read_text("WEBAUTHN_RP_ID"):
     raise InvalidSetting("WEBAUTHN_RP_ID must be a host name: passkeys do not belong to an IP address")
-WEBAUTHN_ORIGINS = [parse_origin("WEBAUTHN_ORIGINS", word) for word in read_list("WEBAUTHN_ORIGINS")] or [
-    f"https://{each}" for each in ALLOWED_HOSTS if f".{each}".endswith(f".{WEBAUTHN_RP_ID}")
+WEBAUTHN_ORIGINS = [parse_origin("WEBAUTHN_ORIGINS", origin) for origin in read_list("WEBAUTHN_ORIGINS")] or [
+    f"https://{host}" for host in ALLOWED_HOSTS if f".{host}".endswith(f".{WEBAUTHN_RP_ID}")
 ]
-_webauthn_urls = [urlsplit(each) for each in WEBAUTHN_ORIGINS]
+_webauthn_urls = [urlsplit(origin) for origin in WEBAUTHN_ORIGINS]
 if not 1 <= len(_webauthn_urls) <= 4 or not all(
-    f".{each.hostname}".endswith(f".{WEBAUTHN_RP_ID}") for each in _webauthn_urls
+    f".{url.hostname}".endswith(f".{WEBAUTHN_RP_ID}") for url in _webauthn_urls
 ):
     raise InvalidSetting("WEBAUTHN_ORIGINS must be one to four origins at or under WEBAUTHN_RP_ID")
-if any(each.scheme == "http" and not f".{each.hostname}".endswith(".localhost") for each in _webauthn_urls):
+if any(url.scheme == "http" and not f".{url.hostname}".endswith(".localhost") for url in _webauthn_urls):
     raise InvalidSetting("WEBAUTHN_ORIGINS must be https:// but for localhost: browsers ask for it")
 OIDC = {
     "ISSUER": read_text("OIDC_ISSUER").rstrip("/"),
@@ -135,7 +135,7 @@ _limits = {name: read_positive_int(name, value) for name, value in QUORATE.items
 _tokens = {name: read_token(name) for name in ("METRICS_TOKEN", "RELAY_TOKEN")}
 
 QUORATE = (QUORATE | _limits | _tokens) | {
-    **{name: bytes.fromhex(each) or None for name, each in _response_keys.items()},
+    **{name: bytes.fromhex(seed) or None for name, seed in _response_keys.items()},
     "WAKEUPS": "redis",
     # Holders run their nodes on their own machines, with the quorate-signer package.
     "SIGNER_COMMAND": "quorate-signer",

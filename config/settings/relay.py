@@ -30,8 +30,8 @@ DEBUG = False
 SECRET_KEY = load_or_create_secret(STATE_DIR / "secret_key").hex()
 # Wildcards are allowed here, because a relay serves no web pages.
 ALLOWED_HOSTS = [
-    word if word == "*" or word.startswith(".") else parse_host("ALLOWED_HOSTS", word)
-    for word in read_list("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")
+    host if host == "*" or host.startswith(".") else parse_host("ALLOWED_HOSTS", host)
+    for host in read_list("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")
 ]
 INSTALLED_APPS = ["quorate.relay"]
 MIDDLEWARE = ["django.middleware.security.SecurityMiddleware"]

@@ -198,6 +198,7 @@ def format_signed_event(event: OutboxEvent, *, previous: int, client: str) -> st
 
 
 def _parse_types(text: str) -> tuple[str, ...]:
+    """Parse the comma-separated event types and patterns of the `types` parameter. Raises ServiceError."""
     if not text:
         return ()
     types = tuple(event_type.strip() for event_type in text.split(","))
@@ -207,6 +208,7 @@ def _parse_types(text: str) -> tuple[str, ...]:
 
 
 def _parse_last_event_id(request: ASGIRequest) -> int | None:
+    """Return the sequence number after which the client resumes, or None. Raises ServiceError 2006."""
     text = request.GET.get("last_event_id") or request.headers.get(LAST_EVENT_HEADER, "")
     if not text:
         return None

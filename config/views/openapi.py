@@ -132,6 +132,7 @@ def _url_patterns(resolver: URLResolver, prefix: str) -> Iterator[tuple[str, URL
 
 
 def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Schema]) -> dict[str, Any]:
+    """Return the OpenAPI operation object for one HTTP method of a path."""
     operation: ApiOperation = view.operations[method]
     scope, public = operation.scope, getattr(view, "public", False)
     status = SUCCESS_STATUS[method]
@@ -188,6 +189,7 @@ def _authentication_note(scope: str | None, public: bool) -> str:
 def _error_statuses(
     path: str, method: str, operation: ApiOperation, *, scope: str | None, public: bool
 ) -> Iterator[int]:
+    """Yield the HTTP error statuses with which the operation can respond."""
     # Any path responds with 400 to an invalid Host header.
     yield 400
     if not public:
@@ -218,6 +220,7 @@ def _success_response(method: str, operation: ApiOperation, schemas: dict[Any, S
 
 
 def _error_codes() -> dict[int, list[ErrorCode]]:
+    """Return the API's error codes, grouped by their HTTP status."""
     codes: dict[int, list[ErrorCode]] = {}
     for code, status in ERROR_STATUS.items():
         codes.setdefault(status, []).append(code)

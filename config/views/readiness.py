@@ -113,9 +113,7 @@ def _run_probe(name: str, probe: Callable[[], bool]) -> str:
 
 
 def _with_timeout(probe: Callable[[], bool]) -> Callable[[], bool]:
-    """Wrap `probe` with short database timeouts, so that a locked table fails the check instead of blocking
-    it.
-    """
+    """Wrap `probe` in short database timeouts, so that a locked table makes it fail instead of hang."""
 
     def limited() -> bool:
         with transaction.atomic():

@@ -10,7 +10,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
 from config.middleware.response_signing import next_public_key, public_key
-from config.views import metrics as site_metrics
+from config.views import metrics as app_metrics
 from config.views.readiness import check_readiness
 
 
@@ -35,8 +35,7 @@ def livez(request: HttpRequest) -> HttpResponse:
 @require_safe
 @never_cache
 def readyz(request: HttpRequest) -> JsonResponse:
-    """Respond with 200 if the coordinator is ready and 503 if not. The body says which check failed, but not
-    why.
+    """Respond with 200 if the coordinator is ready and 503 if not, naming the failed checks without causes.
 
     With ?jobs=1, the workers and beat must be running too. Without them no TSS request is completed.
     """
@@ -57,7 +56,7 @@ def metrics(request: HttpRequest) -> HttpResponse:
     """Serve the Prometheus metrics to clients with METRICS_TOKEN, or on loopback if no token is set."""
     if not _may_read_metrics(request):
         return HttpResponse("metrics are for this machine, or for the bearer of METRICS_TOKEN\n", status=403)
-    return HttpResponse(site_metrics.render_metrics(), content_type=site_metrics.CONTENT_TYPE)
+    return HttpResponse(app_metrics.render_metrics(), content_type=app_metrics.CONTENT_TYPE)
 
 
 def _may_read_metrics(request: HttpRequest) -> bool:

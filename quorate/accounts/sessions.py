@@ -24,18 +24,18 @@ def start_session(
     request: HttpRequest,
     user: User,
     passkey_id: str = "",
-    codes_id: int | None = None,
+    totp_id: int | None = None,
     provider_id: int | None = None,
 ) -> None:
     """Log the user in, and store in the session which credential was used.
 
-    Pass `passkey_id` (the credential id in hex) for a passkey login, `codes_id` (the id of the TOTP row) for
+    Pass `passkey_id` (the credential id in hex) for a passkey login, `totp_id` (the id of the TOTP row) for
     a password login, or `provider_id` (the id of the `ProviderSession`) for an SSO login.
     """
     auth.login(request, user, backend="django.contrib.auth.backends.ModelBackend")
     request.session[_AUTHENTICATED_AT] = int(time.time())
     request.session[_PASSKEY] = passkey_id
-    request.session[_TOTP] = codes_id
+    request.session[_TOTP] = totp_id
     request.session[_PROVIDER] = provider_id
     request.session[_MEMBERSHIPS] = _permissions_hash(user)
 
@@ -55,10 +55,10 @@ def session_passkey_id(request: HttpRequest) -> str:
     return str(request.session.get(_PASSKEY, ""))
 
 
-def rebind_totp(request: HttpRequest, codes_id: int) -> None:
+def rebind_totp(request: HttpRequest, totp_id: int) -> None:
     """Bind the session to the user's new TOTP row, so that replacing the old row does not end it."""
     if request.session.get(_TOTP) is not None:
-        request.session[_TOTP] = codes_id
+        request.session[_TOTP] = totp_id
 
 
 class SessionRevocationMiddleware:
@@ -83,6 +83,7 @@ class SessionRevocationMiddleware:
 
 
 def _end_if_changed(request: HttpRequest) -> None:
+    """Log the user out if their roles have changed, or the session's credential has been removed."""
     user: Any = request.user
     if not user.is_authenticated:
         return
@@ -99,12 +100,12 @@ def _credential_was_revoked(request: HttpRequest, user: User) -> bool:
     if credential_id := session_passkey_id(request):
         return not user.passkeys.filter(credential_id=credential_id).exists()
     if (provider_id := request.session.get(_PROVIDER)) is not None:
-        # Imported late, because it takes as long to load as everything else together.
+        # Imported late, because its libraries take as long to load as everything else together.
         from quorate.accounts.services import oidc
 
         return not oidc.is_session_valid(provider_id, user)
-    codes_id = request.session.get(_TOTP)
-    return codes_id is not None and not OneTimeCodes.objects.filter(pk=codes_id, user=user).exists()
+    totp_id = request.session.get(_TOTP)
+    return totp_id is not None and not OneTimeCodes.objects.filter(pk=totp_id, user=user).exists()
 
 
 def _permissions_hash(user: User) -> str:

@@ -36,14 +36,17 @@ class AuditRowAdmin(ReadOnlyAdmin):
 
     @admin.display(description="time", ordering="sequence")
     def at(self, row: AuditRow) -> str:
+        """Return the row's time in UTC."""
         return f"{datetime.fromtimestamp(row.time / 1000, tz=UTC):%Y-%m-%d %H:%M:%S} UTC"
 
     @admin.display(description="who")
     def who(self, row: AuditRow) -> str:
+        """Return the row's actor with its display name."""
         return _label_with_name(row, row.actor)
 
     @admin.display(description="what")
     def what(self, row: AuditRow) -> str:
+        """Return the row's subject with its display name."""
         return _label_with_name(row, row.subject)
 
     def organisation_keys(self, ids: list[Any]) -> list[Any]:

@@ -14,9 +14,7 @@ _CONTENT_TAG = "quorate/audit-row/v1"
 
 @dataclass(frozen=True)
 class AuditEntry:
-    """An audit log row from the database or from an export. Hashes are hex and `time` is in Unix
-    milliseconds.
-    """
+    """An audit log row from the database or an export. Hashes are hex, and `time` is Unix milliseconds."""
 
     sequence: int
     time: int

@@ -32,9 +32,7 @@ class AuditRow(models.Model):
 
 
 class AuditCheckpoint(models.Model):
-    """The coordinator's signature over the log up to row `sequence`, in the format of
-    `wire.audit_checkpoint`.
-    """
+    """The coordinator's signature over the log up to row `sequence` (see `wire.audit_checkpoint`)."""
 
     sequence = models.PositiveBigIntegerField(primary_key=True)
     signed = models.JSONField()

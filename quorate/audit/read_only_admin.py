@@ -101,7 +101,7 @@ class ReadOnlyAdmin(_ModelAdmin):
         By default Django accepts pattern lookups on every column, including hidden ones, which would let a
         user read a secret one character at a time.
         """
-        return any(lookup in (str(each), f"{each}__exact", f"{each}__isnull") for each in self.list_filter)
+        return any(lookup in (str(name), f"{name}__exact", f"{name}__isnull") for name in self.list_filter)
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         return _reveal_invisible_characters(super().changelist_view(request, extra_context))
@@ -120,7 +120,7 @@ class ReadOnlyAdmin(_ModelAdmin):
     def get_list_select_related(self, request: HttpRequest) -> list[str]:
         """Return the foreign keys that the table displays, so that they are loaded in the same query."""
         return [
-            each.name for each in self.opts.fields if each.remote_field and each.name in self.list_display
+            field.name for field in self.opts.fields if field.remote_field and field.name in self.list_display
         ]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:

@@ -54,9 +54,7 @@ def verify_log(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()
 
 
 def verify() -> int | None:
-    """Return the sequence of the first row that breaks the chain or a checkpoint, or None if the log is
-    intact.
-    """
+    """Return the sequence of the first row that breaks the chain or a checkpoint, or None if none does."""
     try:
         verify_log()
     except BrokenChainError as error:
@@ -92,9 +90,7 @@ def next_checkpoint_with_proof(seen: int) -> tuple[Checkpoint, list[bytes]] | No
 
 
 def _iter_checkpoints(rows: QuerySet[Any], keys: Collection[bytes]) -> Iterator[Checkpoint]:
-    """Yield the validated checkpoints that are stored in `rows`, ordered by sequence. Raises
-    BrokenChainError.
-    """
+    """Yield the validated checkpoints in `rows`, ordered by sequence. Raises BrokenChainError."""
     remaining = rows
     while page := list(remaining.order_by("sequence", "pk").values_list("sequence", "pk", "signed")[:_PAGE]):
         for sequence, _, signed in page:

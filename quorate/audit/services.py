@@ -61,8 +61,8 @@ def record(
 def _append(rows: list[AuditRow]) -> WriteSteps:
     """Lock the chain, give each row its sequence number and hashes, and insert the rows."""
     # SQLite needs no lock, because it allows only one writer at a time.
-    queue = [RawSql("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
-    *_, head = yield [*(queue if connection.vendor == "postgresql" else ()), _HEAD.bind()]
+    lock_statements = [RawSql("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
+    *_, head = yield [*(lock_statements if connection.vendor == "postgresql" else ()), _HEAD.bind()]
     sequence, previous_hash = next(iter(head), (0, GENESIS))
     for row in rows:
         sequence += 1

@@ -84,13 +84,13 @@ def secondary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, .
     if vault.organisation_id not in viewer.works_in:
         return ()
     pages = (("Address book", "book"), ("Rules", "rules"), ("Rename", "rename"))
-    rules = tuple(_vault_action(label, url_name, vault) for label, url_name in pages)
+    settings_links = tuple(_vault_action(label, url_name, vault) for label, url_name in pages)
     if not vault.root_keys.all():
-        return (*rules, _vault_action("Bring a private key in", "import", vault))
-    tools = (_vault_action("Let other tools pay", "tools", vault),)
+        return (*settings_links, _vault_action("Bring a private key in", "import", vault))
+    rpc_key_links = (_vault_action("Let other tools pay", "tools", vault),)
     return (
-        *rules,
-        *(tools if vault.organisation_id in viewer.administers else ()),
+        *settings_links,
+        *(rpc_key_links if vault.organisation_id in viewer.administers else ()),
         _vault_action("New group", "new_group", vault),
         _vault_action("Renew shares", "refresh", vault),
         _vault_action("Renew them by itself", "schedule", vault),

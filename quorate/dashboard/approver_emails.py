@@ -89,25 +89,26 @@ def send_email(email_id: int) -> bool:
     lease = _claim(email_id)
     if lease is None:
         return False
-    email, mine = lease.row, lease.fenced_row()
+    email, leased_row = lease.row, lease.fenced_row()
     if not _vote_is_open(email):
         # If the vote opens again, the sweep queues a new e-mail.
-        mine.delete()
+        leased_row.delete()
         return False
     try:
         _build_message(email).send()
     except OSError as error:  # The errors of smtplib are also OSErrors.
         delay = min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (email.attempts - 1))
-        mine.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
+        leased_row.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
         logger.warning(
             "letter %s was not sent, next try in %s s: %s", email.pk, delay, smtp_errors.describe_error(error)
         )
         return False
-    mine.update(sent_at=timezone.now(), leased_until=None)
+    leased_row.update(sent_at=timezone.now(), leased_until=None)
     return True
 
 
 def _claim(email_id: int) -> Lease[Letter] | None:
+    """Lease an e-mail that is due and count the attempt. Return None if it cannot be leased."""
     rows = Letter.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
     return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
 

@@ -139,6 +139,7 @@ def load_progress(ceremony: Ceremony) -> CeremonyProgress:
 
 
 def _round_status(ceremony: Ceremony, number: int, after: int | None, *, offline: bool) -> RoundStatus:
+    """Return a node's status in round `number`. `after` is when its message arrived, or None."""
     if after is not None:
         return RoundStatus(number, RECEIVED, after)
     if number < ceremony.round:

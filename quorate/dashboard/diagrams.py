@@ -20,9 +20,7 @@ _LANE, _NAMES, _PLOT, _TOP = 34, 150, 640, 30
 
 @dataclass(frozen=True)
 class TimelineBar:
-    """A bar in a node's lane. `kind` is "work" until the node's message arrived, then "wait" until the round
-    ended.
-    """
+    """A bar in a node's lane. `kind` is "work" up to the node's message, and "wait" up to the round's end."""
 
     kind: str
     x: int

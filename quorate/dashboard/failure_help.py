@@ -11,9 +11,7 @@ _ENDED_WITHOUT_RUNNING = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.
 
 @dataclass(frozen=True)
 class FailureHelp:
-    """The help shown for an unsuccessful request. `safe` is true if the key is unchanged, and `reason` says
-    why.
-    """
+    """The help for an unsuccessful request. `safe` is true if the key is unchanged; `reason` says why."""
 
     safe: bool
     reason: str
@@ -23,7 +21,7 @@ class FailureHelp:
 def explain_failure(request: TssRequest, explanation: Explanation) -> FailureHelp | None:
     """Return the help for a request that ended without success, or None for any other request.
 
-    `explanation` is the result of `explain` for the request.
+    `explanation` is the result of `tss.reports.explanation.explain_request` for the request.
     """
     next_step = explanation["next"]
     if request.state in _ENDED_WITHOUT_RUNNING:

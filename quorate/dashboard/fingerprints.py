@@ -20,9 +20,7 @@ def split_hex_groups(digest: str) -> tuple[str, ...]:
 
 @lru_cache(maxsize=2048)
 def fingerprint_words(data: bytes) -> str:
-    """Encode the first 128 bits of `data` as BIP 39 English words, in the same way as nodes print
-    fingerprints.
-    """
+    """Encode the first 128 bits of `data` as BIP 39 English words, as nodes print fingerprints."""
     return str(Mnemonic("english").to_mnemonic(data[:16]))
 
 

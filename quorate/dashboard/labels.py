@@ -71,9 +71,9 @@ _EVENTS = {
     "set_erased": "old share erased",
 }
 TYPE_LABELS, STATE_LABELS = (
-    {str(name): words for name, words in table.items()} for table in (_TYPES, _STATES)
+    {str(name): label for name, label in table.items()} for table in (_TYPES, _STATES)
 )
-_GROUP_LABELS = {str(name): words for table in (_GROUPS, _GROUP_STATES) for name, words in table.items()}
+_GROUP_LABELS = {str(name): label for table in (_GROUPS, _GROUP_STATES) for name, label in table.items()}
 _LABELS: dict[str, str] = {**TYPE_LABELS, **STATE_LABELS, **_GROUP_LABELS, **_EVENTS}
 
 _GROUP = re.compile(r"\b(?:the (former ))?(Main|Signing|Recovery) group [0-9a-f]{8}\b")
@@ -141,11 +141,13 @@ def group_name(group: Group) -> str:
 def _sign_request_title(intent: str) -> str:
     """Return the title of a Sign request from its intent: "Pay", "Sign a text" or "Sign"."""
     try:
-        effects = list(chain.from_iterable(each.effects for each in parse_intent(intent).decoded_payloads))
+        effects = list(
+            chain.from_iterable(payload.effects for payload in parse_intent(intent).decoded_payloads)
+        )
     except (CanonicalError, WireError):
         effects = []  # The page reports separately that the documents are corrupt.
     if all(map(is_fully_decoded, effects)) and any(
-        isinstance(each, PaymentEffect) and each.to != NETWORK for each in effects
+        isinstance(effect, PaymentEffect) and effect.to != NETWORK for effect in effects
     ):
         return "Pay"
-    return "Sign a text" if effects and all(isinstance(each, TextEffect) for each in effects) else "Sign"
+    return "Sign a text" if effects and all(isinstance(effect, TextEffect) for effect in effects) else "Sign"

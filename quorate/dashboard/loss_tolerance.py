@@ -44,6 +44,7 @@ class LossOutlook:
 
     @property
     def verdict(self) -> str:
+        """Return "safe", "stuck" (can only sign), "recoverable" (can only recover) or "lost"."""
         return verdict(self.can_sign, self.can_recover)
 
 
@@ -57,10 +58,12 @@ def verdict(can_sign: bool, can_recover: bool) -> str:
 def simulate_loss(groups: Sequence[Group], gone: Collection[str]) -> LossOutlook:
     """Return what the vault's groups can still do if the nodes in `gone` are lost. Prefetch `holders`."""
     left = tuple(
-        RemainingGroup(group, tuple(each.node_id for each in group.holders.all() if each.node_id not in gone))
+        RemainingGroup(
+            group, tuple(holder.node_id for holder in group.holders.all() if holder.node_id not in gone)
+        )
         for group in groups
     )
-    able = {each.group.type for each in left if each.able}
+    able = {remaining.group.type for remaining in left if remaining.able}
     return LossOutlook(left, *_capabilities(able))
 
 
@@ -80,17 +83,17 @@ def spending_limit_factors(groups: Sequence[Group]) -> list[tuple[Group, str, in
 
 def overlap_warnings(groups: Sequence[Group]) -> list[tuple[Group, str]]:
     """Return the signing groups in which two quorums may share no honest node. Prefetch `holders`."""
-    members = {
-        group: {each.node_id for each in group.holders.all()}
+    node_ids_by_group = {
+        group: {holder.node_id for holder in group.holders.all()}
         for group in groups
         if group.type != GroupType.RECOVERY
     }
-    nodes = Node.objects.filter(pk__in={each for ids in members.values() for each in ids})
-    services = set(nodes.filter(kind=NodeKind.SERVICE).values_list("pk", flat=True))
+    nodes = Node.objects.filter(pk__in={node_id for ids in node_ids_by_group.values() for node_id in ids})
+    service_signer_ids = set(nodes.filter(kind=NodeKind.SERVICE).values_list("pk", flat=True))
     return [
         (group, warning)
-        for group, ids in members.items()
-        if (warning := overlap_warning(group.threshold, group.participants, len(ids & services)))
+        for group, ids in node_ids_by_group.items()
+        if (warning := overlap_warning(group.threshold, group.participants, len(ids & service_signer_ids)))
     ]
 
 
@@ -129,23 +132,25 @@ def loss_table(groups: Sequence[Group]) -> list[LossTableRow] | None:
     The result is exact. Every choice of nodes is counted once, and choices that cause the same losses in
     every group are counted together. Return None if there are too many combinations. Prefetch `holders`.
     """
-    fatal = [group.participants - group.threshold + 1 for group in groups]
-    members = [{each.node_id for each in group.holders.all()} for group in groups]
+    fatal_losses = [group.participants - group.threshold + 1 for group in groups]
+    members = [{holder.node_id for holder in group.holders.all()} for group in groups]
     nodes = sorted(set().union(*members)) if members else []
     # Maps (number of lost nodes, losses per group) to the number of choices. A group's losses are capped at
     # the number that puts it below its threshold.
     states: dict[tuple[int, tuple[int, ...]], int] = {(0, (0,) * len(groups)): 1}
     for node in nodes:
-        hit = [node in group for group in members]
+        is_in_group = [node in group for group in members]
         next_states = dict(states)
         for (lost, losses), ways in states.items():
-            after = tuple(min(n + h, cap) for n, h, cap in zip(losses, hit, fatal, strict=True))
+            after = tuple(
+                min(n + h, cap) for n, h, cap in zip(losses, is_in_group, fatal_losses, strict=True)
+            )
             key = (lost + 1, after)
             next_states[key] = next_states.get(key, 0) + ways
         states = next_states
         if len(states) > _MAX_STATES:
             return None
-    rows = [_table_row(lost, len(nodes), states, groups, fatal) for lost in range(len(nodes) + 1)]
+    rows = [_table_row(lost, len(nodes), states, groups, fatal_losses) for lost in range(len(nodes) + 1)]
     last = next((row.lost for row in rows if row.gone == row.ways), len(nodes))
     return rows[: last + 1]
 

@@ -108,7 +108,7 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         summary, damage = summaries.summarize_request(request), ""
     except (CanonicalError, WireError) as error:
         summary, damage = None, str(error)
-    votes, signed = vote_meters(viewer, request), _message_details(request)
+    meters, messages = vote_meters(viewer, request), _message_details(request)
     return {
         "tss_request": request,
         "meaning": summary,
@@ -119,10 +119,12 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "digest_groups": fingerprints.split_hex_groups(summary.digest) if summary else (),
         "less_protection": summary is not None and any(change.alarm for change in summary.changes),
         "vault_name": request.vault.name,
-        "acts": actions.request_actions(viewer, request, unfinished=any(each.unfinished for each in signed)),
-        "meters": votes,
-        "own_word": _own_decision_text(votes),
-        "signed_messages": signed,
+        "acts": actions.request_actions(
+            viewer, request, unfinished=any(message.unfinished for message in messages)
+        ),
+        "meters": meters,
+        "own_word": _own_decision_text(meters),
+        "signed_messages": messages,
         "expiry": _EXPIRY_HINTS.get(State(request.state), ""),
         "is_open": request.state in OPEN_STATES,
         "progress": ceremony_progress.load_progress(ceremonies[0]) if ceremonies else None,
@@ -180,8 +182,8 @@ def _own_decision_text(meters: tuple[VoteMeter, ...]) -> str:
 
 
 def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
-    mine = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
-    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in get_approvals(request))
+    own_node_ids = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
+    return any(row.kind == SignedBy.PASSKEY and row.node_id in own_node_ids for row in get_approvals(request))
 
 
 def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
@@ -200,16 +202,14 @@ def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
 
 
 def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
-    """Return the progress of each of the request's votes. Prefetch `voters` with their owners, and
-    `approvals`.
-    """
+    """Return the progress of the request's votes. Prefetch `voters` with their owners, and `approvals`."""
     decisions = get_holder_decisions(request)
     signatures: dict[str, list[VoteSignature]] = {}
     for row in sorted(get_approvals(request), key=lambda row: row.received_at):
         signature = VoteSignature(row.decision, row.kind, row.reason, row.received_at)
         signatures.setdefault(row.node_id, []).append(signature)
     voters = {voter.node_id: voter for voter in request.voters.all()}
-    mine = {node_id for node_id, voter in voters.items() if viewer.owns(voter.node)}
+    own_node_ids = {node_id for node_id, voter in voters.items() if viewer.owns(voter.node)}
 
     def ballot(node_id: str, tally: Tally) -> HolderBallot:
         decision = decisions.get(node_id, "")
@@ -219,7 +219,7 @@ def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
             decision,
             tuple(signatures.get(node_id, ())),
             node_id in tally.counting or decision in (Decision.REJECT, Decision.WITHDRAW),
-            node_id in mine,
+            node_id in own_node_ids,
         )
 
     return tuple(

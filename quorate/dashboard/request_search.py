@@ -42,7 +42,7 @@ class RequestFilterForm(forms.Form):
     stands = forms.ChoiceField(
         label="State",
         required=False,
-        choices=[("", "any"), *((key, words) for key, (words, _) in _STATUS_FILTERS.items())],
+        choices=[("", "any"), *((key, label) for key, (label, _) in _STATUS_FILTERS.items())],
     )
     type = forms.ChoiceField(label="What", required=False, choices=[("", "anything"), *TYPE_LABELS.items()])
     vault = forms.ModelChoiceField(

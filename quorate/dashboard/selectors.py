@@ -82,12 +82,15 @@ def count_waiting(viewer: Viewer) -> int:
 
 
 def _waiting_requests(viewer: Viewer) -> "QuerySet[TssRequest]":
-    """Return the requests that await the viewer's vote, or any vote in an organisation they administer."""
-    mine = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
+    """Return the requests that await the viewer's vote, or any vote in an organisation they administer.
+
+    A superuser gets all requests that await approval.
+    """
+    own_votes = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
     if not viewer.is_superuser:
         rows = rows.filter(organisation__in=viewer.organisations).filter(
-            Q(organisation__in=viewer.administers) | Exists(mine)
+            Q(organisation__in=viewer.administers) | Exists(own_votes)
         )
     voters = Voter.objects.select_related("node__owner").order_by("pk")
     return rows.select_related("vault", "target_group").prefetch_related(
@@ -191,10 +194,8 @@ def list_vaults(viewer: Viewer, limit: int = _LIST_LIMIT) -> list[VaultListItem]
     signing = set(groups_able_to_sign().filter(vault__in=ids).values_list("vault", flat=True))
     recovery = set(groups_able_to_recover().filter(vault__in=ids).values_list("vault", flat=True))
     return [
-        VaultListItem(
-            listed_vault, listed_vault.pk in with_key, listed_vault.pk in signing, listed_vault.pk in recovery
-        )
-        for listed_vault in vaults
+        VaultListItem(vault, vault.pk in with_key, vault.pk in signing, vault.pk in recovery)
+        for vault in vaults
     ]
 
 
@@ -251,7 +252,7 @@ def health(viewer: Viewer) -> HealthSummary:
     nodes = viewer.filter_visible(Node.objects.all(), "organisation").aggregate(
         all=Count("pk"), online=Count("pk", filter=Q(last_seen_at__gte=since))
     )
-    drills = viewer.filter_visible(
+    restore_tests = viewer.filter_visible(
         backup_status.select_holders_with_backups(), "group__vault__organisation"
     ).values_list("node", "drilled_at")
     endpoints = viewer.filter_visible(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
@@ -261,7 +262,7 @@ def health(viewer: Viewer) -> HealthSummary:
         vaults=vaults(groups_in_use()),
         can_sign=vaults(groups_able_to_sign()),
         recoverable=vaults(backup_status.select_recoverable_groups()),
-        drills_overdue=sum(map(backup_status.is_restore_test_overdue, dict(drills).values())),
+        drills_overdue=sum(map(backup_status.is_restore_test_overdue, dict(restore_tests).values())),
         oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],
         waiting=count_waiting(viewer),
         nodes=nodes["all"],
@@ -320,9 +321,7 @@ def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
 
 
 def _holdings_by_node(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
-    """Return, for each node, one row per group in use in which it holds a share, with epochs and backup
-    times.
-    """
+    """Return each node's holder rows in the groups in use, with epochs and backup times."""
     rows = viewer.filter_visible(
         backup_status.select_holders_with_backups(), "group__vault__organisation"
     ).filter(node__in=node_ids)

@@ -87,7 +87,7 @@ def load_message_details(request: TssRequest) -> tuple[MessageDetails, ...]:
         return ()
     root = next(key for key in intent.expected if key.curve == batch.curve)
     signed = signatures.serialize_signatures(request)
-    signature_values = iter([each["signature"] for each in signed] or [""] * len(batch.items))
+    signature_values = iter([entry["signature"] for entry in signed] or [""] * len(batch.items))
     all_outputs = signatures.assemble_signed_payloads(request, signed) or [{}] * len(intent.decoded_payloads)
     return tuple(
         MessageDetails(
@@ -96,15 +96,15 @@ def load_message_details(request: TssRequest) -> tuple[MessageDetails, ...]:
                     path=path_text(item.path),
                     key=root.child_key(item.path, batch.derivation_rule).hex(),
                     # The tweaks of a payload only derive the key's own Taproot address, so they are hidden.
-                    tweaks=() if batch.payloads else tuple(each.scalar.hex() for each in item.tweaks),
+                    tweaks=() if batch.payloads else tuple(tweak.scalar.hex() for tweak in item.tweaks),
                     signature=next(signature_values),
                 )
                 for item in decoded.items
             ),
             effects=tuple(
-                describe_effect(each, documents.book)
-                for each in decoded.effects
-                if not isinstance(each, TextEffect)
+                describe_effect(effect, documents.book)
+                for effect in decoded.effects
+                if not isinstance(effect, TextEffect)
             ),
             text=None if decoded.text is None else sanitize_text(decoded.text, _MAX_SHOWN),
             data=decoded.data[: _MAX_SHOWN // 2].hex(),

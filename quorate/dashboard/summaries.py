@@ -1,6 +1,4 @@
-"""Readable summaries of what a request would do, built by `wire.summaries.intent_summary` from the stored
-documents.
-"""
+"""Readable summaries of what a request would do, built by `wire.summaries` from its stored documents."""
 
 from dataclasses import replace
 
@@ -10,9 +8,8 @@ from tss.models import OPEN_STATES, RequestType, ShareSet, TssRequest
 from vaults.models import GroupType
 from wire.fields import WireError
 from wire.summaries import headlines
-from wire.summaries import intent_summary as words
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
-from wire.summaries.intent_summary import IntentSummary
+from wire.summaries.intent_summary import IntentSummary, summarize_intent
 
 
 def summary_sentence(request: TssRequest) -> str:
@@ -29,7 +26,7 @@ def summarize_request(request: TssRequest) -> IntentSummary:
     Raises CanonicalError or WireError if the stored documents do not match the intent.
     """
     documents = load_documents(request)
-    return words.summarize_intent(replace(documents, context=_summary_context(request, documents)))
+    return summarize_intent(replace(documents, context=_summary_context(request, documents)))
 
 
 def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultContext:

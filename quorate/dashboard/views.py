@@ -158,10 +158,10 @@ def _live_update_response(
 
 
 def vaults(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
-    lines = selectors.list_vaults(viewer)
+    vault_items = selectors.list_vaults(viewer)
     return "dashboard/vaults.html", {
         "title": "Vaults",
-        "lines": lines,
+        "lines": vault_items,
         "acts": actions.new_vault_actions(viewer),
     }
 
@@ -172,7 +172,7 @@ def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndCon
     groups = selectors.vault_groups(row)
     in_use = [group for group in groups if group.status == "Valid"]
     gone = frozenset(request.GET.getlist("gone"))
-    holders = {group_holder.node_id: group_holder for group in in_use for group_holder in group.holders.all()}
+    holders = {holder.node_id: holder for group in in_use for holder in group.holders.all()}
     times = selectors.share_set_times(groups)
     return "dashboard/vault.html", {
         "title": f"Vault {row.name}",
@@ -205,11 +205,11 @@ def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) ->
 
 
 def nodes(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
-    lines = selectors.list_nodes(viewer)
-    max_groups = max((line.groups for line in lines), default=0)
+    node_items = selectors.list_nodes(viewer)
+    max_groups = max((item.groups for item in node_items), default=0)
     return "dashboard/nodes.html", {
         "title": "Nodes",
-        "lines": lines,
+        "lines": node_items,
         "most": max_groups,
         "acts": actions.new_node_actions(viewer),
         "administers": viewer.administers,

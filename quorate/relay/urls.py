@@ -9,7 +9,7 @@ from quorate.relay import views
 
 urlpatterns = [
     path("relay/v1/rooms", views.create_room),
-    path("relay/v1/rooms/<uuid:room_id>", views.visit),
+    path("relay/v1/rooms/<uuid:room_id>", views.join_and_poll),
     path("relay/v1/rooms/<uuid:room_id>/purpose", views.purpose),
     path("relay/v1/health", views.health),
 ]

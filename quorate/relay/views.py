@@ -60,7 +60,7 @@ async def create_room(request: HttpRequest) -> dict[str, Json]:
 
 
 @_json_post_view
-async def visit(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
+async def join_and_poll(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
     """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.room`)."""
     room_request = RoomRequest.parse_and_verify(str(room_id), _parse_body(request))
     key = services.room_key(room_id)

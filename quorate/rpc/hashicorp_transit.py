@@ -116,6 +116,7 @@ async def _describe_key(request: HttpRequest, key: RpcKey, index: int) -> dict[s
 
 
 async def _sign_message(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
+    """Request the signature of the body's message, wait for it, and return it in the transit API's format."""
     message = _parse_message(request.body)
 
     def submit() -> Asked:

@@ -44,14 +44,16 @@ def dispatch(context: RpcContext, method: str, parameters: Parameters) -> Any:
 
 
 def _accounts(context: RpcContext, _: Parameters) -> list[str]:
-    return [each.address for each in transactions.list_accounts(context.key.vault, DEFAULT_COUNT)]
+    return [account.address for account in transactions.list_accounts(context.key.vault, DEFAULT_COUNT)]
 
 
 def _personal_sign(context: RpcContext, parameters: Parameters) -> Asked:
+    """Handle personal_sign, whose parameters are the message and then the address."""
     return _sign_text(context, parameters[0], parameters[1])
 
 
 def _eth_sign(context: RpcContext, parameters: Parameters) -> Asked:
+    """Handle eth_sign, whose parameters are the address and then the message."""
     return _sign_text(context, parameters[1], parameters[0])
 
 
@@ -81,13 +83,16 @@ def _request_signature(context: RpcContext, kind: str, data: bytes, address: Any
 _LOCAL_METHODS: Mapping[str, tuple[int, Callable[[RpcContext, Parameters], Any]]] = {
     "eth_accounts": (0, _accounts),
     "eth_requestAccounts": (0, _accounts),
-    "eth_chainId": (0, lambda call, _: hex(call.chain_id)),
-    "net_version": (0, lambda call, _: str(call.chain_id)),
+    "eth_chainId": (0, lambda context, _: hex(context.chain_id)),
+    "net_version": (0, lambda context, _: str(context.chain_id)),
     "web3_clientVersion": (0, lambda *_: f"Quorate/{VERSION}"),
-    "eth_sendTransaction": (1, lambda call, parameters: submissions.request_payment(call, parameters[0])),
+    "eth_sendTransaction": (
+        1,
+        lambda context, parameters: submissions.request_payment(context, parameters[0]),
+    ),
     "eth_signTransaction": (
         1,
-        lambda call, parameters: submissions.request_signed_transaction(call, parameters[0]),
+        lambda context, parameters: submissions.request_signed_transaction(context, parameters[0]),
     ),
     "personal_sign": (2, _personal_sign),
     "eth_sign": (2, _eth_sign),

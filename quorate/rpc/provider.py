@@ -65,7 +65,7 @@ class RpcProvider:
         return body_json.get("result")
 
     def _send(self, body: dict[str, Any]) -> httpx2.Response:
-        """Send a request, and again if the provider closed the connection just as it was reused.
+        """Send a request, and retry once if the provider closed the connection just as it was reused.
 
         That is safe: every method only reads, or broadcasts the same signed bytes.
         """

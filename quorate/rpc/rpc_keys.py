@@ -127,6 +127,7 @@ def consume_rate_limit(key: RpcKey) -> int:
 
 
 def key_actor(key: RpcKey) -> Actor:
+    """Return the actor under which the audit log records the key's requests."""
     return Actor(_audit_subject(key), key.vault.organisation)
 
 

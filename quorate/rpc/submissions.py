@@ -38,8 +38,8 @@ _RETRY_HINT = "then run the same command again; it pays once."
 class RpcContext:
     """The context of an RPC request: the RPC key, which determines the vault, and the chain in the URL.
 
-    `RpcContext.idempotency_key` is the Idempotency-Key header, with which a client distinguishes otherwise
-    identical payments.
+    `idempotency_key` is the Idempotency-Key header, with which a client distinguishes otherwise identical
+    payments. `chain_id` is 0 for the transit API.
     """
 
     key: RpcKey
@@ -101,8 +101,8 @@ def _is_nonce_mined(submission: Asked, sender: str) -> bool:
     if submission.request.state != State.SUCCEEDED:
         return False
     ((_, signed, _),) = evm_payments(parse_intent(submission.request.intent))
-    chain = RpcProvider(signed.chain_id or 0)
-    return signed.nonce < chain.call_int("eth_getTransactionCount", sender, "latest")
+    provider = RpcProvider(signed.chain_id or 0)
+    return signed.nonce < provider.call_int("eth_getTransactionCount", sender, "latest")
 
 
 def request_signature(context: RpcContext, batch: SignBatch) -> Asked:
@@ -283,6 +283,7 @@ def pending_error(submission: Asked) -> RpcError:
 
 
 def _approval_pending_error(submission: Asked, reason: str) -> RpcError:
+    """Return the error that says that the Sign request awaits approval. Its message starts with `reason`."""
     request = submission.request
     batch = parse_intent(request.intent).sign
     notes = [*transaction_expiry.expiry_notes(batch)] if batch else []
@@ -305,4 +306,5 @@ def mark_receipt_seen(context: RpcContext, transaction_hash: str) -> None:
 
 
 def _close(submission: Asked) -> None:
+    """Close the record, so that an identical RPC request counts as new, and release its nonce."""
     Asked.objects.filter(pk=submission.pk, closed_at=None).update(closed_at=timezone.now(), waits=False)

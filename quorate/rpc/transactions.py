@@ -73,7 +73,7 @@ def parse_transaction_params(params: Any, chain_id: int) -> TransactionParams:
         value=parse_quantity(params, "value") or 0,
         data=data or input_data,
         gas=parse_quantity(params, "gas"),
-        fee=next((each for each in fees if each is not None), None),
+        fee=next((fee for fee in fees if fee is not None), None),
         tip=parse_quantity(params, "maxPriorityFeePerGas"),
         access_list=_parse_access_list(params.get("accessList", ())),
     )
@@ -105,10 +105,10 @@ def _parse_access_list(value: Any) -> tuple[Any, ...]:
     try:
         return tuple(
             (
-                parse_hex(each["address"], "accessList", 20),
-                tuple(parse_hex(key, "accessList", 32) for key in each["storageKeys"]),
+                parse_hex(entry["address"], "accessList", 20),
+                tuple(parse_hex(key, "accessList", 32) for key in entry["storageKeys"]),
             )
-            for each in value
+            for entry in value
         )
     except (KeyError, TypeError):
         raise _invalid_params("accessList: must have entries of address and storageKeys") from None
@@ -120,7 +120,7 @@ def list_accounts(vault: Vault, count: int) -> list[VaultEvmAccount]:
         entries = addresses(vault, AddressQuery(chain="eth", count=count))["addresses"]
     except WireError as error:
         raise _invalid_params(error.message) from None
-    return [VaultEvmAccount(parse_path(each["path"]), each["address"]) for each in entries]
+    return [VaultEvmAccount(parse_path(entry["path"]), entry["address"]) for entry in entries]
 
 
 def find_account(vault: Vault, address: str) -> VaultEvmAccount:
@@ -129,9 +129,9 @@ def find_account(vault: Vault, address: str) -> VaultEvmAccount:
     Raises `RpcError` if the address is not among the vault's first `MAX_COUNT` addresses.
     """
     for count in (1, MAX_COUNT):
-        for each in list_accounts(vault, count):
-            if address.lower() in ("", each.address.lower()):
-                return each
+        for account in list_accounts(vault, count):
+            if address.lower() in ("", account.address.lower()):
+                return account
     raise _invalid_params(f"from: {address[:42]} is none of this vault's first {MAX_COUNT} addresses")
 
 
@@ -143,7 +143,7 @@ def fill_transaction(
     Raises `RpcError`, which is the provider's own error if the gas estimate shows that the payment would
     fail.
     """
-    # The client's nonce is used only for payments that it broadcasts itself. The client cast takes the nonce
+    # The client's nonce is used only for payments that it broadcasts itself. Foundry's `cast` takes the nonce
     # from the latest block, and would replace a transaction that is waiting to be mined.
     if nonce is None:
         nonce = provider.call_int("eth_getTransactionCount", sender, "pending")

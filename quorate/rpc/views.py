@@ -43,8 +43,8 @@ async def endpoint(request: HttpRequest, vault_id: uuid.UUID, chain_id: int) -> 
     if isinstance(payload, list):
         return JsonResponse(
             [
-                await _handle_request(context, each, deadline, position)
-                for position, each in enumerate(payload)
+                await _handle_request(context, batch_item, deadline, position)
+                for position, batch_item in enumerate(payload)
             ],
             safe=False,
         )

@@ -6,9 +6,7 @@ from celery import beat
 
 
 class ClockSafeScheduler(beat.Scheduler):
-    """A scheduler that resets last-run times in the future. Celery's own would wait until the clock caught
-    up.
-    """
+    """A scheduler that resets last-run times that lie in the future, instead of waiting for them."""
 
     def tick(self, *args: Any, **options: Any) -> Any:
         for entry in self.schedule.values():

@@ -80,16 +80,12 @@ def _database_time() -> datetime:
 
 
 def has_jumped_since(since: datetime) -> bool:
-    """Return whether this process has seen the clock jump after `since`, which makes the elapsed time
-    unreliable.
-    """
+    """Return whether this process saw the clock jump after `since`, which makes elapsed time unreliable."""
     return _last_jump is not None and since < _last_jump
 
 
 def _detect_clock_problems(database_time: datetime, sampled_at: float, offset_s: float) -> None:
-    """Record a sample of the database's clock, and log a warning if it jumped or differs from the local
-    clock.
-    """
+    """Record a sample of the database's clock, and warn if it jumped or differs from the local clock."""
     global _last_sample, _last_jump, _last_warning_at
     with _lock:
         if _last_sample is not None:

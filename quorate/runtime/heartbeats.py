@@ -26,9 +26,7 @@ _last_recorded: dict[str, float] = {}
 
 
 def record(component: str) -> None:
-    """Record a heartbeat of `component`, unless this process has recorded one within the last `INTERVAL_S`
-    seconds.
-    """
+    """Record a heartbeat of `component`, at most once every `INTERVAL_S` seconds in this process."""
     now = time.monotonic()
     if now - _last_recorded.get(component, -INTERVAL_S) < INTERVAL_S:
         return

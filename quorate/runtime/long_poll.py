@@ -14,7 +14,8 @@ T = TypeVar("T")
 
 # A lost wake-up (Redis is down, or a process died right after its commit) delays a poll by at most this.
 _RECHECK_S = 2.0
-# A caller has one poll, and a few more may hang on broken connections. Beyond this number its oldest ends.
+# A caller needs one poll, but a few more may hang on broken connections. If it opens more polls than this,
+# its oldest poll ends.
 _MAX_POLLS = 4
 _polls: defaultdict[str, list[pubsub.Subscription]] = defaultdict(list)
 

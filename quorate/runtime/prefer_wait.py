@@ -43,9 +43,7 @@ class PreferWait:
         self.pending_poll: tuple[str, Callable[[], PollResult | None]] | None = None
 
     def listen(self, key: str) -> None:
-        """Subscribe to the wake-up `key`. Call this before reading the state or committing what will change
-        it.
-        """
+        """Subscribe to the wake-up `key`. Call this before reading or changing the awaited state."""
         self._subscription.listen(key)
 
     def wait(self, caller: str, poll: Callable[[], PollResult | None]) -> None:

@@ -58,9 +58,7 @@ class Subscription:
         _registry.add((key,), self)
 
     def wake(self, payload: str = "") -> None:
-        """Wake the subscriber. This may be called from any thread. Only a `PayloadSubscription` uses
-        `payload`.
-        """
+        """Wake the subscriber, from any thread. Only a `PayloadSubscription` uses `payload`."""
         with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing is waiting
             self._loop.call_soon_threadsafe(self._woken.set)
 
@@ -165,16 +163,12 @@ async def _open_subscription(keys: tuple[str, ...], subscription_class: type[S])
 
 
 def notify(keys: Iterable[str]) -> None:
-    """Wake the subscribers of `keys` when the current transaction commits, or immediately outside a
-    transaction.
-    """
+    """Wake the subscribers of `keys` when the current transaction commits, or now if there is none."""
     publish(dict.fromkeys(keys, ""))
 
 
 def publish(payloads: Mapping[str, str]) -> None:
-    """Wake subscribers like `notify`, with a payload for each key. A payload is a single line and may be
-    empty.
-    """
+    """Wake subscribers like `notify`, with a payload for each key. A payload is one line and may be empty."""
     if payloads:
         _PENDING_WAKEUPS.add(
             [(key, text if len(text) <= _MAX_PAYLOAD_LENGTH else "") for key, text in payloads.items()]
@@ -219,10 +213,10 @@ def _publish_now(wakeups: Sequence[Wakeup]) -> None:
 
 
 def _encode_message(wakeups: Sequence[Wakeup]) -> str:
-    """Encode wake-ups as a Redis message: the sender's id, a line per key, and a "key payload" line per
-    payload.
+    """Encode wake-ups as one Redis message.
 
-    Processes of version 0.1.0 understand the lines that have only a key, and ignore the others.
+    Its lines are the sender's id, then each key, then "key payload" for each payload. Processes of version
+    0.1.0 understand the lines that have only a key, and ignore the others.
     """
     keys = dict.fromkeys(key for key, _ in wakeups)
     with_payload = [f"{key} {payload}" for key, payload in wakeups if payload]
@@ -258,7 +252,7 @@ def _ensure_listener() -> None:
 
 
 async def _listen_to_redis() -> None:
-    """Pass on what other processes publish until the task is cancelled. Reconnect while Redis is down."""
+    """Deliver other processes' wake-ups to local subscribers until cancelled. Reconnect after errors."""
     clock = asyncio.get_running_loop().time
     woken_at = clock()
     url = settings.QUORATE["REDIS_URL"]
@@ -290,15 +284,13 @@ async def _listen_to_redis() -> None:
 
 
 def _deliver_message(message: bytes) -> None:
-    origin, *keys = message.decode(errors="replace").split("\n")
+    origin, *lines = message.decode(errors="replace").split("\n")
     # This process has delivered its own wake-ups already.
     if origin != _process_id():
-        _registry.wake(_decode_message(keys))
+        _registry.wake(_decode_message(lines))
 
 
 def _is_cancelled() -> bool:
-    """Return whether this task is being cancelled. The Redis client swallows a cancellation while it
-    connects.
-    """
+    """Return whether this task is being cancelled, which the Redis client hides while it connects."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0

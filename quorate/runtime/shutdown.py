@@ -1,6 +1,4 @@
-"""Graceful shutdown: a flag that ends long polls and streams, because the server waits for them before it
-exits.
-"""
+"""Graceful shutdown: a flag that ends long polls and streams, for which the server would otherwise wait."""
 
 import asyncio
 import signal
@@ -18,9 +16,7 @@ def is_requested() -> bool:
 
 
 def install_signal_handlers() -> None:
-    """Wrap the server's SIGTERM and SIGINT handlers. Call this in its event loop, after it has installed
-    them.
-    """
+    """Wrap the server's SIGTERM and SIGINT handlers. Call this in its event loop once they are installed."""
     loop = asyncio.get_running_loop()
     if threading.current_thread() is not threading.main_thread():
         return  # another program embeds the server and handles signals itself

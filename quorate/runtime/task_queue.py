@@ -18,8 +18,7 @@ _MAX_QUEUED_TASKS = 500
 
 
 def is_full() -> bool:
-    """Return whether the queue is so long that periodic tasks should be skipped, to keep Redis from filling
-    up.
+    """Return whether the queue is so long that periodic tasks should be skipped, so Redis does not fill up.
 
     The sender checks the length instead of setting an expiry, which would depend on the clock of the worker's
     machine.

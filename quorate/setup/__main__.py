@@ -160,9 +160,9 @@ def _make_plan(options: SetupOptions) -> SetupPlan:
     if options.caddy:
         proxies.check_can_replace_caddyfile(options.caddy, options.environment.parent / "Caddyfile")
     saved_values = environment_file.read(options.environment) if options.environment.exists() else {}
-    ask = _Prompter()
+    prompter = _Prompter()
     url = preflight.validate_public_url(
-        saved_values.get("SITE_URL") or options.url or ask("--url", "Address of the site, https://...")
+        saved_values.get("SITE_URL") or options.url or prompter("--url", "Address of the site, https://...")
     )
     if saved_values and options.url and preflight.validate_public_url(options.url) != url:
         raise SetupError(f"the site is {url}: to move it, change {options.environment} by hand")
@@ -173,9 +173,9 @@ def _make_plan(options: SetupOptions) -> SetupPlan:
     database_url, database_plan = _find_database(options, saved_values)
     organisation, admin = options.organisation, options.admin
     if database_plan or not database.check_database(database_url):
-        organisation = organisation or ask("--organisation", "Name of the organisation")
-        admin = admin or ask("--admin", "User name of its first administrator")
-    ask.raise_if_missing()
+        organisation = organisation or prompter("--organisation", "Name of the organisation")
+        admin = admin or prompter("--admin", "User name of its first administrator")
+    prompter.raise_if_missing()
     host = url.removeprefix("https://").partition(":")[0]
     values = {
         "DJANGO_SETTINGS_MODULE": "config.settings.production",

@@ -125,6 +125,7 @@ def _tls_query(connection: psycopg.Connection[Any]) -> str:
 
 
 def _check_server(connection: psycopg.Connection[Any]) -> None:
+    """Raise SetupError unless Postgres is recent enough and has the required extensions."""
     if connection.info.server_version < _MIN_POSTGRES_VERSION * 10_000:
         raise SetupError(
             f"Postgres {_MIN_POSTGRES_VERSION} or later is needed, this is"

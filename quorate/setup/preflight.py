@@ -84,16 +84,19 @@ def check_settings(values: Mapping[str, str]) -> None:
         raise SetupError(str(error)) from None
 
 
-def check_port(number: int, host: str, response_key: str) -> None:
-    """Check that the port is free, or that this same coordinator is already listening on it."""
+def check_port(port: int, host: str, signing_seed: str) -> None:
+    """Check that the port is free, or that this same coordinator is already listening on it.
+
+    The coordinator is recognized by its response key. `signing_seed` is RESPONSE_SIGNING_KEY, in hex.
+    """
     with socket.socket() as probe:
         # The web server sets this option too, so connections that are still closing do not block the port.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            probe.bind(("127.0.0.1", number))
+            probe.bind(("127.0.0.1", port))
         except OSError as error:
-            own_key = SigningKey(bytes.fromhex(response_key)).verify_key.encode().hex()
-            if smoke_test.fetch_response_key(number, host) != own_key:
+            own_key = SigningKey(bytes.fromhex(signing_seed)).verify_key.encode().hex()
+            if smoke_test.fetch_response_key(port, host) != own_key:
                 raise SetupError(
-                    f"port {number} of 127.0.0.1: {error.strerror}; choose another --port"
+                    f"port {port} of 127.0.0.1: {error.strerror}; choose another --port"
                 ) from None

@@ -28,7 +28,7 @@ class WalletAdmin(ReadOnlyAdmin):
 
 
 @admin.register(ShareSet)
-class ShareSetAdmin(ReadOnlyAdmin):
+class WalletShareSetAdmin(ReadOnlyAdmin):
     organisation_path = "wallet__user__environment__organisation"
     list_display = (
         "id",
@@ -46,7 +46,7 @@ class ShareSetAdmin(ReadOnlyAdmin):
 
 
 @admin.register(Ceremony)
-class CeremonyAdmin(ReadOnlyAdmin):
+class WalletCeremonyAdmin(ReadOnlyAdmin):
     organisation_path = "wallet__user__environment__organisation"
     list_display = ("created_at", "operation", "wallet", "state", "code", "ended_at")
     list_filter = ("operation", "state")

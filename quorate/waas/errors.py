@@ -13,6 +13,7 @@ class WalletError(Exception):
 
 
 def malformed(field: str, message: str) -> WalletError:
+    """Return the 400 error for an invalid request field."""
     return WalletError(400, "malformed", f"{field}: {message}")
 
 

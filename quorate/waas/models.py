@@ -201,7 +201,7 @@ class Ceremony(models.Model):
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     wallet = models.ForeignKey(Wallet, on_delete=models.PROTECT, related_name="ceremonies")
     signer = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
-    operation = models.CharField(max_length=8, choices=[(each.value, each.value) for each in WalletOperation])
+    operation = models.CharField(max_length=8, choices=[(kind.value, kind.value) for kind in WalletOperation])
     share_set = models.ForeignKey(
         ShareSet, null=True, blank=True, on_delete=models.PROTECT, related_name="ceremonies"
     )

@@ -73,7 +73,7 @@ def serialize_user(user_id: str, environment_id: str, wallets: Iterable[Wallet])
     return {
         "id": user_id,
         "projectEnvironmentId": environment_id,
-        "verifiedCredentials": [_serialize_credential(each) for each in wallets],
+        "verifiedCredentials": [_serialize_credential(wallet) for wallet in wallets],
     }
 
 
@@ -97,7 +97,7 @@ def _serialize_credential(wallet: Wallet) -> Json:
 
 def _serialize_properties(wallet: Wallet) -> Json:
     active = list(wallet.share_sets.filter(state=ShareSetState.ACTIVE).exclude(type=ShareSetType.SERVER))
-    primary = next((each for each in active if each.type == ShareSetType.ROOT_USER), None)
+    primary = next((share_set for share_set in active if share_set.type == ShareSetType.ROOT_USER), None)
     path = wallet.on_chain().path
     return {
         # The path is a JSON object in a string, whose values clients read. It is empty for the root key
@@ -107,11 +107,11 @@ def _serialize_properties(wallet: Wallet) -> Json:
         "version": "V3",
         "settings": serialize_settings(wallet),
         **(_serialize_share_set(primary) if primary else {}),
-        "keyShares": [serialize_key_share(each) for each in primary.backups.all()] if primary else [],
+        "keyShares": [serialize_key_share(backup) for backup in primary.backups.all()] if primary else [],
         "otherShareSets": [
-            {**_serialize_share_set(each), "createdAt": _format_time(each.created_at)}
-            for each in active
-            if each != primary
+            {**_serialize_share_set(share_set), "createdAt": _format_time(share_set.created_at)}
+            for share_set in active
+            if share_set != primary
         ],
     }
 

@@ -56,11 +56,11 @@ def list_backups(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, St
     `ids` restricts the result to backups with these ids or external ids. None selects all backups.
     """
     backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state=ShareSetState.ACTIVE)
-    stored = {str(each.pk): each for each in StoredShare.objects.filter(wallet=wallet)}
+    stored = {str(share.pk): share for share in StoredShare.objects.filter(wallet=wallet)}
     return [
-        (each, stored.get(each.external_id))
-        for each in backups.order_by("created_at", "pk")
-        if ids is None or {str(each.pk), each.external_id} & set(ids)
+        (backup, stored.get(backup.external_id))
+        for backup in backups.order_by("created_at", "pk")
+        if ids is None or {str(backup.pk), backup.external_id} & set(ids)
     ]
 
 

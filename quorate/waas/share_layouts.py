@@ -33,7 +33,7 @@ def layout_of(share_set: ShareSet) -> ShareLayout:
 
 def layout_name(layout: ShareLayout) -> str | None:
     """Return Dynamic's name for a layout, or None if it has none."""
-    return next((name for name, each in NAMED_LAYOUTS.items() if each == layout), None)
+    return next((name for name, named_layout in NAMED_LAYOUTS.items() if named_layout == layout), None)
 
 
 def validate_layout(layout: ShareLayout, client_ids: list[str]) -> ShareLayout:

@@ -52,20 +52,20 @@ class WalletSignerSync:
         return WalletSignerWork(
             [
                 {
-                    "ceremony_id": str(each.pk),
-                    "order": each.order,
-                    "message": each.message,
-                    "token": each.token,
+                    "ceremony_id": str(ceremony.pk),
+                    "order": ceremony.order,
+                    "message": ceremony.message,
+                    "token": ceremony.token,
                 }
-                for each in waiting.exclude(pk__in=self.running).order_by("created_at")[:MAX_WALLET_ITEMS]
+                for ceremony in waiting.exclude(pk__in=self.running).order_by("created_at")[:MAX_WALLET_ITEMS]
             ],
             [
                 {
-                    "wallet_id": str(each.wallet_id),
-                    "share_set": each.certificate_hash,
-                    "token": each.activation_token,
+                    "wallet_id": str(share_set.wallet_id),
+                    "share_set": share_set.certificate_hash,
+                    "token": share_set.activation_token,
                 }
-                for each in sets.exclude(activation_token="").order_by("activated_at")[:MAX_WALLET_ITEMS]
+                for share_set in sets.exclude(activation_token="").order_by("activated_at")[:MAX_WALLET_ITEMS]
             ],
         )
 
@@ -88,17 +88,20 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     handlers.update_last_seen(node, software)
     signer_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
-    signer_sets.filter(certificate_hash__in=[each.hex() for each in activated]).update(activation_token="")
+    signer_sets.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(
+        activation_token=""
+    )
     errors = []
     for position, item in enumerate(reports):
         try:
             _store_report(node, FieldReader(item, f"reports[{position}]"))
         except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
-    return WalletSignerSync(node, tuple(each for each in running if parse_id(each)), wait_ms, errors)
+    return WalletSignerSync(node, tuple(text for text in running if parse_id(text)), wait_ms, errors)
 
 
 def _store_report(node: Node, fields: FieldReader) -> None:
+    """Parse one report of a wallet signer, and record that its ceremony was joined, succeeded or failed."""
     key = parse_id(fields.identifier("ceremony_id"))
     state = fields.text("state", choices=(JOINED, SUCCEEDED, FAILED))
     server_ids = list(fields.texts("server_ids", max_length=100))

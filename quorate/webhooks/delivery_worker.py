@@ -137,7 +137,7 @@ class _ClientPool:
     _idle: dict[uuid.UUID, tuple[float, WebhookClient]] = field(default_factory=dict)
 
     def acquire(self, endpoint: WebhookEndpoint) -> WebhookClient:
-        """Return a client for the endpoint, for the caller's exclusive use. Raises Refused."""
+        """Return a client for the endpoint, for the caller's exclusive use. Raises ForbiddenUrlError."""
         with self._lock:
             pooled = self._idle.pop(endpoint.pk, None)
         target = parse_target(endpoint.url)

@@ -83,24 +83,22 @@ def read_events(
     `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
     is empty, all types match.
     """
-    wanted = Q()
+    type_filter = Q()
     for type in types:
-        wanted |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
-    rows = OutboxEvent.objects.filter(wanted, organisation_id=organisation_id)
+        type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
+    rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation_id)
     candidates = list(
         rows.filter(sequence__gt=after, sequence__lte=after + _WINDOW).order_by("sequence")[:limit]
     )
-    events = [each for each in candidates if each.sequence <= until]
+    events = [event for event in candidates if event.sequence <= until]
     reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
     return EventBatch(events, reached, held=len(events) < len(candidates))
 
 
 def expand_event_types(types: Collection[str]) -> list[str]:
-    """Return the event types in the catalogue that `read_events` matches for the names and patterns in
-    `types`.
-    """
-    families = tuple(each[:-1] for each in types if each.endswith(".*"))
-    return [each for each in EVENT_TYPES if not types or each in types or each.startswith(families)]
+    """Return the catalogue's event types that match the names and patterns in `types`, or all if empty."""
+    families = tuple(name[:-1] for name in types if name.endswith(".*"))
+    return [name for name in EVENT_TYPES if not types or name in types or name.startswith(families)]
 
 
 def _writers() -> frozenset[str]:

@@ -16,8 +16,7 @@ from quorate.runtime.models import Leased
 
 
 class OutboxEvent(models.Model):
-    """An event to deliver. `sequence` orders the events, and `event_id` is the same in every delivery
-    attempt.
+    """An event to deliver. `sequence` orders the events, and `event_id` is the same in every attempt.
 
     `resource_version` is the version of the object that the event is about, and increases with each change.
     It is null if the object has no version, in which case the webhook payload uses `sequence` instead.
@@ -36,9 +35,7 @@ class OutboxEvent(models.Model):
 
 
 class EndpointStatus(models.TextChoices):
-    """The endpoint statuses of Cobo's API. Its pending statuses are unused, because endpoints need no
-    approval.
-    """
+    """The endpoint statuses of Cobo's API, except the pending ones, because endpoints need no approval."""
 
     ACTIVE = "STATUS_ACTIVE"
     INACTIVE = "STATUS_INACTIVE"

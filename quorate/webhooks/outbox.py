@@ -37,13 +37,15 @@ def emit(
 def _insert_events(events: list[OutboxEvent]) -> WriteSteps:
     """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
-    active = (_ACTIVE.bind(organisation=each) for each in organisations)
+    active = (_ACTIVE.bind(organisation=organisation) for organisation in organisations)
     inserted, *endpoint_lists = yield [insert_sql(events, "RETURNING sequence"), *active]
     endpoints = dict(zip(organisations, endpoint_lists, strict=True))
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
-        create_deliveries(event, [each for each in interested if event.type in each.subscribed_events])
+        create_deliveries(
+            event, [endpoint for endpoint in interested if event.type in endpoint.subscribed_events]
+        )
 
 
 _EVENTS = WriteQueue(_insert_events, order=2, atomic=True)

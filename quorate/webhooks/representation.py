@@ -7,6 +7,7 @@ from vaults.representation import to_milliseconds
 
 
 def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
+    """Serialize a webhook endpoint, without its secrets."""
     return {
         "endpoint_id": str(row.pk),
         "url": row.url,

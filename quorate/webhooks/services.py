@@ -244,7 +244,7 @@ def _check_active(endpoint: WebhookEndpoint) -> None:
         raise wrong_state("the endpoint is inactive: make it active first")
 
 
-def _audit(actor: Actor, act: str, endpoint: WebhookEndpoint, detail: Mapping[str, Any]) -> None:
+def _audit(actor: Actor, event: str, endpoint: WebhookEndpoint, detail: Mapping[str, Any]) -> None:
     actor.record_audit_event(
-        f"webhook_endpoint.{act}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id
+        f"webhook_endpoint.{event}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id
     )

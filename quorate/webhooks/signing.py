@@ -33,7 +33,7 @@ class EndpointSecrets:
 
     @property
     def secret(self) -> str:
-        """Return the shared secret with which the receiver verifies v1. Its owner can also forge v1."""
+        """Return the shared secret that verifies v1 signatures. Whoever has it can also forge them."""
         return _PREFIX + base64.b64encode(self.hmac_key).decode()
 
     @property

@@ -42,9 +42,7 @@ class ForbiddenUrlError(Exception):
 
 @dataclass(frozen=True)
 class WebhookTarget:
-    """A parsed webhook URL that has passed the syntax checks. `path` includes the query string, as it is
-    sent.
-    """
+    """A webhook URL that has passed the syntax checks. `path` includes the query string, as it is sent."""
 
     scheme: str
     host: str
@@ -53,7 +51,7 @@ class WebhookTarget:
 
 
 def parse_target(url: str) -> WebhookTarget:
-    """Parse a webhook URL and check its syntax and port. Raises Refused."""
+    """Parse a webhook URL and check its syntax and port. Raises ForbiddenUrlError."""
     if len(url) > MAX_URL:
         raise ForbiddenUrlError(f"must have at most {MAX_URL} characters")
     if not _PATH.fullmatch(url) or "\\" in url:
@@ -83,7 +81,8 @@ def parse_target(url: str) -> WebhookTarget:
 def validate_url(url: str) -> None:
     """Validate a URL without using the network: its syntax, and its IP address if it contains one.
 
-    A host name that resolves to a forbidden address is refused later, at connection time. Raises Refused.
+    A host name that resolves to a forbidden address is refused later, at connection time. Raises
+    ForbiddenUrlError.
     """
     target = parse_target(url)
     literal = _parse_ip_literal(target.host)
@@ -98,7 +97,7 @@ def validate_url(url: str) -> None:
 def resolve(target: WebhookTarget) -> list[IpAddress]:
     """Resolve the target's host, and return its IP addresses after checking each of them.
 
-    Raises Refused if any address is forbidden, or OSError if the name does not resolve.
+    Raises ForbiddenUrlError if any address is forbidden, or OSError if the name does not resolve.
     """
     literal = _parse_ip_literal(target.host)
     if literal is not None:
@@ -134,7 +133,7 @@ def _parse_ip_literal(host: str) -> IpAddress | None:
 
 
 def _check_address(address: IpAddress, target: WebhookTarget) -> None:
-    """Raise Refused unless the target's scheme and port are allowed at this IP address."""
+    """Raise ForbiddenUrlError unless this IP address may be contacted with the target's scheme and port."""
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
     if target.scheme == "http" and not address.is_loopback:

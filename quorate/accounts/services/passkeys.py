@@ -22,7 +22,7 @@ def creation_options(*, user: User) -> dict[str, Any]:
     """Return the `navigator.credentials.create` options for a new passkey, with bytes in base64url."""
     rp_id, _ = webauthn.relying_party()
     existing_ids = [
-        webauthn.encode_base64url(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()
+        webauthn.encode_base64url(bytes.fromhex(existing.credential_id)) for existing in user.passkeys.all()
     ]
     return {
         "publicKey": {
@@ -35,7 +35,7 @@ def creation_options(*, user: User) -> dict[str, Any]:
             },
             "pubKeyCredParams": [{"type": "public-key", "alg": alg} for alg in webauthn.ALGORITHMS],
             "authenticatorSelection": {"residentKey": "required", "userVerification": "required"},
-            "excludeCredentials": [{"type": "public-key", "id": each} for each in existing_ids],
+            "excludeCredentials": [{"type": "public-key", "id": existing} for existing in existing_ids],
             "attestation": "none",
             "timeout": _TIMEOUT_MS,
         }
@@ -81,7 +81,7 @@ def remove(*, user: User, passkey_id: int) -> None:
 
 def most_recently_used(passkeys: Iterable[Passkey]) -> Passkey:
     """Return the passkey that was used last. A passkey that was never used counts from its creation."""
-    return max(passkeys, key=lambda each: (each.used_at or each.created_at, each.pk))
+    return max(passkeys, key=lambda passkey: (passkey.used_at or passkey.created_at, passkey.pk))
 
 
 def record_use(passkey: Passkey, counter: int) -> None:

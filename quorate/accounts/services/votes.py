@@ -222,7 +222,7 @@ def submit_confirmation_code(*, user: User, request_id: str, code: str, node_id:
     code = _parse_code(code)
     approval_filter = {"request": holders[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
     nodes = set(Approval.objects.filter(**approval_filter).values_list("node", flat=True))
-    holder = next((each for each in holders if each.node.pk in nodes), None)
+    holder = next((candidate for candidate in holders if candidate.node.pk in nodes), None)
     if holder is None:
         raise AccountError(409, "approve with your passkey first: the code counts together with it")
     _send_code_to_node(holder, code)
@@ -236,7 +236,7 @@ def signed_vote_receipt(*, user: User, request_id: str, node_id: str) -> dict[st
     """
     holders = _voting_holders(user, request_id, node_id)
     rows = Approval.objects.filter(
-        request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[each.node for each in holders]
+        request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[holder.node for holder in holders]
     )
     row = rows.order_by("-received_at").first()
     if row is None:
@@ -286,12 +286,11 @@ def _next_voting_holder(user: User, request_id: str, node_id: str, decision: str
         )
     )
     is_withdrawal = decision == Decision.WITHDRAW
-    return next((each for each in holders if (each.node.pk in voted) == is_withdrawal), holders[0])
+    return next((holder for holder in holders if (holder.node.pk in voted) == is_withdrawal), holders[0])
 
 
 def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, required: bool) -> Passkey:
-    """Return the user's passkey `preferred` if it is on the holder's card, or else the most recently used
-    one.
+    """Return the user's passkey `preferred` if the holder's card has it, or else the last used one there.
 
     If the user picked the passkey explicitly (`required`), there is no fallback. Raises AccountError.
     """
@@ -306,14 +305,14 @@ def _choose_passkey(holder: VotingHolder, user: User, preferred: str, *, require
             409,
             "none of your passkeys is on your holder's card: add one on the node (card add-passkey)",
         )
-    match = next((each for each in usable if each.credential_id == preferred), None)
+    match = next((passkey for passkey in usable if passkey.credential_id == preferred), None)
     if match is None and required:
         raise AccountError(403, "this passkey is not on the holder's card", "credential_id")
     return match or passkeys.most_recently_used(usable)
 
 
 def _credential_ids(card: HolderCard) -> list[str]:
-    return [each.id.hex() for each in card.credentials]
+    return [credential.id.hex() for credential in card.credentials]
 
 
 def _check_reason(reason: str) -> None:

@@ -121,5 +121,5 @@ def safe_next_url(request: HttpRequest) -> str:
 
 
 def render_page(request: HttpRequest, name: str, status: int = 200, **context: Any) -> HttpResponse:
-    """Render the template quorate/accounts/`name`.html with the given context."""
+    """Render the template "accounts/`name`.html" with the given context."""
     return render(request, f"accounts/{name}.html", context, status=status)

@@ -38,7 +38,7 @@ def login(request: HttpRequest) -> HttpResponse:
         )
     except AccountError as error:
         return render_page(request, "login", error.status, error=error.message, next=next_url)
-    sessions.start_session(request, totp_device.user, codes_id=totp_device.pk)
+    sessions.start_session(request, totp_device.user, totp_id=totp_device.pk)
     return HttpResponseRedirect(next_url)
 
 

@@ -41,6 +41,7 @@ def options(request: HttpRequest) -> HttpResponse:
 @json_view
 @require_POST
 def register(request: HttpRequest) -> HttpResponse:
+    """Store the new passkey from the browser's registration response. This requires a recent login."""
     user = require_recent_login(request)
     fields = parse_json_body(request)
     label, credential_json = fields.text("label", max_length=40), fields.take("credential")
@@ -53,6 +54,7 @@ def register(request: HttpRequest) -> HttpResponse:
 @login_required
 @require_POST
 def remove(request: HttpRequest, passkey_id: int) -> HttpResponse:
+    """Delete one of the user's passkeys. This requires a recent login."""
     try:
         passkeys.remove(user=require_recent_login(request), passkey_id=passkey_id)
     except AccountError as error:
@@ -76,7 +78,7 @@ def download(request: HttpRequest, passkey_id: int) -> HttpResponse:
 
 def _render_list(request: HttpRequest, user: User, error: AccountError | None = None) -> HttpResponse:
     nodes = list(Node.objects.filter(owner__user=user).order_by("name"))
-    rows = [_passkey_context(each, nodes) for each in user.passkeys.order_by("created_at")]
+    rows = [_passkey_context(passkey, nodes) for passkey in user.passkeys.order_by("created_at")]
     return render_page(
         request,
         "passkeys",
@@ -91,17 +93,19 @@ def _render_list(request: HttpRequest, user: User, error: AccountError | None = 
 def _passkey_context(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
     """Return the template context for one passkey, including which of `nodes` have it on their cards."""
     credential = PasskeyCredential.from_json(passkey.credential)
-    text = credential.fingerprint().hex()
+    fingerprint_hex = credential.fingerprint().hex()
     node_names = [
         node.name
         for node in nodes
-        if any(each["id"] == passkey.credential_id for each in node.holder_card["card"]["credentials"])
+        if any(listed["id"] == passkey.credential_id for listed in node.holder_card["card"]["credentials"])
     ]
     return {
         "row": passkey,
         "credential": json.dumps(passkey.credential, separators=(",", ":")),
         "label": credential.label,
         "words": credential.fingerprint_words(),
-        "fingerprint": " ".join(text[start : start + 4] for start in range(0, len(text), 4)),
+        "fingerprint": " ".join(
+            fingerprint_hex[start : start + 4] for start in range(0, len(fingerprint_hex), 4)
+        ),
         "cards": ", ".join(node_names),
     }

@@ -102,8 +102,9 @@ def get_or_404(rows: "QuerySet[M]", text: str) -> M:
 
 
 def form_view(view: View) -> View:
-    """Decorate a form view: require a login, allow only GET and POST, disable caching, and map not-found to
-    404.
+    """Decorate a form view: require a login, allow only GET and POST, and disable caching.
+
+    A service's "not found" error becomes a 404 response.
     """
 
     @wraps(view)

@@ -35,7 +35,7 @@ def _node_label(node: Node) -> str:
 
 
 class HoldersForm(forms.Form):
-    """The base form for choosing a group's holders and threshold. `verify_log` lists preselected node ids."""
+    """The base form for choosing a group's holders and threshold. `checked` lists preselected node ids."""
 
     key_share_holders = forms.MultipleChoiceField(
         label="Holders",

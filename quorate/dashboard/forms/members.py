@@ -130,6 +130,7 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
 
 
 def _apply_member_changes(ctx: MemberContext, member: Member, values: dict[str, Any]) -> None:
+    """Save the member's changed role, e-mail address and login permission. Raises ServiceError."""
     user = member.user
     with transaction.atomic():
         if values["role"] != member.role:

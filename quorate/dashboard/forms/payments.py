@@ -1,6 +1,4 @@
-"""Forms for payments on EVM chains and for signing text messages. Bitcoin is in
-`quorate.dashboard.forms.bitcoin_payments`.
-"""
+"""Forms for payments on EVM chains and for signing text messages. Bitcoin is in bitcoin_payments.py."""
 
 from collections.abc import Iterator
 from contextlib import suppress

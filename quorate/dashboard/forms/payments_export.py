@@ -61,13 +61,13 @@ def _payment_rows(request: TssRequest) -> Iterator[tuple[Any, ...]]:
     names = {voter.node_id: voter.name for voter in request.voters.all()}
     approved = {row.node_id: None for row in get_approvals(request) if row.decision == Decision.APPROVE}
     requester = request.requester_member.name if request.requester_member else "a program"
-    end = (
+    trailing_cells = (
         requester,
         ", ".join(names.get(node_id, node_id) for node_id in approved),
         request.description,
         request.id,
     )
-    start = (request.created_at, request.vault.name, label_for(request.state))
+    leading_cells = (request.created_at, request.vault.name, label_for(request.state))
     for decoded in payloads:
         keys = ", ".join(dict.fromkeys(path_text(item.path) for item in decoded.items))
         for effect in decoded.effects:
@@ -88,4 +88,4 @@ def _payment_rows(request: TssRequest) -> Iterator[tuple[Any, ...]]:
                 to, address = recipient.name if recipient else "", effect.to
                 chain = evm_networks.display_name(effect.asset.chain)
             description = describe_effect(effect, address_book)
-            yield *start, amount, currency, to, address, chain, description, keys, *end
+            yield *leading_cells, amount, currency, to, address, chain, description, keys, *trailing_cells

@@ -62,9 +62,9 @@ def preview_or_submit(
     return ctx.render("preview", form=form, **preview, **context)
 
 
-def _preview_context(ctx: MemberContext, created: TssRequest) -> dict[str, Any]:
+def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, Any]:
     """Return the preview's template context. It must be read before the request's rows are rolled back."""
-    request = selectors.find_request(ctx.viewer, created.id)
+    request = selectors.find_request(ctx.viewer, new_request.id)
     assert request is not None  # noqa: S101 - it was just created in the member's organisation
     summary = summaries.summarize_request(request)
     return {

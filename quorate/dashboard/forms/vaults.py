@@ -63,6 +63,7 @@ class NewVaultForm(HoldersForm):
 
 @form_view
 def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Create a vault together with the KeyGen request for its key."""
     ctx = require_member(request, organisation_id, "mpc_vault.create")
 
     form = NewVaultForm(ctx.post_data, ctx.organisation)

@@ -19,7 +19,7 @@ from quorate.webhooks.catalogue import EVENT_TYPES
 from quorate.webhooks.models import EndpointStatus, WebhookEndpoint
 from vaults.errors import ServiceError
 
-_EVENTS = [(name, f"{humanize_sentence(words)[:-1]} ({name})") for name, words in EVENT_TYPES.items()]
+_EVENTS = [(name, f"{humanize_sentence(text)[:-1]} ({name})") for name, text in EVENT_TYPES.items()]
 
 
 @form_view
@@ -84,6 +84,7 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
 
 
 def _perform_action(ctx: MemberContext, endpoint: WebhookEndpoint, action: str) -> None:
+    """Send a test event if `action` is "test", or set the endpoint's status if `action` is a status."""
     if action == "test":
         services.send_test_event(
             actor=ctx.actor, organisation=ctx.organisation, type=endpoint.subscribed_events[0]

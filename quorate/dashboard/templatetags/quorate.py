@@ -8,8 +8,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
 from quorate.dashboard import labels
-from quorate.dashboard.untrusted_text import SanitizedText
-from quorate.dashboard.untrusted_text import sanitize_text as neutralise
+from quorate.dashboard.untrusted_text import SanitizedText, sanitize_text
 from tss.models import TssRequest
 
 register = template.Library()
@@ -20,7 +19,7 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
 @register.filter
 def neutral(text: str) -> SafeString:
     """Render untrusted text: escaped, in its own writing direction, with deceptive characters marked."""
-    return pieces(neutralise(str(text)))
+    return pieces(sanitize_text(str(text)))
 
 
 @register.filter
@@ -62,7 +61,7 @@ def named(sentence: str, request: TssRequest) -> SafeString:
 
 def _render_untruncated(text: str) -> SafeString:
     """Render untrusted text without truncating it, because the end of a payment's summary matters too."""
-    return pieces(neutralise(text, len(text)))
+    return pieces(sanitize_text(text, len(text)))
 
 
 @register.filter

@@ -67,11 +67,11 @@ WalletHandler = Callable[[WalletApiRequest], Any]
 class WalletView(View):
     """The view for one path of the wallet API.
 
-    `answers` maps each HTTP method to its handler. `backup_tokens` tells whether a backup token is accepted
+    `handlers` maps each HTTP method to its handler. `backup_tokens` tells whether a backup token is accepted
     too.
     """
 
-    answers: Mapping[str, WalletHandler] = {}
+    handlers: Mapping[str, WalletHandler] = {}
     backup_tokens = False
 
     @method_decorator(csrf_exempt)  # Cookies never authenticate these requests.
@@ -86,12 +86,12 @@ class WalletView(View):
         return response
 
     async def _response(self, request: ASGIRequest, ids: dict[str, str]) -> HttpResponseBase:
-        allowed = ", ".join(sorted({*self.answers, "OPTIONS"}))
+        allowed = ", ".join(sorted({*self.handlers, "OPTIONS"}))
         if request.method == "OPTIONS":
             response = HttpResponse(status=204)
             response["Allow"] = allowed
             return response
-        handler = self.answers.get(request.method or "")
+        handler = self.handlers.get(request.method or "")
         if handler is None:
             raise WalletError(405, "method_unsupported", f"this path has {allowed}")
         authenticator = authenticate_backup if self.backup_tokens else authenticate
@@ -116,6 +116,7 @@ def _authenticate_and_run(
     request: ASGIRequest,
     ids: dict[str, str],
 ) -> Any:
+    """Authenticate and rate-limit the caller, run `handler`, and audit a 403 or 404 that it raises."""
     caller = authenticator(_bearer_token(request))
     _enforce_rate_limit(caller)
     try:

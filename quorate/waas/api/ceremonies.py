@@ -139,7 +139,7 @@ def _parse_layout(body: RequestBody, name: str, client_shares: int) -> ShareLayo
 
 def _parse_party_ids(body: RequestBody) -> list[str]:
     ids = body.strings("clientKeygenIds", max_length=_MAX_IDS) or []
-    return [_parse_party_id(each, "clientKeygenIds") for each in ids]
+    return [_parse_party_id(party_id, "clientKeygenIds") for party_id in ids]
 
 
 def _parse_party_id(text: str, field: str) -> str:

@@ -68,7 +68,7 @@ def _build_paths(
     prefix: str, routes: dict[str, dict[str, WalletHandler]], **options: Any
 ) -> list[URLPattern]:
     return [
-        path(f"{prefix}/{suffix}", WalletView.as_view(answers=handlers, **options))
+        path(f"{prefix}/{suffix}", WalletView.as_view(handlers=handlers, **options))
         for suffix, handlers in routes.items()
     ]
 

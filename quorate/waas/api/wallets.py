@@ -35,8 +35,12 @@ def register_backup_locations(request: WalletApiRequest) -> dict[str, Any]:
     )
     return {
         "locationsWithKeyShares": [
-            {"externalKeyShareId": each.external_id, "keyShareId": str(each.pk), "location": each.location}
-            for each in records
+            {
+                "externalKeyShareId": backup.external_id,
+                "keyShareId": str(backup.pk),
+                "location": backup.location,
+            }
+            for backup in records
         ],
         "message": "the share set is in use",
         "walletId": str(request.wallet.pk),
@@ -61,7 +65,7 @@ def _parse_location(item: RequestBody) -> BackupLocation:
 def store_key_shares(request: WalletApiRequest) -> dict[str, Any]:
     """Store the user's encrypted key shares."""
     contents = request.body.strings("encryptedAccountCredentials", max_length=_MAX_SHARES) or []
-    if not contents or any(not 0 < len(each) <= _MAX_CONTENT for each in contents):
+    if not contents or any(not 0 < len(share) <= _MAX_CONTENT for share in contents):
         raise malformed("encryptedAccountCredentials", f"must be texts of at most {_MAX_CONTENT} characters")
     stored = backups.store_shares(
         caller=request.caller,
@@ -69,7 +73,7 @@ def store_key_shares(request: WalletApiRequest) -> dict[str, Any]:
         contents=contents,
         password_encrypted=request.body.boolean("passwordEncrypted"),
     )
-    return {"keyShareIds": [str(each.pk) for each in stored]}
+    return {"keyShareIds": [str(share.pk) for share in stored]}
 
 
 def recover_key_shares(request: WalletApiRequest) -> dict[str, Any]:

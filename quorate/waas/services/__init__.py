@@ -1,1 +1,1 @@
-"""Services that change environments, wallets, share sets and ceremonies. Each function is one transaction."""
+"""Services that change environments, wallets, share sets, ceremonies and backups."""

@@ -102,6 +102,7 @@ def expire(**filters: Any) -> None:
 
 
 def parse_order(ceremony: Ceremony) -> WalletOrder:
+    """Return the wallet order, the stored document that says what the ceremony must do."""
     return WalletOrder.parse(ceremony.order.encode())
 
 
@@ -144,7 +145,7 @@ def _verify_certificate(ceremony: Ceremony, data: bytes) -> Statement:
     binding = ceremony.order.encode()
     if context.domain != DOMAIN or not is_bound_to_room(context, room_id=order.room_id, binding=binding):
         raise InvalidReportError("certificate: is of another ceremony")
-    members = {each.node_id for each in context.participants[: context.receivers]}
+    members = {participant.node_id for participant in context.participants[: context.receivers]}
     layout = (context.threshold, context.receivers)
     if layout != (order.threshold, order.participants) or not set(order.client_ids) < members:
         raise InvalidReportError("certificate: is of other parties")
@@ -157,12 +158,12 @@ def _verify_certificate(ceremony: Ceremony, data: bytes) -> Statement:
 def _store_certificate(ceremony: Ceremony, statement: Statement, certificate: bytes) -> None:
     """Store a verified certificate in the pending set, and give a new wallet its root key and address."""
     client_ids = parse_order(ceremony).client_ids
-    members = [each.node_id for each in statement.context.participants[: statement.context.receivers]]
+    members = [party.node_id for party in statement.context.participants[: statement.context.receivers]]
     ShareSet.objects.filter(made_by=ceremony).update(
         certificate=certificate,
         certificate_hash=statement.certificate_hash().hex(),
-        client_ids=[each for each in members if each in client_ids],
-        server_ids=[each for each in members if each not in client_ids],
+        client_ids=[party_id for party_id in members if party_id in client_ids],
+        server_ids=[party_id for party_id in members if party_id not in client_ids],
     )
     wallet = ceremony.wallet
     root_key = _root_key(wallet, statement)
@@ -172,5 +173,6 @@ def _store_certificate(ceremony: Ceremony, statement: Statement, certificate: by
 
 
 def _root_key(wallet: Wallet, statement: Statement) -> str:
+    """Return the extended root public key that the certificate states for the wallet's curve."""
     result = statement.result(wallet.on_chain().curve)
     return ExtendedPublicKey(result.curve, result.root_key, result.chain_code).encode()

@@ -317,9 +317,9 @@ def _find_by_idempotency_key(caller: WalletCaller, idempotency_key: str) -> Cere
     )
 
 
-def _hash_idempotency_key(caller: WalletCaller, name: str) -> str:
-    user = (str(caller.environment.pk), caller.token.subject, name)
-    return tagged_hash("quorate/wallet-call/v1", *(each.encode() for each in user)).hex()
+def _hash_idempotency_key(caller: WalletCaller, idempotency_key: str) -> str:
+    parts = (str(caller.environment.pk), caller.token.subject, idempotency_key)
+    return tagged_hash("quorate/wallet-call/v1", *(part.encode() for part in parts)).hex()
 
 
 def _pending_error(ceremony: Ceremony) -> WalletError:

@@ -56,7 +56,8 @@ class Command(BaseCommand):
                 sequence, digest = selectors.verify_log(checkpoints, keys=keys)
             else:
                 sequence, digest = verify_chain(
-                    _read_export(options["file"]), sorted(checkpoints, key=lambda each: each.sequence)
+                    _read_export(options["file"]),
+                    sorted(checkpoints, key=lambda checkpoint: checkpoint.sequence),
                 )
         except BrokenChainError as error:
             raise CommandError(f"the log is broken at {error}") from None
