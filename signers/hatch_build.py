@@ -1,5 +1,5 @@
-"""What pyproject.toml cannot say: the dependencies of both packages, and what `quorate-signer` takes from
-outside of this folder.
+"""Build hooks for what pyproject.toml cannot express: the dependencies of both packages, and the files that
+`quorate-signer` takes from outside this folder.
 """
 
 from pathlib import Path
@@ -8,25 +8,28 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-# The package's own __main__; what only makes the package.
+# `__main__.py` goes to the top of the package instead. The others are needed only for the build, or not at
+# all.
 _LEFT_OUT = {"__main__.py", "pyproject.toml", "hatch_build.py", "README.md", "__pycache__"}
 
 
-class Requirements(MetadataHookInterface):
-    """Takes the dependencies from the files of which bin/lock makes the locks."""
+class RequirementsHook(MetadataHookInterface):
+    """A metadata hook that reads the dependencies from the requirements files, which bin/lock also uses."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        # An unpacked sdist knows them already.
+        # An unpacked sdist already lists its dependencies.
         if "dependencies" not in metadata:
             metadata["dependencies"] = _requirements(Path(self.root, self.config["requirements"]))
 
 
-class Tree(BuildHookInterface[Any]):
-    """Lays the project's folders below the package, as pyproject.toml above does for `quorate`."""
+class SourceTreeHook(BuildHookInterface[Any]):
+    """A build hook that copies the project's folders into the package, as the root pyproject.toml does for
+    `quorate`.
+    """
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         signers = Path(self.root)
-        # An unpacked sdist is laid out already.
+        # An unpacked sdist already has this layout.
         if (signers / "quorate_signer").is_dir():
             return
         project, tree = signers.parent, "quorate_signer/tree"
@@ -39,19 +42,20 @@ class Tree(BuildHookInterface[Any]):
                 for name in ("product.py", "mpc", "chains", "wire", "docs")
             },
             **{
-                str(each): f"{tree}/signers/{each.name}"
-                for each in signers.iterdir()
-                if each.name not in _LEFT_OUT
+                str(entry): f"{tree}/signers/{entry.name}"
+                for entry in signers.iterdir()
+                if entry.name not in _LEFT_OUT
             },
         }
 
 
 def _requirements(file: Path) -> list[str]:
-    found = []
+    """Return the requirements in a pip requirements file, including those of the files that it includes."""
+    requirements = []
     for line in file.read_text().splitlines():
         requirement = line.partition("#")[0].strip()
         if requirement.startswith("-r "):
-            found += _requirements(file.parent / requirement.removeprefix("-r "))
+            requirements += _requirements(file.parent / requirement.removeprefix("-r "))
         elif requirement and not requirement.startswith("-"):
-            found.append(requirement)
-    return found
+            requirements.append(requirement)
+    return requirements

@@ -171,8 +171,8 @@ def _parse_hex(digits: str, curve: str, ed25519_hex: str | None) -> ParsedPrivat
                 " --ed25519-hex seed or --ed25519-hex scalar"
             )
         # One seed in sixteen is also a valid public key, and the two cannot be told apart.
-        doubt = " (or is it a public key? Then this is not its address)" if _is_ed25519_point(data) else ""
-        return _from_ed25519_seed(data, f"a seed{doubt}")
+        hint = " (or is it a public key? Then this is not its address)" if _is_ed25519_point(data) else ""
+        return _from_ed25519_seed(data, f"a seed{hint}")
     if data[:1] == b"\x30" and len(data) > _WIF:
         return _parse_pkcs8(data)
     if len(data) == 2 * SCALAR_SIZE and curve == ED25519.name:

@@ -153,9 +153,9 @@ class BackupContents:
                 "coordinator": self.coordinator,
                 "organisation_id": self.organisation_id,
                 "policy": self.policy,
-                "shares": [each.to_json() for each in self.shares],
-                "pins": [each.to_json() for each in self.pins],
-                "anchors": [each.to_json() for each in self.anchors],
+                "shares": [share.to_json() for share in self.shares],
+                "pins": [pin.to_json() for pin in self.pins],
+                "anchors": [anchor.to_json() for anchor in self.anchors],
                 "certificates": [[*place, _encode_base64(encoded)] for *place, encoded in self.certificates],
                 "tables": self.tables,
             }

@@ -50,8 +50,8 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
         backup_restore.create_backup(node, path, secret)
         newest = path, file_format.read(path)
         backups.append(newest)
-    limit = clock() - days * _DAY_MS
-    expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < limit]
+    cutoff = clock() - days * _DAY_MS
+    expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < cutoff]
     for path in expired:
         path.unlink(missing_ok=True)
     return RotationResult(newest[0], created, tuple(expired), tuple(unreadable))

@@ -26,21 +26,21 @@ def verify_approvers(
     Raises RefusalError if this node has not approved, if a decision is invalid, or if a holder has rejected.
     """
     intent, digest = checked.intent, checked.digest
-    own = store.requests.own_decision(digest.hex(), own_id)
+    own_decision = store.requests.own_decision(digest.hex(), own_id)
     # R13: a node takes part only if its own operator or rule approved, whatever the coordinator presents.
-    if not checked.voter or own is None:
+    if not checked.voter or own_decision is None:
         raise RefusalError("not_approved_here", "neither the operator nor a rule of this node has approved")
     presented = vote_counting.parse_decisions(documents.decisions)
     cards = holder_cards(checked.manifest, checked.source_manifest)
     record_vetoes(store, own_id, cards, digest, presented.by_node, presented.by_passkey)
     # This node's own approval is verified too, because a service signer's database may be a shared server.
-    for decision in dict.fromkeys((own, *presented.by_node)):
+    for decision in dict.fromkeys((own_decision, *presented.by_node)):
         vote_counting.check_approval(decision, intent, digest, cards)
     for vote in presented.by_passkey:
         newest_card = store.card() if vote.node_id == own_id else store.cards.newest(vote.node_id)
         vote_counting.check_passkey_vote(vote, intent, digest, cards, newest_card)
-    by_node = {own_id} | {each.node_id for each in presented.by_node if each.decision == APPROVE}
-    by_passkey = {each.node_id for each in presented.by_passkey if each.decision == APPROVE}
+    by_node = {own_id} | {decision.node_id for decision in presented.by_node if decision.decision == APPROVE}
+    by_passkey = {vote.node_id for vote in presented.by_passkey if vote.decision == APPROVE}
     # R13: an approval that was once withdrawn never counts again.
     withdrawn = find_objectors(store, digest)
     return complete_voters(cards, by_node, by_passkey) - withdrawn - store.anchors.revoked(intent.vault_id)
@@ -92,6 +92,7 @@ def stored_decisions(store: NodeStore, digest: bytes) -> list[NodeApproval | Pas
 
 
 def _is_valid(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> bool:
+    """Return whether a passkey vote is validly signed for `digest` by a holder in `cards`."""
     try:
         verify_passkey(vote, digest, cards)
     except PasskeyError:

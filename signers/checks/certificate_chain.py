@@ -99,7 +99,9 @@ class CertificateVerifier:
             )
 
     def _collect_path(self, tip: bytes) -> tuple[dict[bytes, Certificate], bytes, frozenset[bytes]]:
-        """Collect the certificates from `tip` back to the first trusted one, for `verify_path`."""
+        """Return the arguments for `verify_path`: the certificates from `tip` back to the first trusted one,
+        `tip` itself, and the hash of that trusted certificate, if one was reached.
+        """
         chain: dict[bytes, Certificate] = {}
         next_hash = tip
         while next_hash not in chain:
@@ -147,12 +149,11 @@ def check_newest(
     *,
     retired_too: bool = False,
 ) -> None:
-    """Refuse a share set that a later set has replaced or that was retired: it may neither deal nor vote
-    (test 47).
+    """Refuse a share set that was replaced or retired, because it may neither deal nor vote (test 47).
 
     `epoch` is the epoch of the set that `reference` names, or 0 if it names none. `side` is "source" or
-    "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises RefusalError:
-    SIDE_superseded, SIDE_retired.
+    "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises RefusalError
+    with the code `side` followed by `_superseded` or `_retired`.
     """
     group_id, named = reference.group_id, NewestSet(epoch, reference.certificate_hash)
     newest = anchors.newest(group_id)

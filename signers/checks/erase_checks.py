@@ -59,26 +59,31 @@ def promotes_erased_group(store: NodeStore, change: HistoryDocuments) -> bool:
     except (CanonicalError, WireError):
         return False
     return intent.type == ROLE_CHANGE and any(
-        each.target.group_id == intent.target.group_id and each.not_before >= intent.not_before
-        for each in store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
+        erase.target.group_id == intent.target.group_id and erase.not_before >= intent.not_before
+        for erase in store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
     )
 
 
-def check_remaining_recovery(store: NodeStore, intent: Intent, proofs: CertificateVerifier) -> None:
+def check_remaining_recovery(store: NodeStore, intent: Intent, verifier: CertificateVerifier) -> None:
     """Check the claim that another Recovery group remains, which turns off the warning about the last one.
 
     Raises RefusalError bad_remaining_recovery.
     """
     if not intent.remaining_recovery:
         return
-    remaining = proofs.verify(intent.remaining_recovery, _NOT_REMAINING)
+    remaining = verifier.verify(intent.remaining_recovery, _NOT_REMAINING)
     context = remaining.statement.context
     if context.role != "recovery":
         raise RefusalError(_NOT_REMAINING, f"the group that is said to remain is a {context.role} group")
     approved = store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
-    gone = {each.target.certificate_hash for each in (intent, *approved) if each.target.role == "recovery"}
-    first_sets = {_first_certificate_hash(proofs.verify(each, _NOT_REMAINING), proofs) for each in gone}
-    if _first_certificate_hash(remaining, proofs) in first_sets:
+    erased_hashes = {
+        erase.target.certificate_hash for erase in (intent, *approved) if erase.target.role == "recovery"
+    }
+    first_sets = {
+        _first_certificate_hash(verifier.verify(set_hash, _NOT_REMAINING), verifier)
+        for set_hash in erased_hashes
+    }
+    if _first_certificate_hash(remaining, verifier) in first_sets:
         raise RefusalError(
             _NOT_REMAINING,
             "the Recovery group that is said to remain is the target of this Erase or of another one that"
@@ -86,8 +91,8 @@ def check_remaining_recovery(store: NodeStore, intent: Intent, proofs: Certifica
         )
 
 
-def _first_certificate_hash(certificate: Certificate, proofs: CertificateVerifier) -> bytes:
+def _first_certificate_hash(certificate: Certificate, verifier: CertificateVerifier) -> bytes:
     """Return the hash of a Recovery group's first certificate. Certificates carry no group id."""
     while (context := certificate.statement.context).epoch > 1:
-        certificate = proofs.verify(context.previous_certificate_hash, _NOT_REMAINING)
+        certificate = verifier.verify(context.previous_certificate_hash, _NOT_REMAINING)
     return certificate.hash()

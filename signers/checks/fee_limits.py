@@ -31,5 +31,5 @@ DEFAULT_FEES: Amounts = amounts_codec(canonical=True).read(FieldReader({"fee": _
 def maximum_fee(effects: Iterable[Effect], book: AddressBook) -> Amounts | None:
     """Return the largest fee of one transaction, or None if the address book does not name its coin."""
     return total_spent(
-        (each for each in effects if isinstance(each, PaymentEffect) and each.to == NETWORK), book
+        (effect for effect in effects if isinstance(effect, PaymentEffect) and effect.to == NETWORK), book
     )

@@ -24,17 +24,17 @@ def record_from_history(store: NodeStore) -> None:
         return
     changes = store.history.intents(ROLE_CHANGE, RECOVERY)
     with store.database.transaction():
-        for anchor in (each.anchor for each in store.anchors.all()):
-            own = (each for each in changes if each.vault_id == anchor.vault_id)
-            first = store.anchors.group_of(anchor.certificate_hash)
-            for group_id, outcome in _replay_outcomes(anchor, own, first).items():
+        for anchor in (record.anchor for record in store.anchors.all()):
+            vault_changes = (change for change in changes if change.vault_id == anchor.vault_id)
+            first_main_id = store.anchors.group_of(anchor.certificate_hash)
+            for group_id, outcome in _replay_outcomes(anchor, vault_changes, first_main_id).items():
                 store.anchors.record_former_main(anchor.vault_id, group_id, outcome)
 
 
 def check_kept_for_signing(
     anchors: AnchorStore,
     peers: TrustedPeers,
-    proofs: CertificateVerifier,
+    verifier: CertificateVerifier,
     anchor: TrustAnchor,
     source: GroupReference,
     shown: Iterable[HistoryDocuments],
@@ -47,10 +47,10 @@ def check_kept_for_signing(
     group_id = source.group_id
     if source.role != "main" or group_id == anchor.main_group_id or anchors.was_kept_for_signing(group_id):
         return
-    changes = verify_past_main_changes(peers, proofs, anchor, shown)
+    changes = verify_past_main_changes(peers, verifier, anchor, shown)
     # A node that joined the group later has never seen the roster of the vault's first share set.
-    first = anchors.group_of(anchor.certificate_hash) or group_id
-    outcome = _replay_outcomes(anchor, changes, first).get(group_id)
+    first_main_id = anchors.group_of(anchor.certificate_hash) or group_id
+    outcome = _replay_outcomes(anchor, changes, first_main_id).get(group_id)
     if outcome is None:
         raise RefusalError(
             "source_not_main",
@@ -62,13 +62,13 @@ def check_kept_for_signing(
         raise RefusalError("source_retired", f"a RoleChange retired group {group_id}: use another group")
 
 
-def _replay_outcomes(anchor: TrustAnchor, changes: Iterable[Intent], first: str) -> dict[str, str]:
+def _replay_outcomes(anchor: TrustAnchor, changes: Iterable[Intent], first_main_id: str) -> dict[str, str]:
     """Replay the changes of the Main group, and return RETIRED or CONVERTED for each former Main group's id.
 
-    `first` is the id of the vault's first Main group, or "" if it is unknown.
+    `first_main_id` is the id of the vault's first Main group, or "" if it is unknown.
     """
-    main, outcomes = first, {}
-    for intent in sorted(changes, key=lambda each: each.not_before):
+    main, outcomes = first_main_id, {}
+    for intent in sorted(changes, key=lambda change: change.not_before):
         if intent.not_before > anchor.main_since or intent.source is None:
             continue
         if intent.type == ROLE_CHANGE:
@@ -77,7 +77,7 @@ def _replay_outcomes(anchor: TrustAnchor, changes: Iterable[Intent], first: str)
                 intent.original_main
             )
         else:
-            outcomes |= {each.group_id: RETIRED for each in intent.retires}
+            outcomes |= {retired.group_id: RETIRED for retired in intent.retires}
         main = intent.target.group_id
         outcomes.pop(main, None)
     return {group: outcome for group, outcome in outcomes.items() if group not in ("", anchor.main_group_id)}

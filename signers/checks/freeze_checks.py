@@ -36,8 +36,8 @@ def verify_and_store_freeze(
     node_id = freeze.card.node_id
     if node_id not in store.anchors.holders(freeze.vault_id, data_key):
         chain = list(offered)
-        proofs = CertificateVerifier(store.anchors, data_key, record.anchor, chain)
-        last = proofs.verify(chain[-1].hash(), "not_a_holder") if chain else None
+        verifier = CertificateVerifier(store.anchors, data_key, record.anchor, chain)
+        last = verifier.verify(chain[-1].hash(), "not_a_holder") if chain else None
         if last is None or node_id not in holders_of(last):
             raise RefusalError("not_a_holder", f"{node_id} holds no share of vault {freeze.vault_id}")
     if node_id in store.anchors.revoked(freeze.vault_id):

@@ -35,24 +35,23 @@ def apply_governance_changes(
     anchors: AnchorStore,
     load_decisions: DecisionLoader,
     peers: TrustedPeers,
-    proofs: CertificateVerifier,
+    verifier: CertificateVerifier,
     vault_id: str,
     changes: Iterable[HistoryDocuments],
     save: Callable[[HistoryDocuments], None],
 ) -> None:
-    """Verify the governance changes that are new to this node, oldest first, and apply them to the trust
-    anchor.
+    """Verify the governance changes that are new to this node, oldest first, and apply them to the anchor.
 
-    `proofs` verifies the certificates of this vault. `load_decisions` returns the node decisions and passkey
-    votes that this node has stored for a digest. `save` is called with each change before it is applied.
-    Raises RefusalError: bad_decree, anchor_tampered.
+    `verifier` verifies the certificates of this vault. `load_decisions` returns the node decisions and
+    passkey votes that this node has stored for a digest. `save` is called with each change before it is
+    applied. Raises RefusalError: bad_decree, anchor_tampered.
     """
     for documents in changes:
         record = anchors.get(vault_id, peers.data_key)
         if record is None:
             return
         try:
-            _apply(anchors, load_decisions, peers, proofs, record.anchor, documents, save)
+            _apply(anchors, load_decisions, peers, verifier, record.anchor, documents, save)
         except (CanonicalError, WireError, MPCError) as error:
             raise RefusalError("bad_decree", str(error)) from None
         except RefusalError as error:
@@ -60,7 +59,10 @@ def apply_governance_changes(
 
 
 def verify_past_main_changes(
-    peers: TrustedPeers, proofs: CertificateVerifier, anchor: TrustAnchor, changes: Iterable[HistoryDocuments]
+    peers: TrustedPeers,
+    verifier: CertificateVerifier,
+    anchor: TrustAnchor,
+    changes: Iterable[HistoryDocuments],
 ) -> list[Intent]:
     """Return the intents of the valid changes of the Main group that the trust anchor already reflects."""
     intents = []
@@ -72,10 +74,10 @@ def verify_past_main_changes(
             if intent.type == ROLE_CHANGE:
                 # The anchor does not record which group was Main at that time.
                 earlier = replace(anchor, main_group_id=intent.source.group_id)
-                _check_approved(peers, proofs, earlier, intent, intent.source, documents, ())
+                _check_approved(peers, verifier, earlier, intent, intent.source, documents, ())
                 intents.append(intent)
             elif intent.type == RECOVERY:
-                _verify_recovery(peers, proofs, intent, documents)
+                _verify_recovery(peers, verifier, intent, documents)
                 intents.append(intent)
         except (CanonicalError, WireError, MPCError, RefusalError):
             continue
@@ -86,7 +88,7 @@ def _apply(
     anchors: AnchorStore,
     load_decisions: DecisionLoader,
     peers: TrustedPeers,
-    proofs: CertificateVerifier,
+    verifier: CertificateVerifier,
     anchor: TrustAnchor,
     documents: HistoryDocuments,
     save: Callable[[HistoryDocuments], None],
@@ -98,16 +100,16 @@ def _apply(
     if intent.source is None or not _starts_from_anchor(intent, intent.source, anchor):
         return
     if moves_main(intent, anchor):
-        certificate = _verify_recovery(peers, proofs, intent, documents)
+        certificate = _verify_recovery(peers, verifier, intent, documents)
         anchors.trust(certificate, anchor.vault_id, peers.data_key, group_id=intent.target.group_id)
         anchors.retire(anchor.vault_id, intent.retires)
     else:
         check_newest(anchors, anchor.vault_id, intent.source, intent.source.epoch, "source")
         check_newest(anchors, anchor.vault_id, intent.target, intent.target.epoch, "target")
         withdrawn = {
-            each.node_id for each in load_decisions(intent.digest()) if each.decision != APPROVE
+            decision.node_id for decision in load_decisions(intent.digest()) if decision.decision != APPROVE
         }  # R13
-        _check_approved(peers, proofs, anchor, intent, intent.source, documents, withdrawn)
+        _check_approved(peers, verifier, anchor, intent, intent.source, documents, withdrawn)
     # The change is saved before the anchor is updated, so that the node can always prove the state that it
     # enforces.
     save(documents)
@@ -127,12 +129,14 @@ def _starts_from_anchor(intent: Intent, source: GroupReference, anchor: TrustAnc
         # A Recovery group may decide if the Main group is lost (R16).
         from_here = source.group_id == anchor.main_group_id or source.role == "recovery"
         return from_here and intent.target.group_id != anchor.main_group_id
-    return moves_main(intent, anchor) and anchor.main_group_id in {each.group_id for each in intent.retires}
+    return moves_main(intent, anchor) and anchor.main_group_id in {
+        retired.group_id for retired in intent.retires
+    }
 
 
 def _check_approved(
     peers: TrustedPeers,
-    proofs: CertificateVerifier,
+    verifier: CertificateVerifier,
     anchor: TrustAnchor,
     intent: Intent,
     source: GroupReference,
@@ -143,12 +147,12 @@ def _check_approved(
 
     `withdrawn` holds the ids of the holders whose approvals no longer count.
     """
-    certificate = proofs.verify(source.certificate_hash, "source_not_certified")
+    certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     source_manifest = peers.verify_manifest(documents.source_manifest, intent, source)
     check_source(source, source_manifest, certificate)
     manifest = peers.verify_manifest(documents.manifest, intent, intent.target)
-    held = proofs.verify(intent.target.certificate_hash, "target_not_certified")
-    check_type_rules(intent, source, held, anchor, manifest)
+    target_certificate = verifier.verify(intent.target.certificate_hash, "target_not_certified")
+    check_type_rules(intent, source, target_certificate, anchor, manifest)
     policy = check_vault_policy(documents.policy, intent)
     check_new_policy(documents.new_policy, intent)
     check_eligible(intent, source_manifest, policy.required_approvals)
@@ -160,7 +164,7 @@ def _check_approved(
 
 
 def _verify_recovery(
-    peers: TrustedPeers, proofs: CertificateVerifier, intent: Intent, documents: HistoryDocuments
+    peers: TrustedPeers, verifier: CertificateVerifier, intent: Intent, documents: HistoryDocuments
 ) -> Certificate:
     """Verify a Recovery into another group, and return its final certificate.
 
@@ -171,5 +175,5 @@ def _verify_recovery(
     context = certificate.statement.context
     if (context.digest, context.manifest_hash) != (intent.digest(), manifest.hash()):
         raise RefusalError("foreign_certificate", "the certificate is not of this Recovery")
-    proofs.add_untrusted(certificate)
-    return proofs.verify(certificate.hash(), "target_not_certified")
+    verifier.add_untrusted(certificate)
+    return verifier.verify(certificate.hash(), "target_not_certified")

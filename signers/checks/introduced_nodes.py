@@ -62,4 +62,4 @@ def find_introducers(card: HolderCard, introductions: Iterable[SignedIntroductio
 
 
 def _is_holder(card: HolderCard, source: Manifest) -> bool:
-    return any((each.node_id, each.kind) == (card.node_id, card.kind) for each in source.holders)
+    return any((holder.node_id, holder.kind) == (card.node_id, card.kind) for holder in source.holders)

@@ -32,7 +32,7 @@ A rule has these entries:
 """
 
 from dataclasses import dataclass, replace
-from dataclasses import fields as members
+from dataclasses import fields as dataclass_fields
 from itertools import product
 from pathlib import Path
 from typing import Annotated, Any, Self
@@ -126,7 +126,9 @@ class LocalRule(SigningConditions, SpendingLimits):
     def check(self, fields: FieldReader) -> None:
         """Validate the combination of the rule's entries after parsing. Raises WireError."""
         limits = [
-            each.name for each in members(SigningConditions) if getattr(self, each.name) != each.default
+            entry.name
+            for entry in dataclass_fields(SigningConditions)
+            if getattr(self, entry.name) != entry.default
         ]
         limits += self.names_of_set_limits
         if limits and SIGN not in self.types:
@@ -179,6 +181,7 @@ class LocalPolicy(TomlTable):
 
     @classmethod
     def from_fields(cls, fields: FieldReader) -> Self:
+        """Parse the policy. From version 3 on, a rule with default fee limits gets an empty `fee`."""
         policy = super().from_fields(fields)
         if policy.version < 3:
             return policy
@@ -281,14 +284,16 @@ class LocalPolicy(TomlTable):
         for position, rule in enumerate(self.rules):
             if self.version == 1 and rule.names_of_set_limits:
                 raise WireError(f"rule[{position}].{rule.names_of_set_limits[0]}", "needs version = 2 or 3")
-            if self.version >= 3 and (gap := next(iter(rule.find_missing_safeguards().items()), None)):
-                raise WireError(f"rule[{position}].{gap[0]}", gap[1])
+            if self.version >= 3 and (problem := next(iter(rule.find_missing_safeguards().items()), None)):
+                raise WireError(f"rule[{position}].{problem[0]}", problem[1])
 
 
 def _explain_forbidden(intent: Intent) -> str:
     """Return why a payload is too dangerous for a rule without `bare_digests`, or "" if none is."""
-    effects = (effect for each in intent.decoded_payloads for effect in each.effects)
-    return next((each.why for each in effects if isinstance(each, UnknownEffect) and each.forbidden), "")
+    effects = (effect for decoded in intent.decoded_payloads for effect in decoded.effects)
+    return next(
+        (effect.why for effect in effects if isinstance(effect, UnknownEffect) and effect.forbidden), ""
+    )
 
 
 DENY_ALL = LocalPolicy()

@@ -20,8 +20,8 @@ def check_is_affected(
 ) -> None:
     """Refuse a request in which this node has no vote, unless its holder must be notified of it (R17).
 
-    Main holders are notified of a Recovery or a RoleChange, the old members of a change of members, and a
-    group's holders of its Erase.
+    A Recovery or a RoleChange is reported to the holders of the Main group. A Reshare is reported to the
+    group's old members, and an Erase to the holders of the erased group.
     """
     affected: Collection[str] = ()
     if intent.type in (RECOVERY, ROLE_CHANGE):

@@ -38,23 +38,25 @@ def find_enforcement_gaps(
     that the coordinator shows, one for each run of epochs with the same holders. `offered` holds the other
     nodes' statements, which are verified here.
     """
-    cards = {card.node_id: card for each in rosters for card in each.holders if card.kind != "service"}
+    cards = {card.node_id: card for roster in rosters for card in roster.holders if card.kind != "service"}
     statements = {
-        each.node_id: each
-        for each in (*offered, own)
-        if each.vault_id == own.vault_id
-        and each.node_id in cards
-        and each.verify(cards[each.node_id].signing_key)
+        statement.node_id: statement
+        for statement in (*offered, own)
+        if statement.vault_id == own.vault_id
+        and statement.node_id in cards
+        and statement.verify(cards[statement.node_id].signing_key)
     }
-    newest = {each.group_id: each.epoch for each in own.groups}
-    hidden = {each.group_id for each in known if not any(_covers(roster, each) for roster in rosters)}
+    newest = {group.group_id: group.epoch for group in own.groups}
+    hidden = {
+        share_set.group_id for share_set in known if not any(_covers(roster, share_set) for roster in rosters)
+    }
     hidden |= {
         group.group_id
         for statement in statements.values()
         for group in statement.groups
         if group.epoch > newest.get(group.group_id, 0)
     }
-    names = (f"group {short_id(each)}" if each else "an earlier group" for each in sorted(hidden))
+    names = (f"group {short_id(group_id)}" if group_id else "an earlier group" for group_id in sorted(hidden))
     reasons = [f"the coordinator has not shown all holders of {name}" for name in names]
     for roster in rosters:
         needed = roster.participants - roster.threshold + 1
@@ -80,7 +82,7 @@ def _cannot_bypass_policy(
     """Return whether the statement's node enforces the same state, or no longer uses the roster's set."""
     if statement is None or statement.open_ceremony:
         return False
-    groups = (each for each in statement.groups if each.group_id == roster.group_id)
+    groups = (group for group in statement.groups if group.group_id == roster.group_id)
     return statement.governance == own.governance or any(
-        each.epoch > roster.epoch or (each.retired and each.epoch == roster.epoch) for each in groups
+        group.epoch > roster.epoch or (group.retired and group.epoch == roster.epoch) for group in groups
     )

@@ -10,7 +10,7 @@ from wire.intent import Intent
 from wire.manifest import Manifest
 
 
-def check_may_vote(store: NodeStore, own_id: str, intent: Intent, manifest: Manifest) -> bool:
+def check_quarantine(store: NodeStore, own_id: str, intent: Intent, manifest: Manifest) -> bool:
     """Return whether this node is quarantined.
 
     Raises RefusalError if it is, and is not in the target roster.

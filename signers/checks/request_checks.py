@@ -49,8 +49,7 @@ from wire.holder_card import BOTH, PASSKEY, HolderCard
 from wire.intent import Intent
 from wire.manifest import Manifest
 from wire.passkey_approval import PasskeyApproval
-from wire.required_approvals import all_voters
-from wire.required_approvals import required_votes as votes_of
+from wire.required_approvals import all_voters, required_votes
 from wire.trust_anchor import TrustAnchor
 from wire.vault_policy import VaultPolicy
 from wire.vote_checks import holder_cards
@@ -109,22 +108,22 @@ class RequestChecks:
         self._check_organisation(intent)
         self.check_time(intent)
         groups = self._verify_groups_cached(intent, documents, policy)
-        checked = partial(CheckedRequest, intent, groups.manifest, groups.source_manifest, groups.policy)
+        make_result = partial(CheckedRequest, intent, groups.manifest, groups.source_manifest, groups.policy)
         if not groups.voter:
-            return checked(None, groups.source, voter=False)
+            return make_result(None, groups.source, voter=False)
         rule_input = self._rule_input(intent, groups.policy)
         changes = pending_restrictions.find_restricting_changes(self._store, intent)
         rule = policy.rule_for(rule_input)
         rules = [rule, *pending_restrictions.rules_after_changes(changes, policy, rule_input)]
-        for each in rules:
-            delay.check_delay_is_over(self._store, intent, each)
-        action = max((each.action for each in rules), key=_BY_STRICTNESS.index)
+        for matching_rule in rules:
+            delay.check_delay_is_over(self._store, intent, matching_rule)
+        action = max((matching_rule.action for matching_rule in rules), key=_BY_STRICTNESS.index)
         # With the approval method `both`, a person must confirm every request on this node.
         method, quarantined = groups.own_card.method, groups.quarantined
         remote_allowed = action != ON_NODE and method != BOTH and not quarantined
         remote_allowed = remote_allowed and not weakens_protection(self._store, intent, documents)  # R33
         passkey_alone = method == PASSKEY and intent.type in policy.passkey_alone
-        return checked(
+        return make_result(
             rule,
             groups.source,
             voter=True,
@@ -185,14 +184,14 @@ class RequestChecks:
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):
                 raise RefusalError("revoked_node", "the recipient was replaced in this vault (R6)")
         groups = _VerifiedGroups(manifest, source_manifest, vault_policy, certificate, peers.own)
-        if self._own_id not in all_voters(votes_of(intent, manifest, vault_policy)):
+        if self._own_id not in all_voters(required_votes(intent, manifest, vault_policy)):
             membership.check_is_affected(store, peers, intent, manifest, source_manifest)
             return groups
         introduced = membership.find_introduced(store, intent, manifest, source_manifest, policy)
         membership.check_share_receivers(
             store, peers, intent, manifest, source_manifest, vault_policy, introduced
         )
-        quarantined = quarantine.check_may_vote(store, self._own_id, intent, manifest)
+        quarantined = quarantine.check_quarantine(store, self._own_id, intent, manifest)
         return replace(groups, voter=True, quarantined=quarantined)
 
     def check_not_ended(self, digest: str) -> None:
@@ -205,9 +204,12 @@ class RequestChecks:
             )
 
     def _check_organisation(self, intent: Intent) -> None:
-        own = self._store.setting("organisation_id")
-        if own and intent.organisation_id != own:
-            raise RefusalError("other_organisation", f"this node is enrolled with organisation {own}")
+        """Refuse a request of another organisation than the one in which this node is enrolled."""
+        organisation_id = self._store.setting("organisation_id")
+        if organisation_id and intent.organisation_id != organisation_id:
+            raise RefusalError(
+                "other_organisation", f"this node is enrolled with organisation {organisation_id}"
+            )
 
     def check_time(self, intent: Intent) -> None:
         """Refuse a request that has expired or is not valid yet by this node's own clock (R15).
@@ -393,10 +395,10 @@ class RequestChecks:
         return CheckedRequest(intent, manifest, main, policy, None, certificate, voter=False)
 
     def apply_changes(
-        self, vault_id: str, proofs: CertificateVerifier, changes: Iterable[HistoryDocuments]
+        self, vault_id: str, verifier: CertificateVerifier, changes: Iterable[HistoryDocuments]
     ) -> None:
         """Verify and apply the governance changes that are new to this node. Raises RefusalError."""
-        source_and_target.apply_new_changes(self._store, self._peers, vault_id, proofs, changes)
+        source_and_target.apply_new_changes(self._store, self._peers, vault_id, verifier, changes)
 
     # Inputs of the checks
 
@@ -413,9 +415,9 @@ class RequestChecks:
     def _rule_input(self, intent: Intent, policy: VaultPolicy) -> RuleInput:
         """Collect the facts about a request that the local rules are matched against."""
         digest = intent.digest().hex()
-        own, now = self._store.requests.own_decision(digest, self._own_id), self._store.now()
+        decision, now = self._store.requests.own_decision(digest, self._own_id), self._store.now()
         load_recent_payments = partial(self._store.payments.last_24_hours, intent.vault_id, now, digest)
         load_requester = partial(requesters.load_requester, self._store, digest)
         return RuleInput(
-            intent, policy.book, now, own.time if own else 0, load_recent_payments, load_requester
+            intent, policy.book, now, decision.time if decision else 0, load_recent_payments, load_requester
         )

@@ -39,7 +39,7 @@ def api_keys_codec() -> Codec:
     """Return the codec for a list of API public keys in any letter case. "*" means any requester."""
 
     def read(fields: FieldReader, name: str) -> tuple[str, ...]:
-        keys = tuple(each.strip().lower().removeprefix("0x") for each in text_list().read(fields, name))
+        keys = tuple(entry.strip().lower().removeprefix("0x") for entry in text_list().read(fields, name))
         for position, key in enumerate(keys):
             if key != "*" and not _API_KEY.fullmatch(key):
                 # The value is not repeated: it could be a secret key that was pasted by mistake.
@@ -100,7 +100,9 @@ def load_requester(store: NodeStore, digest: str) -> VerifiedRequester:
             problem="it replaces a request that has expired, and that this node did not sign"
         )
     # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
-    if bound is None and any(_is_vetoed(store, each) for each in store.signed_requests.find_repeats(record)):
+    if bound is None and any(
+        _is_vetoed(store, repeat) for repeat in store.signed_requests.find_repeats(record)
+    ):
         return VerifiedRequester(
             problem="a holder rejected or withdrew the same payments under the same `external_id`; if they"
             " are meant, ask with a new `external_id`"
@@ -115,8 +117,8 @@ def load_requester(store: NodeStore, digest: str) -> VerifiedRequester:
 
 def _is_vetoed(store: NodeStore, digest: str) -> bool:
     """Return whether this node has stored a holder's rejection or withdrawal of the request."""
-    by_node = any(each.decision != APPROVE for each in store.requests.decisions(digest))
-    return by_node or any(each.decision != APPROVE for each in store.passkeys.accepted(digest))
+    by_node = any(decision.decision != APPROVE for decision in store.requests.decisions(digest))
+    return by_node or any(vote.decision != APPROVE for vote in store.passkeys.accepted(digest))
 
 
 def bind_external_id(store: NodeStore, intent: Intent) -> None:

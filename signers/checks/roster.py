@@ -33,8 +33,8 @@ class TrustedPeers:
     def verify_manifest(self, text: str, intent: Intent, reference: GroupReference) -> Manifest:
         """Parse a roster, check it against the intent's `reference` and this node's pins, and return it.
 
-        Raises RefusalError: pin_mismatch, own_card_mismatch, bad_manifest, manifest_hash_mismatch,
-        NAME_mismatch.
+        Raises RefusalError: pin_mismatch, own_card_mismatch, bad_manifest, manifest_hash_mismatch, or a code
+        such as epoch_mismatch for a field in which roster and intent disagree.
         """
         data = text.encode()
         try:
@@ -190,7 +190,7 @@ def check_operators(intent: Intent, manifest: Manifest, source: Manifest | None)
     # A source group that is not retired can still use the key.
     if source is not None and source.group_id not in {manifest.group_id, *_retired_group_ids(intent)}:
         rosters.append(source)
-    at_most = min(each.threshold - max(0, each.count_service_signers() - 1) for each in rosters)
+    at_most = min(roster.threshold - max(0, roster.count_service_signers() - 1) for roster in rosters)
     if intent.operators_needed > at_most:
         raise RefusalError(
             "operators_overstated",
@@ -249,7 +249,7 @@ def check_not_revoked(manifest: Manifest, revoked: Collection[str]) -> None:
 
 
 def _retired_group_ids(intent: Intent) -> set[str]:
-    return {each.group_id for each in intent.retires}
+    return {retired.group_id for retired in intent.retires}
 
 
 def _check_matches_intent(intent: Intent, reference: GroupReference, manifest: Manifest) -> None:

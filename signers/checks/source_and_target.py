@@ -61,32 +61,32 @@ def verify_share_sets(
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
     record = certificate_chain.require_anchor(anchors, intent, data_key)
     offered = certificate_chain.parse_certificates(documents.certificates)
-    proofs = CertificateVerifier(anchors, data_key, record.anchor, offered)
-    apply_new_changes(store, peers, vault_id, proofs, documents.decrees)
+    verifier = CertificateVerifier(anchors, data_key, record.anchor, offered)
+    apply_new_changes(store, peers, vault_id, verifier, documents.decrees)
     # The governance changes may have updated the anchor.
     anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
     check_policy_is_current(intent, anchor)
-    certificate = proofs.verify(source.certificate_hash, "source_not_certified")
+    certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
     anchors.trust(certificate, vault_id, data_key, group_id=source.group_id)
-    target, held = intent.target, None
+    target, target_certificate = intent.target, None
     if target.certificate_hash:
-        held = proofs.verify(target.certificate_hash, "target_not_certified")
+        target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
         if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
             raise RefusalError("target_mismatch", "the target's set is another group's")
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
-        former_main.check_kept_for_signing(anchors, peers, proofs, anchor, source, documents.decrees)
-    held_epoch = held.statement.context.epoch if held else 0
+        former_main.check_kept_for_signing(anchors, peers, verifier, anchor, source, documents.decrees)
+    target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
-        anchors, vault_id, target, held_epoch, "target", retired_too=intent.type == ERASE
+        anchors, vault_id, target, target_epoch, "target", retired_too=intent.type == ERASE
     )
-    type_rules.check_type_rules(intent, source, held, anchor, manifest)
+    type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ERASE:
         erase_checks.check_not_promoted(store, intent, anchor)
-        erase_checks.check_remaining_recovery(store, intent, proofs)
+        erase_checks.check_remaining_recovery(store, intent, verifier)
     for retired in intent.retires:
-        _check_retired_is_newest(anchors, retired, proofs)
+        _check_retired_is_newest(anchors, retired, verifier)
     return certificate
 
 
@@ -94,14 +94,16 @@ def apply_new_changes(
     store: NodeStore,
     peers: TrustedPeers,
     vault_id: str,
-    proofs: CertificateVerifier,
+    verifier: CertificateVerifier,
     changes: Iterable[HistoryDocuments],
 ) -> None:
     """Verify and apply the governance changes that are new to this node. Raises RefusalError."""
     save_to_history = partial(store.history.save, proved=True)
     usable = (documents for documents in changes if not erase_checks.promotes_erased_group(store, documents))
     load_decisions = partial(stored_decisions, store)
-    apply_governance_changes(store.anchors, load_decisions, peers, proofs, vault_id, usable, save_to_history)
+    apply_governance_changes(
+        store.anchors, load_decisions, peers, verifier, vault_id, usable, save_to_history
+    )
 
 
 def check_policy_is_current(intent: Intent, anchor: TrustAnchor) -> None:
@@ -113,7 +115,9 @@ def check_policy_is_current(intent: Intent, anchor: TrustAnchor) -> None:
         )
 
 
-def _check_retired_is_newest(anchors: AnchorStore, retired: RetiredSets, proofs: CertificateVerifier) -> None:
+def _check_retired_is_newest(
+    anchors: AnchorStore, retired: RetiredSets, verifier: CertificateVerifier
+) -> None:
     """Check that a request retires the newest share set of a group, as far as this node can tell (R26).
 
     A node that knows no share set of the group has nothing to erase, so it accepts any.
@@ -121,7 +125,7 @@ def _check_retired_is_newest(anchors: AnchorStore, retired: RetiredSets, proofs:
     newest = anchors.newest(retired.group_id)
     if newest is None or newest == NewestSet(retired.epoch, retired.certificate_hash):
         return
-    context = proofs.verify(retired.certificate_hash, "bad_retires").statement.context
+    context = verifier.verify(retired.certificate_hash, "bad_retires").statement.context
     known = anchors.group_of(retired.certificate_hash)
     if newest.epoch >= retired.epoch or context.epoch != retired.epoch or known not in ("", retired.group_id):
         raise RefusalError("bad_retires", f"group {retired.group_id} uses epoch {newest.epoch}")

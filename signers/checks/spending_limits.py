@@ -8,7 +8,7 @@ import re
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from dataclasses import fields as members
+from dataclasses import fields as dataclass_fields
 from functools import cached_property
 from typing import Annotated
 
@@ -71,7 +71,8 @@ class DailyHours:
 
     def __str__(self) -> str:
         times = (
-            f"{each // _HOUR_MS:02}:{each % _HOUR_MS // _MINUTE_MS:02}" for each in (self.start, self.end)
+            f"{time_ms // _HOUR_MS:02}:{time_ms % _HOUR_MS // _MINUTE_MS:02}"
+            for time_ms in (self.start, self.end)
         )
         return "-".join(times)
 
@@ -80,7 +81,7 @@ def _parse_hours(fields: FieldReader, name: str) -> DailyHours:
     match = _HOURS.fullmatch(fields.text(name))
     if not match:
         raise WireError(fields.path(name), 'must be as "08:00-18:00", in UTC')
-    start, start_minute, end, end_minute = (int(each or 0) for each in match.groups())
+    start, start_minute, end, end_minute = (int(digits or 0) for digits in match.groups())
     end = end if match[3] else 24
     return DailyHours(start * _HOUR_MS + start_minute * _MINUTE_MS, end * _HOUR_MS + end_minute * _MINUTE_MS)
 
@@ -105,7 +106,7 @@ class RuleInput:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """Return the decoded effects of all payloads in the request."""
-        return tuple(effect for each in self.intent.decoded_payloads for effect in each.effects)
+        return tuple(effect for decoded in self.intent.decoded_payloads for effect in decoded.effects)
 
     @property
     def is_fully_decoded(self) -> bool:
@@ -120,7 +121,7 @@ class RuleInput:
         """
         return (
             total_spent(self.effects, self.book)
-            if all(isinstance(each, PaymentEffect) for each in self.effects)
+            if all(isinstance(effect, PaymentEffect) for effect in self.effects)
             else None
         )
 
@@ -131,23 +132,25 @@ class RuleInput:
 
         The chain is part of the key because the same address can have different owners on different chains.
         """
-        payments = (each for each in self.effects if isinstance(each, PaymentEffect) and each.to != NETWORK)
-        places = ((each.asset.chain, each.to, each.asset.contract) for each in payments)
-        return {place: self.book.find_recipient(*place) for place in places}
+        payments = (
+            effect for effect in self.effects if isinstance(effect, PaymentEffect) and effect.to != NETWORK
+        )
+        destinations = ((payment.asset.chain, payment.to, payment.asset.contract) for payment in payments)
+        return {destination: self.book.find_recipient(*destination) for destination in destinations}
 
     @cached_property
     def fees(self) -> tuple[Amounts | None, ...]:
         """Return the maximum fee of each transaction; None for a coin that the address book does not name."""
-        return tuple(maximum_fee(each.effects, self.book) for each in self.intent.decoded_payloads)
+        return tuple(maximum_fee(decoded.effects, self.book) for decoded in self.intent.decoded_payloads)
 
     @property
     def unknown_safes(self) -> tuple[str, ...]:
         """Return the paying Safes that the address book does not list: any contract can pose as a Safe."""
         safes = (
-            (each.asset.chain, safe)
-            for each in self.effects
-            if isinstance(each, PaymentEffect)
-            for safe in each.via
+            (effect.asset.chain, safe)
+            for effect in self.effects
+            if isinstance(effect, PaymentEffect)
+            for safe in effect.via
         )
         return tuple(
             safe for chain, safe in dict.fromkeys(safes) if self.book.find_recipient(chain, safe) is None
@@ -156,7 +159,7 @@ class RuleInput:
     @property
     def changes_owners(self) -> bool:
         """Return whether the request changes who controls a Safe."""
-        return any(isinstance(each, OwnerChangeEffect) for each in self.effects)
+        return any(isinstance(effect, OwnerChangeEffect) for effect in self.effects)
 
     @property
     def payments(self) -> tuple[SignedPayment, ...]:
@@ -164,14 +167,14 @@ class RuleInput:
         return tuple(
             SignedPayment(
                 self.now,
-                frozenset(payload_conflict_keys(self.intent, each)),
+                frozenset(payload_conflict_keys(self.intent, decoded)),
                 tuple(
                     (effect.asset, UNLIMITED if effect.amount is None else effect.amount)
-                    for effect in each.effects
+                    for effect in decoded.effects
                     if isinstance(effect, PaymentEffect | AllowanceEffect)
                 ),
             )
-            for each in self.intent.decoded_payloads
+            for decoded in self.intent.decoded_payloads
         )
 
 
@@ -198,7 +201,9 @@ class SpendingLimits(TomlTable):
     def names_of_set_limits(self) -> tuple[str, ...]:
         """Return the names of the limits that this rule sets."""
         return tuple(
-            each.name for each in members(SpendingLimits) if getattr(self, each.name) != each.default
+            entry.name
+            for entry in dataclass_fields(SpendingLimits)
+            if getattr(self, entry.name) != entry.default
         )
 
     @property
@@ -255,7 +260,7 @@ class SpendingLimits(TomlTable):
 
     def explain_never_matches(self, books: Collection[AddressBook]) -> str:
         """Return why no payment can meet these limits with these address books, or "" if one can."""
-        names = {ANYBODY, *(each.name for book in books for each in book.payees)}
+        names = {ANYBODY, *(recipient.name for book in books for recipient in book.payees)}
         if self.to is not None and not names & {*self.to}:
             return f"the vault's book has no payee called {' or '.join(self.to)}"
         for name in ("most", "per_day"):
@@ -269,7 +274,7 @@ class SpendingLimits(TomlTable):
         amounts.
         """
         if self.texts_only:
-            return all(isinstance(each, TextEffect) for each in request.effects)
+            return all(isinstance(effect, TextEffect) for effect in request.effects)
         if not self.for_payments:
             return True
         names = self.to if self.to is not None else (ANYBODY,)
@@ -277,7 +282,10 @@ class SpendingLimits(TomlTable):
             ANYBODY in names
             or (
                 not request.unknown_safes
-                and all(each is not None and each.name in names for each in request.recipients.values())
+                and all(
+                    recipient is not None and recipient.name in names
+                    for recipient in request.recipients.values()
+                )
             )
         )
 
@@ -327,12 +335,12 @@ class SpendingLimits(TomlTable):
 
     def _allows_fees_of(self, other: "SpendingLimits") -> bool:
         """Return whether this rule's fee limit allows the highest fee that `other` allows in each coin."""
-        limits = [each for each in (other.most, other.per_day, other.fee_limit) if each is not None]
+        limits = [limit for limit in (other.most, other.per_day, other.fee_limit) if limit is not None]
         if not limits:
             return False
         # A token's limit says nothing about fees, which are paid in coins.
         coins = {*DEFAULT_FEES, *(other.fee or ())}
-        return self.allows_fee({coin: min(each.get(coin, 0) for each in limits) for coin in coins})
+        return self.allows_fee({coin: min(limit.get(coin, 0) for limit in limits) for coin in coins})
 
 
 def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
@@ -342,9 +350,9 @@ def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     signed = request.load_recent_payments()
 
     def has_room(expired_count: int) -> bool:
-        sums = _total_spent((*signed[expired_count:], *request.payments), request.book)
+        totals = _total_spent((*signed[expired_count:], *request.payments), request.book)
         # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
-        return is_within({symbol: sums.get(symbol, 0) for symbol in request.paid or ()}, per_day)
+        return is_within({symbol: totals.get(symbol, 0) for symbol in request.paid or ()}, per_day)
 
     expired_count = bisect_left(range(len(signed)), True, key=has_room)
     return signed[expired_count - 1].time + DAY_MS if expired_count else request.now
@@ -380,27 +388,27 @@ def _total_spent(payments: Iterable[SignedPayment], book: AddressBook) -> Amount
             paid = {name: max(paid.get(name, 0), other.get(name, 0)) for name in {*paid, *other}}
             groups[position] = common, paid
         by_conflict_key |= dict.fromkeys(common, position)
-    sums: dict[str, int] = {}
+    totals: dict[str, int] = {}
     for _, paid in groups:
         for symbol, amount in paid.items():
-            sums[symbol] = sums.get(symbol, 0) + amount
-    return sums
+            totals[symbol] = totals.get(symbol, 0) + amount
+    return totals
 
 
 def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> RefusalError:
-    """Return the Refusal that explains why none of `rules` allows the request.
+    """Return the RefusalError that explains why none of `rules` allows the request.
 
     Its code is `NOT_NOW` if one of the rules will allow the request later.
     """
-    paid, for_texts = request.paid, all(each.texts_only for each in rules)
-    rules = [each for each in rules if each.allows_effects(request)]
+    paid, for_texts = request.paid, all(rule.texts_only for rule in rules)
+    rules = [rule for rule in rules if rule.allows_effects(request)]
     if not rules and for_texts:
         return _no_rule("anything but plain texts")
-    if rules and not any(each.accepts_requester(request) for each in rules):
+    if rules and not any(rule.accepts_requester(request) for rule in rules):
         return _no_rule(f"this request from its requester; this node has verified {request.requester()}")
-    rules = [each for each in rules if each.accepts_requester(request)]
+    rules = [rule for rule in rules if rule.accepts_requester(request)]
     recipients = _join_names(
-        [f"{each.name} ({to})" if each else to for (_, to, _), each in request.recipients.items()]
+        [f"{entry.name} ({to})" if entry else to for (_, to, _), entry in request.recipients.items()]
     )
     if not rules and paid is None:
         return _no_rule("what is not only payments of money that the vault's book names")
@@ -411,19 +419,19 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
         )
     if not rules:
         return _no_rule(f"payments to {recipients}")
-    within_amounts = [each for each in rules if each.allows_amounts(request)]
+    within_amounts = [rule for rule in rules if rule.allows_amounts(request)]
     if not within_amounts and paid is not None:
-        largest = {symbol: max(each.max_amount(symbol) for each in rules) for symbol in paid}
+        largest = {symbol: max(rule.max_amount(symbol) for rule in rules) for symbol in paid}
         # If no single amount is above its largest limit, then different rules allow different assets. All
         # amounts are named.
         above = {symbol: amount for symbol, amount in paid.items() if amount > largest[symbol]} or paid
         most = format_amounts({symbol: largest[symbol] for symbol in above})
         fees = ", with all fees" if request.book.fee_symbols(above) else ""
         return _no_rule(f"{format_amounts(above)} to {recipients}{fees}: the largest is {most}")
-    if not any(each.allows_all_fees(request) for each in within_amounts):
+    if not any(rule.allows_all_fees(request) for rule in within_amounts):
         return _fee_refusal(within_amounts[0], request)
-    within_amounts = [each for each in within_amounts if each.allows_all_fees(request)]
-    rule = min(within_amounts, key=lambda each: each.earliest_time(request))
+    within_amounts = [rule for rule in within_amounts if rule.allows_all_fees(request)]
+    rule = min(within_amounts, key=lambda rule: rule.earliest_time(request))
     conditions = f" between {rule.hours} UTC" if rule.hours else ""
     conditions += f" up to {format_amounts(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
     until = format_utc(rule.earliest_time(request))
@@ -433,8 +441,8 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
 
 
 def _fee_refusal(rule: SpendingLimits, request: RuleInput) -> RefusalError:
-    """Return the Refusal for the first transaction whose fee is above the rule's limit."""
-    fee = next(each for each in request.fees if not rule.allows_fee(each))
+    """Return the RefusalError for the first transaction whose fee is above the rule's limit."""
+    fee = next(fee for fee in request.fees if not rule.allows_fee(fee))
     if fee is None:
         return _no_rule("a fee in a coin that the vault's address book does not name: add the coin to it")
     limit = {symbol: (rule.fee_limit or {}).get(symbol, 0) for symbol in fee}

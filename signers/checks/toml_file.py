@@ -76,22 +76,22 @@ TomlId = Annotated[
 ]
 
 
-def table_list(of: type[Record], name: str) -> Codec:
-    """Return the codec for an array of TOML tables, `[[name]]`, each of which is parsed as the record class
-    `of`.
-    """
+def table_list(record_class: type[Record], name: str) -> Codec:
+    """Return the codec for an array of TOML tables, `[[name]]`, each of which is parsed as `record_class`."""
 
     def read(fields: FieldReader, name: str) -> tuple[Record, ...]:
         path, entries = fields.path(name), fields.take(name)
         if not isinstance(entries, list) or not all(isinstance(entry, Mapping) for entry in entries):
             raise WireError(path, f"must be a list of [[{name}]] tables")
-        return tuple(of.from_json(entry, f"{path}[{position}]") for position, entry in enumerate(entries))
+        return tuple(
+            record_class.from_json(entry, f"{path}[{position}]") for position, entry in enumerate(entries)
+        )
 
     return Codec(read, name=name)
 
 
-def read_toml(path: Path, of: type[T]) -> T | None:
-    """Read and parse a TOML file as the class `of`, or return None if the file does not exist.
+def read_toml(path: Path, record_class: type[T]) -> T | None:
+    """Read and parse a TOML file as `record_class`, or return None if the file does not exist.
 
     Raises NodeError bad_policy, which names the faulty entry.
     """
@@ -104,20 +104,23 @@ def read_toml(path: Path, of: type[T]) -> T | None:
         text = decode_text(data, path.name)
     except NodeError as error:
         raise NodeError("bad_policy", error.message) from None
-    return of.from_toml(text, path.name)
+    return record_class.from_toml(text, path.name)
 
 
-def parse_toml_document(document: Mapping[str, Any], of: type[T]) -> T:
-    """Check the `version` of a parsed TOML document and convert it to the class `of`. Raises NodeError
-    bad_policy.
+def parse_toml_document(document: Mapping[str, Any], record_class: type[T]) -> T:
+    """Check the `version` of a parsed TOML document, and convert the document to `record_class`.
+
+    Raises NodeError bad_policy.
     """
     entries = dict(document)
     version = entries.get("version")
-    if type(version) is not int or not 1 <= version <= of.LATEST:
-        raise NodeError("bad_policy", f"version: must be {' or '.join(map(str, range(1, of.LATEST + 1)))}")
-    if of.LATEST == 1:
+    if type(version) is not int or not 1 <= version <= record_class.LATEST:
+        raise NodeError(
+            "bad_policy", f"version: must be {' or '.join(map(str, range(1, record_class.LATEST + 1)))}"
+        )
+    if record_class.LATEST == 1:
         del entries["version"]
     try:
-        return of.from_json(entries)
+        return record_class.from_json(entries)
     except ValueError as error:
         raise NodeError("bad_policy", str(error)) from None

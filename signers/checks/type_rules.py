@@ -76,9 +76,9 @@ def check_eligible(intent: Intent, source: Manifest, needed: int) -> None:
 
     `needed` is the number of approvals that the vault policy requires. Raises RefusalError bad_eligible.
     """
-    strangers = [node_id for node_id in intent.eligible if node_id not in source.node_ids]
-    if strangers:
-        raise RefusalError("bad_eligible", f"{strangers[0]} is no holder of the source group")
+    outsiders = [node_id for node_id in intent.eligible if node_id not in source.node_ids]
+    if outsiders:
+        raise RefusalError("bad_eligible", f"{outsiders[0]} is no holder of the source group")
     if intent.type in _WHOLE_ROSTER_VOTES and set(intent.eligible) != set(source.node_ids):
         raise RefusalError("bad_eligible", f"every holder of the source group has a vote in a {intent.type}")
     # A Refresh needs every holder's vote. The other types need `needed` eligible holders
@@ -112,10 +112,10 @@ def _check_recovery(
     if intent.target.group_id == anchor.main_group_id:
         current = _check_next_epoch(intent, held)
         before, after = list(holders_of(current)), list(manifest.node_ids)
-        new_of = _check_replacements(intent, before, after)
+        new_by_old = _check_replacements(intent, before, after)
         # Tests 44 and 46: a Recovery puts new nodes at the positions of replaced ones and changes nothing
         # else.
-        if [new_of.get(node_id, node_id) for node_id in before] != after:
+        if [new_by_old.get(node_id, node_id) for node_id in before] != after:
             raise RefusalError("members_changed", "a Recovery only puts new nodes in the place of old ones")
         if not intent.replaces:
             raise RefusalError("nothing_replaced", "a Recovery of the Main group replaces one of its nodes")
@@ -154,6 +154,7 @@ def _check_in_place(
 
 
 def _check_export(intent: Intent, source: GroupReference, anchor: TrustAnchor) -> None:
+    """Check that the Main group approves the Export, and is both its source and its target."""
     if source.group_id != anchor.main_group_id:
         raise RefusalError("source_not_main", "the Main group alone lets the private keys go")
     if intent.target != source:
@@ -163,6 +164,7 @@ def _check_export(intent: Intent, source: GroupReference, anchor: TrustAnchor) -
 def _check_erase(
     intent: Intent, source: GroupReference, held: Certificate | None, anchor: TrustAnchor
 ) -> None:
+    """Check that the Main group approves the Erase, and that it retires another group's certified set."""
     if source.group_id != anchor.main_group_id:
         raise RefusalError("source_not_main", "only the Main group approves an Erase (R16)")
     if intent.target.group_id == anchor.main_group_id:
@@ -174,6 +176,7 @@ def _check_erase(
 
 
 def _check_sign(intent: Intent, source: GroupReference) -> None:
+    """Check that source and target are the same share set, and that it is not a Recovery group's."""
     if intent.target != source:
         raise RefusalError("wrong_target_set", "a Sign names the group that signs and its set twice (R27)")
     if source.role == "recovery":
@@ -204,8 +207,11 @@ def _check_governance_change(
     _check_certified_target(intent, held, "promoted")
 
 
-def _check_certified_target(intent: Intent, held: Certificate, fate: str) -> None:
-    """Check that the intent's target matches its certificate `held`. `fate` is a verb for the message."""
+def _check_certified_target(intent: Intent, held: Certificate, action: str) -> None:
+    """Check that the intent's target matches its certificate `held`.
+
+    `action` is "erased" or "promoted", and is used in the error message.
+    """
     context, target = held.statement.context, intent.target
     certified = (context.role, context.epoch, context.manifest_hash, context.threshold, context.receivers)
     if certified != (
@@ -216,7 +222,7 @@ def _check_certified_target(intent: Intent, held: Certificate, fate: str) -> Non
         target.participants,
     ):
         raise RefusalError(
-            "target_mismatch", f"the {fate} group is not the one that its certificate describes"
+            "target_mismatch", f"the {action} group is not the one that its certificate describes"
         )
 
 
@@ -272,17 +278,17 @@ def _check_replacements(intent: Intent, before: list[str], after: list[str]) -> 
     Each old node must be a holder that leaves, and each new node must be a holder that joins. `before` and
     `after` are the node ids of the group.
     """
-    new_of = {replacement.old: replacement.new for replacement in intent.replaces}
-    if len(new_of) != len(intent.replaces) or len(set(new_of.values())) != len(new_of):
+    new_by_old = {replacement.old: replacement.new for replacement in intent.replaces}
+    if len(new_by_old) != len(intent.replaces) or len(set(new_by_old.values())) != len(new_by_old):
         raise RefusalError("bad_replacement", "a node is replaced, or takes a place, twice")
-    for old, new in new_of.items():
+    for old, new in new_by_old.items():
         if old not in before:
             raise RefusalError("bad_replacement", f"{old} is replaced but holds no share of the group")
         if old in after:
             raise RefusalError("replaced_node_stays", f"{old} is replaced and still in the new manifest (R6)")
         if new not in after or new in before:
             raise RefusalError("bad_replacement", f"{new} takes no new place in the group")
-    return new_of
+    return new_by_old
 
 
 def _as_retired_set(group_id: str, certificate: Certificate) -> RetiredSets:

@@ -84,9 +84,11 @@ def serve_command(
     settings = load_settings(context.state)
     with context.open_node_store() as store:
         store.card()
-        hold = store.database.ensure_lock
+        ensure_lock = store.database.ensure_lock
         service = VertexService(
-            lambda: open_database(context.state, context.database, hold), context.load_secret(store), settings
+            lambda: open_database(context.state, context.database, ensure_lock),
+            context.load_secret(store),
+            settings,
         )
         serve(service, store.database, host, port, tls)
 

@@ -46,9 +46,9 @@ def join(ctx: click.Context, url: str, code: str, kind: str, ask_password: bool,
     by_key_file = not (context.has_secret_option or ask_password)
     creation_context = replace(context, key_file=context.sibling_path(".key")) if by_key_file else context
     name, card, page_code = _enrol(context, creation_context, url, code, kind)
-    rules, card_file = context.state / local_policy.POLICY_FILE, context.state / _CARD_FILE
-    if not rules.exists():
-        encryption.write_new_private_file(rules, _EXAMPLE_POLICY.read_bytes())
+    policy_file, card_file = context.state / local_policy.POLICY_FILE, context.state / _CARD_FILE
+    if not policy_file.exists():
+        encryption.write_new_private_file(policy_file, _EXAMPLE_POLICY.read_bytes())
     if not card_file.exists():
         encryption.write_private_text(card_file, json.dumps(card.to_json(), sort_keys=True))
     # A service signer runs on a server, where nobody would use its web page.
@@ -139,16 +139,16 @@ def _print_summary(
     click.echo(f"card         {context.state / _CARD_FILE}: for whom the site does not give it")
     click.echo()
     click.echo("Next:")
-    run = (
+    run_hint = (
         ("unit", *(("--page",) if page_code else ()), "--start"),
         "keep the node running, with backups (without systemd: `run`)",
     )
-    for line, purpose in (
-        *(() if is_started else (run,)),
+    for arguments, purpose in (
+        *(() if is_started else (run_hint,)),
         (("pin",), "when the others have joined: compare your words with theirs"),
         (("approve",), "when a request waits for you"),
     ):
-        click.echo(f"  {context.format_command(*line)}\n      {purpose}")
+        click.echo(f"  {context.format_command(*arguments)}\n      {purpose}")
     if page_code:
         click.echo(
             f"\nOr on the node's own page, in a browser on this machine, while it runs:\n  {_PAGE_URL}"

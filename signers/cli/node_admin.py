@@ -109,31 +109,31 @@ def policy(context: CliContext) -> None:
     Needs no password.
     """
     with context.open_node_store() as store:
-        rules = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
-        idle = rules.find_unreachable_rules(store.setting("organisation_id"))
-        anchors = [each.anchor for each in store.anchors.all()]
-        policies = {each.vault_id: store.requests.find_policy(each.policy_hash) for each in anchors}
+        local_policy = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
+        unreachable = local_policy.find_unreachable_rules(store.setting("organisation_id"))
+        anchors = [record.anchor for record in store.anchors.all()]
+        policies = {anchor.vault_id: store.requests.find_policy(anchor.policy_hash) for anchor in anchors}
         overlaps = list(_overlap_warnings(store))
     known_vaults = {"*", *policies}
-    if rules.version == 1 and rules.rules:
+    if local_policy.version == 1 and local_policy.rules:
         click.echo(
             "WARNING: in a file with version = 1 no rule limits payments, and automatic ones sign also what"
             " nobody can read. Write version = 3: its rules have `requesters`, `to`, `most`, `per_day`,"
             " `fee` and `hours`."
         )
-    if rules.demo:
+    if local_policy.demo:
         click.echo("DEMO POLICY: this node approves by itself what a person should approve (R11).")
-    for position, rule in enumerate(rules.rules):
+    for position, rule in enumerate(local_policy.rules):
         scope = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
         click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {scope}; ", nl=False)
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.names_of_set_limits:
             click.echo(f"  {rule.description}")
-        governing = [each for vault, each in policies.items() if {"*", vault} & {*rule.vaults}]
-        books = [each.book for each in governing if each is not None]
+        covered = [vault_policy for vault, vault_policy in policies.items() if {"*", vault} & {*rule.vaults}]
+        books = [vault_policy.book for vault_policy in covered if vault_policy is not None]
         # Names can be checked only if the node has received the policy of every vault that the rule covers.
-        unknown = rule.explain_never_matches(books) if books and len(books) == len(governing) else ""
-        if reason := idle.get(position) or unknown:
+        mismatch = rule.explain_never_matches(books) if books and len(books) == len(covered) else ""
+        if reason := unreachable.get(position) or mismatch:
             click.echo(f"  WARNING: it never fits: {reason}")
         for warning in _rule_warnings(rule, books):
             click.echo(f"  WARNING: {warning}")
@@ -142,15 +142,15 @@ def policy(context: CliContext) -> None:
                 click.echo(f"  WARNING: group {group} of vault {vault}: {warning}")
         for vault in sorted({*rule.vaults} - known_vaults):
             click.echo(f"  this node has no key of vault {vault}: is that its id?")
-    if rules.passkey_alone:
-        click.echo(f"A passkey of this holder is enough for: {', '.join(rules.passkey_alone)} (R10).")
-    if SIGN in rules.passkey_alone:
+    if local_policy.passkey_alone:
+        click.echo(f"A passkey of this holder is enough for: {', '.join(local_policy.passkey_alone)} (R10).")
+    if SIGN in local_policy.passkey_alone:
         click.echo(
             "  WARNING: a compromised coordinator can show one payment and have any other signed that an"
             ' "ask" rule fits: remove Sign from `passkey_alone`, and write a rule with action = "passkey"'
         )
-    if rules.introductions:
-        scope = ", ".join(rules.introductions)
+    if local_policy.introductions:
+        scope = ", ".join(local_policy.introductions)
         click.echo(
             f"Holders of a vault's key may introduce others whom you have not pinned: vaults {scope} (R5)."
         )
@@ -159,8 +159,8 @@ def policy(context: CliContext) -> None:
 
 def _rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:
     """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
-    for entry, gap in rule.find_missing_safeguards().items():
-        yield f"`{entry}` {gap}"
+    for entry, problem in rule.find_missing_safeguards().items():
+        yield f"`{entry}` {problem}"
     fees = {*(rule.fee or ())}
     for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.fee_symbols(fees) for book in books))):
         yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
@@ -181,14 +181,16 @@ def _rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[
 def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:
     """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
     own_card = store.card()
-    kinds = {each.node_id: each.kind for each in store.pins.all()} | {own_card.node_id: own_card.kind}
+    kinds = {pin.node_id: pin.kind for pin in store.pins.all()} | {own_card.node_id: own_card.kind}
     for share in store.shares.active():
         if share.role == "recovery":
             continue
         certificate = Certificate.parse(share.certificate)
         holders = holders_of(certificate)
-        cards = {each: store.cards.newest(each) for each in holders}
-        services = sum((card.kind if card else kinds.get(each)) == "service" for each, card in cards.items())
+        cards = {node_id: store.cards.newest(node_id) for node_id in holders}
+        services = sum(
+            (card.kind if card else kinds.get(node_id)) == "service" for node_id, card in cards.items()
+        )
         if warning := overlap_warning(certificate.statement.context.threshold, len(holders), services):
             yield share.vault_id, share.group_id, warning
 

@@ -25,7 +25,7 @@ def notify(context: CliContext, off: bool) -> None:
             return
         address = click.prompt("Address", hide_input=True, err=True).strip()
         notification_transport.make_sender(address)(
-            notification_transport.trial_message(node.identity.node_id)
+            notification_transport.build_test_notification(node.identity.node_id)
         )
         click.echo("a trial message is out")
         if click.confirm("Did it arrive, at you alone?", abort=True):

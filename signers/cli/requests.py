@@ -27,7 +27,7 @@ def requests(context: CliContext, show_all: bool) -> None:
     """
     with context.open_node_store() as store:
         records = store.requests.all(open_only=not show_all)
-        for record in sorted(records, key=lambda each: not request_status.waits_for_holder(store, each)):
+        for record in sorted(records, key=lambda record: not request_status.waits_for_holder(store, record)):
             status = request_status.status_line(store, record)
             line = f"{record.request_id or '-':<32}  {record.digest[:16]}  {status}"
             click.echo(sanitize(line))

@@ -74,9 +74,9 @@ def keys(context: CliContext, as_json: bool, path: tuple[int, ...]) -> None:
                 if derived["rule"]:
                     click.echo(f"  {derived['rule']:<10} {derived['xpub']}")
             for derived in _derive_keys(root, path) if path else ():
-                by = f" by {derived['rule']}'s rule" if derived["rule"] else ""
+                rule_note = f" by {derived['rule']}'s rule" if derived["rule"] else ""
                 description = describe_public_key(root.curve, bytes.fromhex(derived["public_key"]))
-                click.echo(f"    {derived['path']}{by}: {description}")
+                click.echo(f"    {derived['path']}{rule_note}: {description}")
         click.echo(f"  certificate {key.certificate_hash}")
 
 
@@ -108,11 +108,11 @@ def shares(context: CliContext, as_json: bool) -> None:
         click.echo(json.dumps(rows))
         return
     for row, record in zip(rows, records, strict=True):
-        erased_at = (
+        erase_note = (
             f", to be erased {format_utc(record.erase_at)}" if record.erase_at and record.sealed else ""
         )
         click.echo(f"vault {record.vault_id}  {record.role} group {record.group_id}  epoch {record.epoch}")
-        click.echo(f"  {record.state}{erased_at}")
+        click.echo(f"  {record.state}{erase_note}")
         click.echo(f"  certificate {row['certificate_hash'] or '(none)'}")
 
 

@@ -132,13 +132,16 @@ def pins(context: CliContext) -> None:
     Introduced peers are those that other holders have verified. Needs no password.
     """
     with context.open_node_store() as store:
-        pinned = {each.node_id: each for each in store.pins.all()}
-        for each in pinned.values():
-            how = f"{RUN_BY[each.kind]}; checked: {each.checked_how}; by {each.pinned_by}"
-            click.echo(f"{each.node_id}  {each.label}  ({how})")
+        pinned = {entry.node_id: entry for entry in store.pins.all()}
+        for entry in pinned.values():
+            how = f"{RUN_BY[entry.kind]}; checked: {entry.checked_how}; by {entry.pinned_by}"
+            click.echo(f"{entry.node_id}  {entry.label}  ({how})")
         for node_id, introducers in store.introductions.introducers_by_node().items():
             if node_id not in pinned:
-                names = ", ".join(pinned[each].label if each in pinned else each for each in introducers)
+                names = ", ".join(
+                    pinned[introducer].label if introducer in pinned else introducer
+                    for introducer in introducers
+                )
                 click.echo(sanitize(f"{node_id}  NOT PINNED  (compared by {names})"))
 
 

@@ -58,29 +58,29 @@ def unit(
     """
     _check_can_run_unattended(context, environment_file)
     backups = (backups or context.sibling_path(".backups")).absolute()
-    password = (backup_password_file or context.sibling_path(".backup-password")).absolute()
+    password_file = (backup_password_file or context.sibling_path(".backup-password")).absolute()
     as_root = os.geteuid() == 0
     owner = context.state.stat()
-    node = (*product.command_line("signer"), *context.with_explicit_state().to_arguments())
-    plan = NodeUnits(
+    node_command = (*product.command_line("signer"), *context.with_explicit_state().to_arguments())
+    units = NodeUnits(
         name=name,
-        run=(*node, "run"),
-        back_up=(*node, "backup", "keep", str(backups), "--backup-password-file", str(password)),
+        run=(*node_command, "run"),
+        back_up=(*node_command, "backup", "keep", str(backups), "--backup-password-file", str(password_file)),
         user=pwd.getpwuid(owner.st_uid).pw_name if as_root else "",
         writable=(context.state.absolute(), backups),
         environment_file=environment_file.absolute() if environment_file else None,
-        page=(*node, "confirm-page", "--keep") if page else (),
+        page=(*node_command, "confirm-page", "--keep") if page else (),
     )
     folder = to or (_SYSTEM_UNIT_FOLDER if as_root else Path.home() / ".config/systemd/user")
-    _write_units(folder, plan.render())
-    for path, make in ((backups, ensure_private_folder), (password, _create_password_file)):
+    _write_units(folder, units.render())
+    for path, make in ((backups, ensure_private_folder), (password_file, _create_password_file)):
         if not path.exists():
             make(path)
             if as_root:
                 os.chown(path, owner.st_uid, owner.st_gid)
-    click.echo(f"units        {folder}: {', '.join(plan.render())}")
+    click.echo(f"units        {folder}: {', '.join(units.render())}")
     click.echo(f"backups      {backups}: copy them to another machine or a stick")
-    click.echo(f"password     {password}: write it down now; without it no backup opens")
+    click.echo(f"password     {password_file}: write it down now; without it no backup opens")
     if page:
         code = context.format_command("confirm-page", "--code")
         click.echo(f"page         http://127.0.0.1:{product.NODE_PAGE_PORT}: once it runs, `{code}` opens it")

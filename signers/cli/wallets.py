@@ -40,15 +40,17 @@ def wallet_signer(context: CliContext, coordinator: str) -> None:
         url = check_url(coordinator) if coordinator else node.store.setting("coordinator")
         if not url:
             raise NodeError("not_enrolled", "this signer knows no coordinator yet: run enrol")
-        hold = node.store.database.ensure_lock
+        ensure_lock = node.store.database.ensure_lock
         transport = HttpTransport(url, node.identity.node_id, node.identity.sign, _CONNECTIONS)
         keys = RoomKeyStore(
-            PerThreadDatabase(lambda: open_database(context.state, context.database, hold)),
+            PerThreadDatabase(lambda: open_database(context.state, context.database, ensure_lock)),
             node.data_key,
             domain=DOMAIN,
             holder=node.identity.node_id,
         )
-        WalletSigner(keys, transport, HttpRelay(url), context.state / "wallets.toml").run(time.sleep, hold)
+        WalletSigner(keys, transport, HttpRelay(url), context.state / "wallets.toml").run(
+            time.sleep, ensure_lock
+        )
 
 
 @click.command("wallet-party")

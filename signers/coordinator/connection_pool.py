@@ -33,17 +33,17 @@ class HttpConnectionPool:
         self._idle: deque[client.HTTPConnection] = deque(maxlen=limit)
 
     def post(
-        self, path: str, content: bytes, headers: Mapping[str, str], silence_s: float, *, repeatable: bool
+        self, path: str, content: bytes, headers: Mapping[str, str], timeout_s: float, *, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
         """Send a POST request, and return the status and an iterator over the chunks of the response body.
 
-        `silence_s` is the read timeout in seconds. `repeatable` says whether the server may receive the
+        `timeout_s` is the read timeout in seconds. `repeatable` says whether the server may receive the
         request twice. Raises urllib3's errors if no connection could be opened, and OSError if the connection
         broke.
         """
         idle = self._take_idle() if repeatable else None
         try:
-            return self._exchange(idle or self._new_connection(), path, content, headers, silence_s)
+            return self._exchange(idle or self._new_connection(), path, content, headers, timeout_s)
         except (ConnectionError, ssl.SSLEOFError) as broken:
             if idle is None:
                 raise
@@ -53,7 +53,7 @@ class HttpConnectionPool:
                 # The first request may have arrived, so the caller must not get an error which means that
                 # nothing was sent.
                 raise broken from None
-        return self._exchange(fresh, path, content, headers, silence_s)
+        return self._exchange(fresh, path, content, headers, timeout_s)
 
     def _exchange(
         self,
@@ -61,10 +61,10 @@ class HttpConnectionPool:
         path: str,
         content: bytes,
         headers: Mapping[str, str],
-        silence_s: float,
+        timeout_s: float,
     ) -> tuple[int, Iterator[bytes]]:
         """Send one request on `connection`, and close the connection if that fails."""
-        connection.sock.settimeout(silence_s)
+        connection.sock.settimeout(timeout_s)
         try:
             response = _send_request(connection, path, content, headers)
         except client.HTTPException as error:
@@ -118,6 +118,7 @@ class HttpConnectionPool:
         return connection
 
     def _connect(self) -> socket:
+        """Open a socket to the origin, with verified TLS for https. Raises urllib3's errors."""
         host, port = self._url.host or "", self._url.port
         if self._url.scheme == "https":
             connection: HTTPConnection = HTTPSConnection(

@@ -239,12 +239,12 @@ class ItemError(ResponseRecord):
     message: Annotated[str, _display_text(max_length=2000, empty=True)]
 
 
-def _parse_valid(of: type[R], items: Iterable[Json]) -> list[R]:
-    """Parse each item as the record class `of`, and skip the malformed ones."""
+def _parse_valid(record_class: type[R], items: Iterable[Json]) -> list[R]:
+    """Parse each item as `record_class`, and skip the malformed ones."""
     records = []
     for item in items:
         try:
-            records.append(of.from_json(item))
+            records.append(record_class.from_json(item))
         except WireError:
             continue
     return records
@@ -403,5 +403,5 @@ def parse_introductions(value: Json) -> tuple[SignedIntroduction, ...]:
 def parse_missing_digests(value: Json) -> tuple[str, ...]:
     """Parse the hex digests of the past requests that the coordinator lacks. Raises WireError."""
     return tuple(
-        each.hex() for each in FieldReader(value, "answer").hex_list("lacking", 32, max_length=_MAX_ITEMS)
+        digest.hex() for digest in FieldReader(value, "answer").hex_list("lacking", 32, max_length=_MAX_ITEMS)
     )

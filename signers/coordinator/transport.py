@@ -162,14 +162,14 @@ class JsonClient:
             raise self._unreachable(error) from None
 
     def _send(
-        self, path: str, content: bytes, headers: dict[str, str], silence_s: float, repeatable: bool
+        self, path: str, content: bytes, headers: dict[str, str], timeout_s: float, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
         all_headers = {**headers, "Content-Type": "application/json"}
-        return self._connections.post(self.path(path), content, all_headers, silence_s, repeatable=repeatable)
+        return self._connections.post(self.path(path), content, all_headers, timeout_s, repeatable=repeatable)
 
     def _unreachable(self, error: Exception) -> TransportError:
-        unsent, why = classify_network_error(error)
-        return TransportError("unreachable", f"{self._origin} does not answer: {why}", sent=not unsent)
+        unsent, reason = classify_network_error(error)
+        return TransportError("unreachable", f"{self._origin} does not answer: {reason}", sent=not unsent)
 
 
 class HttpTransport:
@@ -202,14 +202,17 @@ class HttpTransport:
         yield from self._client.stream_lines(STREAM_PATH, *self._sign_request(STREAM_PATH, {}))
 
     def history(self, digests: Sequence[str], requests: Sequence[HistoryDocuments]) -> tuple[str, ...]:
-        body: dict[str, Json] = {"digests": list(digests), "requests": [each.to_json() for each in requests]}
+        body: dict[str, Json] = {
+            "digests": list(digests),
+            "requests": [documents.to_json() for documents in requests],
+        }
         return parse_response(self.call(HISTORY_PATH, body, 0), parse_missing_digests)
 
     def introduce(
         self, introductions: Sequence[SignedIntroduction], digests: Sequence[str]
     ) -> tuple[SignedIntroduction, ...]:
         body: dict[str, Json] = {
-            "introductions": [each.to_json() for each in introductions],
+            "introductions": [introduction.to_json() for introduction in introductions],
             "digests": list(digests),
         }
         return parse_response(self.call(INTRODUCTIONS_PATH, body, 0), parse_introductions)

@@ -89,10 +89,10 @@ class RoomCeremonies:
         """
         with self._lock_key(key):
             share = self.keys.load_share(key)
-            first_round = share.statement.context
-            room = self._join(key, join_params, (member.node_id for member in first_round.participants))
+            current = share.statement.context
+            room = self._join(key, join_params, (member.node_id for member in current.participants))
             context = room.params.reshare_context(
-                share.statement, first_round.threshold, allow_single=self._allow_single
+                share.statement, current.threshold, allow_single=self._allow_single
             )
             return self._deal_successor(key, room, context, share)
 
@@ -163,6 +163,11 @@ class RoomCeremonies:
             return self.keys.get(key.key_id)
 
     def _resume(self, key: RoomKey, join_params: RoomJoinParams) -> None:
+        """Rejoin the room and finish the dealing of `key`.
+
+        If that fails, a dealing to which this party is not bound yet is abandoned, unless it only timed out
+        and is still within its deadline.
+        """
         try:
             room = JoinedRoom.join(join_params, self.keys.load_party(key), domain=key.domain, role=key.role)
             run = DealingRun(self.keys, key)

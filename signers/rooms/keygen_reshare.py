@@ -90,7 +90,7 @@ class DealingRun:
         """Start the protocol and store its first checkpoint.
 
         `now` is the Unix time in milliseconds. `source` and `imported` are passed to `Dealing.start`. `share`
-        is this party's share of the source set, if it has one. `find_early_round` is the number of room
+        is this party's share of the source set, if it has one. `first_round` is the number of room
         rounds that preceded the dealing. Raises CeremonyFailed.
         """
         party = joined_room.connection.party

@@ -27,7 +27,7 @@ class RoomChannel(SessionChannel):
 
     `roster` lists all party IDs in sorted order. Envelopes identify a party by its position in the roster,
     starting at 1. The 32-byte `session_id` commits to everything that the parties must agree on.
-    `find_early_round` is the room round that carries round 0 of the session.
+    `first_round` is the room round that carries round 0 of the session.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class RoomChannel(SessionChannel):
         room_round = self._first_round + round
         peer_count = len(self._roster) - 1
 
-        def enough(response: RoomResponse) -> bool:
+        def is_complete(response: RoomResponse) -> bool:
             received.clear()
             # Round messages are processed before aborts, so that a late abort cannot undo a complete round
             # (R25).
@@ -83,7 +83,7 @@ class RoomChannel(SessionChannel):
             return len(received) == peer_count
 
         self._connection.send_and_wait(
-            room_round, envelopes, enough, f"not all messages of round {round} came", on_poll
+            room_round, envelopes, is_complete, f"not all messages of round {round} came", on_poll
         )
         return {position: self._decrypt_body(envelope) for position, envelope in received.items()}
 

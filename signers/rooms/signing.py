@@ -70,7 +70,7 @@ def _run_signing_session(
     index_of = {roster.index(signer.node_id) + 1: signer.index for signer in context.signers}
     position_of = {index: position for position, index in index_of.items()} | {BROADCAST: BROADCAST}
 
-    def placed(outgoing: tuple[Outgoing, ...]) -> dict[int, bytes]:
+    def by_position(outgoing: tuple[Outgoing, ...]) -> dict[int, bytes]:
         return {position_of[message.to]: message.body for message in outgoing}
 
     round = 0
@@ -80,7 +80,7 @@ def _run_signing_session(
         machine, step = schemes.start(context, share.index, share, keys.load_party(key).sign, pairs=pairs)
         while not machine.finished:
             round = machine.round
-            sealed = channel.seal(round, placed(step.outgoing))
+            sealed = channel.seal(round, by_position(step.outgoing))
             bodies = channel.exchange(round, sealed, None if round else on_poll)
             received = {index_of[position]: body for position, body in bodies.items()}
             step = keys.bans.receive(context, machine, received)  # R31

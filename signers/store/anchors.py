@@ -205,8 +205,8 @@ class AnchorStore:
 
         Raises RefusalError anchor_tampered.
         """
-        known = self._load_certificate_row(certificate_hash, data_key)
-        return _parse_certificate(known[2]) if known else None
+        row = self._load_certificate_row(certificate_hash, data_key)
+        return _parse_certificate(row[2]) if row else None
 
     def group_of(self, certificate_hash: bytes) -> str:
         """Return the id of the group whose share set a certificate describes, or "" if its roster was not
@@ -240,7 +240,9 @@ class AnchorStore:
         Raises RefusalError anchor_tampered.
         """
         rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
-        return [known for row in rows if (known := self._load_certificate_row(row[0], data_key)) is not None]
+        return [
+            trusted for row in rows if (trusted := self._load_certificate_row(row[0], data_key)) is not None
+        ]
 
     def groups(self, vault_id: str) -> list[str]:
         """Return the ids of the vault's groups of which this node knows a certified set."""
@@ -256,9 +258,9 @@ class AnchorStore:
         """Return the node ids of the holders of each group's newest known share set, except retired sets."""
         newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
         sets = (
-            self.certificate(each.certificate_hash, data_key)
-            for group_id, each in newest
-            if each and not self.is_retired(vault_id, group_id, each.epoch)
+            self.certificate(share_set.certificate_hash, data_key)
+            for group_id, share_set in newest
+            if share_set and not self.is_retired(vault_id, group_id, share_set.epoch)
         )
         return {node_id for certificate in sets if certificate for node_id in holders_of(certificate)}
 
@@ -336,7 +338,7 @@ class AnchorStore:
 def holders_of(certificate: Certificate) -> dict[str, bytes]:
     """Return the signing key of each holder of a certificate's share set, by node id and in index order."""
     context = certificate.statement.context
-    return {each.node_id: each.verify_key for each in context.participants[: context.receivers]}
+    return {holder.node_id: holder.verify_key for holder in context.participants[: context.receivers]}
 
 
 def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:

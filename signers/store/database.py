@@ -172,7 +172,7 @@ class SqliteDatabase:
             # of the transaction.
             begin, end, undo = "BEGIN IMMEDIATE", "COMMIT", "ROLLBACK"
         self._query(begin)
-        before, self._caching = self._caching, True
+        was_caching, self._caching = self._caching, True
         if not inner:
             self._version = None
         try:
@@ -189,18 +189,18 @@ class SqliteDatabase:
                     self._connection.execute(end)
             raise
         finally:
-            self._caching = before
+            self._caching = was_caching
 
     # In SQLite every write transaction is exclusive.
     exclusive_transaction = transaction
 
     @contextmanager
     def cached_reads(self) -> Iterator[None]:
-        before, self._caching, self._version = self._caching, True, None
+        was_caching, self._caching, self._version = self._caching, True, None
         try:
             yield
         finally:
-            self._caching = before
+            self._caching = was_caching
 
     def revision(self) -> object:
         return self._changes, self._data_version()
@@ -378,11 +378,13 @@ class PerThreadDatabase:
 DATABASE_FILE = "node.sqlite3"
 
 
-def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | None = None) -> NodeDatabase:
+def open_database(
+    state_dir: Path, url: str = "", ensure_lock: Callable[[], None] | None = None
+) -> NodeDatabase:
     """Open the Postgres database at `url`, or DIR/node.sqlite3 if `url` is empty.
 
-    For an additional connection, `hold` is the `NodeDatabase.ensure_lock` method of the connection that has
-    the process's lock. Raises NodeError state_not_private if other users can enter the folder.
+    For an additional connection, `ensure_lock` is that method of the connection which has the process's lock.
+    Raises NodeError state_not_private if other users can enter the folder.
     """
     ensure_private_folder(state_dir)
     if not url:
@@ -396,7 +398,7 @@ def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | Non
             "psycopg_missing",
             f"a node on Postgres needs one more package: {product.install_line('postgres')}",
         ) from None
-    return open_postgres(url, state_dir, hold)
+    return open_postgres(url, state_dir, ensure_lock)
 
 
 def ensure_private_folder(folder: Path) -> None:

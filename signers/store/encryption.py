@@ -102,15 +102,15 @@ class DataKey:
     def __repr__(self) -> str:
         return "DataKey(...)"
 
-    def seal(self, place: AssociatedData, plaintext: bytes) -> bytes:
-        """Encrypt `plaintext` with `place` as associated data, and with a fresh random nonce of 192 bits."""
-        header = place.encode()
+    def seal(self, associated_data: AssociatedData, plaintext: bytes) -> bytes:
+        """Encrypt `plaintext` with a fresh random nonce of 192 bits, and bind it to `associated_data`."""
+        header = associated_data.encode()
         nonce = random(_NONCE_SIZE)
         sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(plaintext, header, nonce, self._key)
         return Writer().variable(header, 1024).fixed(nonce, _NONCE_SIZE).variable(sealed, _MAX_SEALED).done()
 
-    def open(self, place: AssociatedData, record: bytes) -> bytes:
-        """Decrypt a record that was sealed with `place` as associated data.
+    def open(self, associated_data: AssociatedData, record: bytes) -> bytes:
+        """Decrypt a record that was sealed with `associated_data`.
 
         Raises NodeError: sealed_malformed, sealed_for_another_<part> (kind, domain, vault_id, group_id,
         epoch, node_id, session_id) or sealed_corrupt.
@@ -125,18 +125,20 @@ class DataKey:
             stored = AssociatedData.read(header_reader)
             header_reader.end()
         except EncodingError:
-            raise NodeError("sealed_malformed", f"the stored {place.kind} is not a sealed record") from None
+            raise NodeError(
+                "sealed_malformed", f"the stored {associated_data.kind} is not a sealed record"
+            ) from None
         for part in ("kind", "domain", "vault_id", "group_id", "epoch", "node_id", "session_id"):
-            if getattr(stored, part) != getattr(place, part):
+            if getattr(stored, part) != getattr(associated_data, part):
                 raise NodeError(
                     f"sealed_for_another_{part}",
-                    f"the stored {place.kind} was sealed for another {part}: it was copied here",
+                    f"the stored {associated_data.kind} was sealed for another {part}: it was copied here",
                 )
         try:
             return sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(sealed, header, nonce, self._key)
         except CryptoError:
             raise NodeError(
-                "sealed_corrupt", f"the stored {place.kind} is damaged: it does not authenticate"
+                "sealed_corrupt", f"the stored {associated_data.kind} is damaged: it does not authenticate"
             ) from None
 
     def mac(self, tag: str, *fields: bytes) -> bytes:

@@ -55,7 +55,7 @@ class RequestHistory:
 
     def intents(self, *types: str) -> list[Intent]:
         """Return the proved intents of these types."""
-        # LIKE only saves parsing the others: a description may contain the same word.
+        # LIKE is only a prefilter that saves parsing. A description may contain the type's name too.
         sql = "SELECT digest, documents FROM history WHERE proved = 1 AND documents LIKE ?"
         texts = {row[0]: row[1] for type in types for row in self._database.rows(sql, (f"%{type}%",))}
         intents = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())

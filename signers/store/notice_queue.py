@@ -62,7 +62,7 @@ class NoticeQueue:
         # A holder who sets up a channel later is not notified of requests that have long expired.
         unsent = select(self._database, HolderNotice, source, now - MAX_LIFETIME_MS, now)
         for kind, budget in _PER_HOUR.items():
-            notice = next((each for each in unsent if each.kind == kind), None)
+            notice = next((notice for notice in unsent if notice.kind == kind), None)
             if notice is not None and self._sent_since(kind, now - _HOUR_MS) < budget:
                 return notice
         return None

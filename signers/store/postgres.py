@@ -33,11 +33,11 @@ class PostgresDatabase:
         self,
         connect: "Callable[[], psycopg.Connection[Any]]",
         folder: Path,
-        hold: Callable[[], None] | None = None,
+        ensure_lock: Callable[[], None] | None = None,
     ) -> None:
         self._connect = connect
         self._folder = folder
-        self._hold = hold
+        self._ensure_process_lock = ensure_lock
         self._connection = self._open()
         self._locked: set[str] = set()
         # These are the backend process id and start time of the session that holds the advisory locks.
@@ -176,9 +176,9 @@ class PostgresDatabase:
                 "database_unreachable", f"the node's database cannot be reached: {reason}"
             ) from None
         connection.autocommit = True
-        if self._hold is not None:
+        if self._ensure_process_lock is not None:
             try:
-                self._hold()
+                self._ensure_process_lock()
             except BaseException:
                 connection.close()
                 raise
@@ -205,13 +205,13 @@ class PostgresDatabase:
         return int(row[0]) if row else 0
 
 
-def open_postgres(url: str, folder: Path, hold: Callable[[], None] | None = None) -> PostgresDatabase:
-    """Connect to the database at `url`. `PostgresDatabase` explains `hold`.
+def open_postgres(url: str, folder: Path, ensure_lock: Callable[[], None] | None = None) -> PostgresDatabase:
+    """Connect to the database at `url`. `PostgresDatabase` explains `ensure_lock`.
 
     Raises NodeError: bad_database_url, database_unreachable.
     """
     _check_url(url)
-    return PostgresDatabase(lambda: psycopg.connect(url), folder, hold)
+    return PostgresDatabase(lambda: psycopg.connect(url), folder, ensure_lock)
 
 
 def _check_url(url: str) -> None:

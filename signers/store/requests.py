@@ -244,7 +244,7 @@ class RequestStore:
 
     def approved_intents(self, vault_id: str, type: str, node_id: str) -> list[Intent]:
         """Return the vault's intents of one type that this node has approved and not withdrawn."""
-        # LIKE only saves parsing the others: a description may contain the same word.
+        # LIKE is only a prefilter that saves parsing. A description may contain the type's name too.
         rows = self._database.rows(
             """SELECT intent FROM requests JOIN decisions USING (digest)
             WHERE vault_id = ? AND intent LIKE ? AND node_id = ? AND decision = ?""",

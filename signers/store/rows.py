@@ -16,7 +16,7 @@ _columns: dict[type[Any], str] = {}
 def columns(record: type[Any]) -> str:
     """Return the field names of a dataclass as a list of SQL columns."""
     if record not in _columns:
-        _columns[record] = ", ".join(each.name for each in fields(record))
+        _columns[record] = ", ".join(field.name for field in fields(record))
     return _columns[record]
 
 

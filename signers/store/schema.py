@@ -27,7 +27,7 @@ class SchemaStep:
 
 # These use IF NOT EXISTS, because 0.1.0 recorded no steps and created each program's tables when that program
 # first ran.
-_RELEASED = (
+_INITIAL_SCHEMA = (
     "CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, value TEXT NOT NULL)",
     """CREATE TABLE IF NOT EXISTS identity (
         id BIGINT PRIMARY KEY CHECK (id = 1), node_id TEXT NOT NULL, card TEXT NOT NULL,
@@ -185,12 +185,12 @@ _BY_STATE = (
 )
 # This holds the notifications to the holder, and how often their confirmation codes were tried
 # (`signers/store/notification_log.py`).
-_LETTERS = """CREATE TABLE letters (
+_NOTIFICATIONS = """CREATE TABLE letters (
     digest TEXT PRIMARY KEY, sent_at BIGINT NOT NULL, due_at BIGINT NOT NULL, failures BIGINT NOT NULL,
     tries BIGINT NOT NULL, answer TEXT NOT NULL, answered BIGINT NOT NULL)"""
 # This holds the nonces and coins for which the node has signed, with the requests
 # (`signers/store/signed_nonces.py`).
-_SLOTS = "CREATE TABLE slots (slot TEXT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (slot, digest))"
+_SIGNED_NONCES = "CREATE TABLE slots (slot TEXT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (slot, digest))"
 # This holds the holders' signed freezes in `word` (freezes.py). `time` is in Unix milliseconds. `lifted` is 1
 # once a PolicyChange has lifted the freeze.
 _FREEZES = """CREATE TABLE freezes (
@@ -245,7 +245,7 @@ _REQUEST_IDS = (
 )
 # See pending_changes.py, approved_payments.py, `signers/store/notice_queue.py`, peer_protocols.py and
 # policy_status.py.
-_OWN_KNOWLEDGE = (
+_GOVERNANCE_AND_NOTICES = (
     """CREATE TABLE pending_changes (
         digest TEXT PRIMARY KEY, vault_id TEXT NOT NULL, request_id TEXT NOT NULL, outcome TEXT NOT NULL,
         intent TEXT NOT NULL, new_policy TEXT NOT NULL, main_group_id TEXT NOT NULL)""",
@@ -261,11 +261,11 @@ _OWN_KNOWLEDGE = (
 _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
 _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 STEPS = (
-    SchemaStep("0.1.0", _RELEASED, only_adds=True),
+    SchemaStep("0.1.0", _INITIAL_SCHEMA, only_adds=True),
     SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
     SchemaStep("0.2.0", _BY_STATE, only_adds=True),
-    SchemaStep("0.2.0", (_LETTERS,), only_adds=True),
-    SchemaStep("0.2.0", (_SLOTS,), only_adds=True),
+    SchemaStep("0.2.0", (_NOTIFICATIONS,), only_adds=True),
+    SchemaStep("0.2.0", (_SIGNED_NONCES,), only_adds=True),
     SchemaStep("0.2.0", (_FREEZES,), only_adds=True),
     SchemaStep("0.2.0", _PAYMENTS, only_adds=True),
     SchemaStep("0.2.0", (_INTRODUCTIONS,), only_adds=True),
@@ -273,7 +273,7 @@ STEPS = (
     SchemaStep("0.2.0", _PENDING_PAIRS, only_adds=True),
     SchemaStep("0.3.0", _SIGNED_REQUESTS, only_adds=True),
     SchemaStep("0.3.0", _REQUEST_IDS, only_adds=True),
-    SchemaStep("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
+    SchemaStep("0.3.0", _GOVERNANCE_AND_NOTICES, only_adds=True),
     SchemaStep("0.3.0", (_PAGE_SESSIONS,), only_adds=True),
     SchemaStep("0.3.0", (_BY_EXTERNAL_ID,), only_adds=True),
 )

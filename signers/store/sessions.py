@@ -139,8 +139,8 @@ class SessionStore:
 
     def queue(self, session_id: str, envelope: Envelope) -> None:
         """Store an outgoing envelope for delivery to the coordinator."""
-        slot = {"type": envelope.type, "round": envelope.round, "recipient": envelope.recipient}
-        insert(self._database, "outgoing", {"session_id": session_id, **slot, "envelope": envelope.encode()})
+        key = {"type": envelope.type, "round": envelope.round, "recipient": envelope.recipient}
+        insert(self._database, "outgoing", {"session_id": session_id, **key, "envelope": envelope.encode()})
 
     def drop_undelivered(self, session_id: str) -> None:
         """Delete the session's outgoing messages that have not been delivered."""
@@ -149,8 +149,8 @@ class SessionStore:
     def save_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
         """Store processed envelopes, so that another one of the same sender and round is evidence (R22)."""
         for envelope in envelopes:
-            place = {"session_id": session_id, "round": envelope.round, "sender": envelope.sender}
-            insert(self._database, "incoming", {**place, "envelope": envelope.encode()})
+            key = {"session_id": session_id, "round": envelope.round, "sender": envelope.sender}
+            insert(self._database, "incoming", {**key, "envelope": envelope.encode()})
 
     def incoming(self, session_id: str, round: int, sender: int) -> bytes | None:
         """Return the stored envelope of one sender in a round, or None."""

@@ -88,15 +88,15 @@ def must_be_void(held: Iterable[HeldShareSet], group_id: str, epoch: int) -> tup
     )
 
 
-def is_void(of_set: CeremonyRoster, joining: Collection[str], abandoned_by: Collection[str]) -> bool:
+def is_void(roster: CeremonyRoster, joining: Collection[str], abandoned_by: Collection[str]) -> bool:
     """Return whether an activated set is void, so that the node need not wait for its certificate.
 
-    `of_set` is the roster of the set's ceremony, `joining` holds the participants of the new ceremony, and
+    `roster` is the roster of the set's ceremony, `joining` holds the participants of the new ceremony, and
     `abandoned_by` holds the nodes that are known to have signed that they abandoned the set.
     """
-    if not of_set.participants.intersection(abandoned_by):
+    if not roster.participants.intersection(abandoned_by):
         return False
-    return of_set.holders <= {*joining, *abandoned_by}
+    return roster.holders <= {*joining, *abandoned_by}
 
 
 def may_prepare(held: Collection[HeldShareSet], group_id: str, epoch: int, void: Collection[str]) -> bool:
@@ -148,7 +148,7 @@ def to_erase(
     """
     retired = {share_set.group_id: share_set.epoch for share_set in retires}
 
-    def worthless(share_set: HeldShareSet) -> bool:
+    def is_obsolete(share_set: HeldShareSet) -> bool:
         if share_set.group_id == group_id and (
             share_set.epoch > epoch or (share_set.epoch == epoch and share_set.state == FINAL)
         ):
@@ -159,7 +159,7 @@ def to_erase(
     others = (
         share_set for share_set in held if share_set.session_id != session_id and share_set.state != ERASED
     )
-    return tuple(filter(worthless, others))
+    return tuple(filter(is_obsolete, others))
 
 
 def of_session(held: Iterable[HeldShareSet], session_id: str) -> HeldShareSet | None:

@@ -144,8 +144,8 @@ class ShareStore:
         """Return the newest certified set of each group, unless that set is retired (R3)."""
         newest: dict[str, ShareRecord] = {}
         for record in self.final():
-            known = newest.get(record.group_id)
-            if known is None or (record.epoch, record.attempt) > (known.epoch, known.attempt):
+            current = newest.get(record.group_id)
+            if current is None or (record.epoch, record.attempt) > (current.epoch, current.attempt):
                 newest[record.group_id] = record
         return [record for record in newest.values() if not record.erase_at]
 
@@ -173,14 +173,14 @@ class ShareStore:
         """Schedule the shares of these sets for erasure at `erase_at`. A set that is already scheduled keeps
         its time.
         """
-        for each in sets:
+        for share_set in sets:
             self._database.execute(
                 "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0",
-                (erase_at, each.session_id),
+                (erase_at, share_set.session_id),
             )
 
     def cap_grace_period(self, latest: int) -> None:
-        """Move every scheduled erasure that is later than `latest` forward to that time."""
+        """Reschedule every erasure that is due after `latest` for that time, in Unix milliseconds."""
         self._database.execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", (latest, latest))
 
     def due_for_erasure(self, now: int) -> list[ShareRecord]:
@@ -204,7 +204,7 @@ class ShareStore:
 
     def quarantine(self, vault_id: str) -> Quarantine | None:
         """Return the oldest quarantine of the vault, or None if the node is not quarantined in it."""
-        return next((each for each in self.quarantines() if each.vault_id == vault_id), None)
+        return next((record for record in self.quarantines() if record.vault_id == vault_id), None)
 
     def quarantines(self) -> list[Quarantine]:
         return select(self._database, Quarantine, "quarantine ORDER BY since, vault_id")

@@ -16,17 +16,17 @@ class SignedNonces:
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def record(self, slots: Collection[str], digest: str) -> None:
+    def record(self, conflict_keys: Collection[str], digest: str) -> None:
         """Record a request's conflict keys. Call this in the transaction before the first signature share is
         sent.
         """
-        for slot in slots:
-            insert(self._database, "slots", {"slot": slot, "digest": digest}, once=True)
+        for key in conflict_keys:
+            insert(self._database, "slots", {"slot": key, "digest": digest}, once=True)
 
-    def find_conflicting(self, slots: Collection[str], digest: str) -> list[RequestRecord]:
+    def find_conflicting(self, conflict_keys: Collection[str], digest: str) -> list[RequestRecord]:
         """Return the other requests that this node signed for one of these conflict keys, oldest first."""
-        if not slots:
+        if not conflict_keys:
             return []
-        subquery = f"SELECT digest FROM slots WHERE slot IN ({', '.join('?' * len(slots))})"  # noqa: S608
+        subquery = f"SELECT digest FROM slots WHERE slot IN ({', '.join('?' * len(conflict_keys))})"  # noqa: S608
         source = f"requests WHERE digest <> ? AND digest IN ({subquery}) ORDER BY received_at, digest"
-        return select(self._database, RequestRecord, source, digest, *slots)
+        return select(self._database, RequestRecord, source, digest, *conflict_keys)

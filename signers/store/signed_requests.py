@@ -40,8 +40,8 @@ class SignedRequestStore:
         self._database = database
 
     def get(self, digest: str) -> SignedRequestRecord | None:
-        found = select(self._database, SignedRequestRecord, "signed_requests WHERE digest = ?", digest)
-        return next(iter(found), None)
+        records = select(self._database, SignedRequestRecord, "signed_requests WHERE digest = ?", digest)
+        return next(iter(records), None)
 
     def add(self, record: SignedRequestRecord, now: int) -> bool:
         """Store a result in place of an earlier problem. Return False if its digest or message is taken."""

@@ -77,11 +77,11 @@ class VertexApp:
         )
 
     def get_operation(self, request: VertexRequest, params: OperationParams) -> ResponseBody:
-        """What became of a call that was sent with `Prefer: respond-async`."""
+        """Return the state and result of a request that was sent with `Prefer: respond-async`."""
         return self._operations.poll(request.caller, params.operation_id, params.wait_s)
 
     def get_openapi_document(self, request: VertexRequest, params: NoParams) -> ResponseBody:
-        """This API as an OpenAPI document."""
+        """Return the OpenAPI document of this API."""
         return build_document(self.endpoints)
 
     def asgi_app(self) -> Starlette:

@@ -21,7 +21,7 @@ class CreateRoomParams(VertexParams):
 
 
 def create_room(request: VertexRequest, params: CreateRoomParams) -> ResponseBody:
-    """Make a room at the relay for one ceremony of so many parties."""
+    """Create a room on the relay for one ceremony with `room_size` parties."""
     relay = request.service.allowed_relay(params.relay_address)
     try:
         return {"room_uuid": relay.create_room(params.room_size)}
@@ -30,18 +30,18 @@ def create_room(request: VertexRequest, params: CreateRoomParams) -> ResponseBod
 
 
 def identity_public_key(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """The ES256 key that signs this node's questions to rule servers, in PEM."""
+    """Return, in PEM, the ES256 public key that verifies this node's requests to rule servers."""
     return request.service.rule_client.public_key_pem()
 
 
 def health(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """200 while the process answers and its database can be read."""
+    """Respond with 200 if the process is running and can read its database."""
     request.service.store.card()
     return {"status": "ok"}
 
 
 def version(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """The node's software."""
+    """Return the version of the node's software."""
     return {"version": __version__}
 
 

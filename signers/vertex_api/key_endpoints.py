@@ -80,13 +80,13 @@ class ImportShareBackupParams(VertexParams):
 
 
 def create_key(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """Make a key without a share, and the id by which others list this party."""
+    """Create a key without a share, and return its id and the id by which others list this party."""
     key = request.service.ceremonies.create(request.scheme.name, request.caller.user_id)
     return {"key_id": key.key_id, "keygen_id": key.party_id}
 
 
 def keygen(request: VertexRequest, params: LocalKeygenParams) -> ResponseBody:
-    """Make a new private key that is shared among all parties from the start."""
+    """Generate a new key together with the other parties. Each party gets one share."""
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.others_keygen_ids, params.num_parties, params.threshold)
     room = request.service.room(params.relay_address, params.room_uuid)
@@ -103,7 +103,7 @@ def refresh(request: VertexRequest, params: RoomCeremonyParams) -> ResponseBody:
 
 
 def reshare_existing_party(request: VertexRequest, params: ReshareExistingPartyParams) -> ResponseBody:
-    """Give the listed parties new shares, with another threshold if wanted, as one that has a share."""
+    """Reshare a key to the listed parties with a new threshold, as a party that has a share."""
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.keygen_ids, params.num_parties, params.new_threshold)
     request.service.authorize(request.caller, RESHARE, key)
@@ -112,7 +112,7 @@ def reshare_existing_party(request: VertexRequest, params: ReshareExistingPartyP
 
 
 def reshare_new_party(request: VertexRequest, params: ReshareNewPartyParams) -> ResponseBody:
-    """Take part in a reshare as one that has no share yet."""
+    """Take part in a reshare as a party that has no share yet."""
     key = request.get_key(params.key_id)
     parties = _validate_parties(request, key, params.keygen_ids, params.num_parties, params.new_threshold)
     room = request.service.room(params.relay_address, params.room_uuid)
@@ -121,22 +121,22 @@ def reshare_new_party(request: VertexRequest, params: ReshareNewPartyParams) -> 
 
 
 def import_private_key(request: VertexRequest, params: ImportPrivateKeyParams) -> ResponseBody:
-    """Share a private key that the caller has among all parties."""
+    """Split the caller's private key into shares for all parties."""
     return _run_import(request, params, (parse_private_key(request.scheme, params.private_key),))
 
 
 def receive_imported_share(request: VertexRequest, params: ImportRecipientParams) -> ResponseBody:
-    """Get a share of a private key that another party imports."""
+    """Receive a share of a private key that another party imports."""
     return _run_import(request, params, ())
 
 
 def get_export_id(request: VertexRequest, params: KeyIdParams) -> ResponseBody:
-    """The id by which reshares and exports name this party."""
+    """Return the id that identifies this party in reshares and exports."""
     return {"export_id": _get_key_with_share(request, params.key_id).party_id}
 
 
 def export_private_key(request: VertexRequest, params: ExportPrivateKeyParams) -> ResponseBody:
-    """Put the private key together for one party. Whoever is not named by export_to gets nothing."""
+    """Reconstruct the private key for the party in export_to. The other parties get nothing."""
     key = _get_key_with_share(request, params.key_id)
     request.service.authorize(request.caller, EXPORT, key)
     request.service.log_event("export", f"key {key.key_id}, for {params.export_to}")
@@ -146,14 +146,14 @@ def export_private_key(request: VertexRequest, params: ExportPrivateKeyParams) -
 
 
 def derive_public_key(request: VertexRequest, params: DerivePublicKeyParams) -> ResponseBody:
-    """The public key at a path, from this node's own share set."""
+    """Derive the public key at a path from this node's own share set."""
     statement = request.service.keys.load_share(request.get_key(params.key_id)).statement
     key = request.scheme.derive_public_key(statement, params.derivation_path, taproot_tweaks(params.tweak))
     return request.scheme.serialize_public_key(key)
 
 
 def list_keys(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """The caller's keys of this scheme, with what their ceremonies wait for."""
+    """List the caller's keys of this scheme, with the state of each key's ceremony."""
     keys = [
         key
         for key in request.service.keys.owned_by(request.caller.user_id)
@@ -178,7 +178,7 @@ def list_keys(request: VertexRequest, params: NoParams) -> ResponseBody:
 
 
 def delete_key_share(request: VertexRequest, params: KeyIdParams) -> ResponseBody:
-    """Erase this party's share for ever."""
+    """Permanently erase this party's share."""
     key = request.get_key(params.key_id)
     # An API key that may only sign must not be able to destroy the share that it signs with.
     request.caller.require_right(REFRESH)
@@ -188,19 +188,19 @@ def delete_key_share(request: VertexRequest, params: KeyIdParams) -> ResponseBod
 
 
 def get_certificate(request: VertexRequest, params: KeyIdParams) -> ResponseBody:
-    """What all parties signed about their shares: another one that missed the end can adopt it."""
+    """Return the share set's certificate, which a party that missed the ceremony's end can adopt."""
     return {"certificate": b64encode(_get_key_with_share(request, params.key_id).certificate).decode()}
 
 
 def adopt_certificate(request: VertexRequest, params: AdoptCertificateParams) -> ResponseBody:
-    """Make a share usable whose ceremony ended without this party."""
+    """Activate a pending share with the certificate of a ceremony whose end this party missed."""
     key = request.get_key(params.key_id)
     request.service.ceremonies.adopt_certificate(key, _decode_base64(params.certificate, "certificate"))
     return {}
 
 
 def export_share_backup(request: VertexRequest, params: KeyIdParams) -> ResponseBody:
-    """This party's share for safe keeping: one share, not the private key."""
+    """Return a backup of this party's share. It contains one share, not the private key."""
     export_type = _require_backups_enabled(request)
     key = request.get_key(params.key_id)
     if export_type == PLAINTEXT:
@@ -212,7 +212,7 @@ def export_share_backup(request: VertexRequest, params: KeyIdParams) -> Response
 
 
 def import_share_backup(request: VertexRequest, params: ImportShareBackupParams) -> ResponseBody:
-    """Put a share back, under a new key_id."""
+    """Restore a share from a backup, under a new key_id."""
     _require_backups_enabled(request)
     if params.export_type not in (PLAINTEXT, ENCRYPTED):
         raise bad_params("export_type", "must be plaintext or encrypted")

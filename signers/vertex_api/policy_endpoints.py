@@ -67,7 +67,7 @@ class KeyPolicyParams(KeyIdParams):
 
 
 def add_external_rule(request: VertexRequest, params: ExternalRuleParams) -> ResponseBody:
-    """Add a rule that a server of yours judges."""
+    """Add a rule that an external rule server decides."""
     if params.jwt_alg not in JWT_ALGORITHMS:
         raise bad_params("jwt_alg", f"must be one of {', '.join(JWT_ALGORITHMS)}")
     if not request.service.settings.allows_rule_server(params.url):
@@ -78,35 +78,35 @@ def add_external_rule(request: VertexRequest, params: ExternalRuleParams) -> Res
 
 
 def add_built_in_rule(request: VertexRequest, params: BuiltInRuleParams) -> ResponseBody:
-    """Add a rule that the node judges by itself: HashAlgo, Path, Rate or TimeOfDay."""
+    """Add a rule that the node evaluates itself: HashAlgo, Path, Rate or TimeOfDay."""
     return _add_rule(request, params, normalize_rule(params.rule))
 
 
 def list_rules(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """All rules."""
+    """List all rules."""
     rules = request.service.policies.list_rules()
     return {"rules": [{"rule_id": rule_id, **rule} for rule_id, rule in rules.items()]}
 
 
 def delete_rule(request: VertexRequest, params: RuleIdParams) -> ResponseBody:
-    """Delete a rule that no policy has."""
+    """Delete a rule that belongs to no policy."""
     request.service.policies.delete_rule(params.rule_id)
     return {}
 
 
 def create_policy(request: VertexRequest, params: CreatePolicyParams) -> ResponseBody:
-    """Make a policy of rules, all of which must allow; without any it allows everything."""
+    """Create a policy whose rules must all allow a use of a key. An empty policy allows everything."""
     return {"policy_id": request.service.policies.create_policy(params.name, params.rules)}
 
 
 def list_policies(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """All policies, with the ids of their rules."""
+    """List all policies with the ids of their rules."""
     policies = request.service.policies.list_policies()
     return {"policies": [{"policy_id": policy_id, **policy} for policy_id, policy in policies.items()]}
 
 
 def delete_policy(request: VertexRequest, params: PolicyIdParams) -> ResponseBody:
-    """Delete a policy that stands over no key and no user."""
+    """Delete a policy that is attached to no key and no user."""
     request.service.policies.delete_policy(params.policy_id)
     return {}
 
@@ -118,27 +118,27 @@ def add_rule_to_policy(request: VertexRequest, params: PolicyRuleParams) -> Resp
 
 
 def remove_rule_from_policy(request: VertexRequest, params: PolicyRuleParams) -> ResponseBody:
-    """Take a rule out of a policy."""
+    """Remove a rule from a policy."""
     request.service.policies.remove_from_policy(params.policy_id, params.rule_id)
     return {}
 
 
 def attach_policy_to_user(request: VertexRequest, params: UserPolicyParams) -> ResponseBody:
-    """Put a user's keys under a policy; without policy_id, under none."""
+    """Set the default policy for a user's keys. Without policy_id, remove the default."""
     request.service.users.require_user(params.user_id)
     request.service.policies.attach_to_user(params.user_id, params.policy_id or "")
     return {}
 
 
 def attach_policy_to_key(request: VertexRequest, params: KeyPolicyParams) -> ResponseBody:
-    """Put one key under a policy instead of its user's; without policy_id, under the user's again."""
+    """Set a key's policy, which overrides its user's default. Without policy_id, remove it."""
     key = request.service.keys.get(params.key_id)
     request.service.policies.attach_to_key(key.party_id, params.policy_id or "")
     return {}
 
 
 def get_effective_policy(request: VertexRequest, params: KeyIdParams) -> ResponseBody:
-    """The policy that counts for a key; null for none."""
+    """Return the policy that applies to a key, or null if there is none."""
     key = request.service.keys.get(params.key_id)
     policy_id, attached_to = request.service.policies.effective_policy(key.owner, key.party_id)
     if not policy_id:

@@ -77,13 +77,13 @@ class _SignTask:
 
 
 def sign(request: VertexRequest, params: _SignParams) -> ResponseBody:
-    """Sign with the others in the room, all of whom must be given the same message."""
+    """Sign a message with the other parties in the room, who must all be given the same message."""
     (signature,) = _run_ceremony(request, [_prepare_task(request, params)])
     return request.scheme.serialize_signature(signature)
 
 
 def batch_sign(request: VertexRequest, params: BatchSignParams) -> ResponseBody:
-    """Many signatures in one call; what fails does not stop the others, unless they share its room."""
+    """Sign several messages. A failure affects only the messages with the same key and room."""
     limit = request.service.settings.max_batch
     if len(params.sign_requests) > limit:
         raise VertexError("batch_too_large", f"a batch has at most {limit} messages")

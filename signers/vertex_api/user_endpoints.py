@@ -43,27 +43,27 @@ class RevokeApiKeyParams(UserIdParams):
 
 
 def create_user(request: VertexRequest, params: CreateUserParams) -> ResponseBody:
-    """Make a user with a first API key, which is shown this once."""
+    """Create a user and a first API key, which is shown only once."""
     user_id = request.service.users.create(params.name, request.service.store.now())
     request.service.log_event("create_user", f"user {user_id}")
     return {"api_key": _create_api_key(request, user_id, params), "user_id": user_id}
 
 
 def generate_api_key(request: VertexRequest, params: GenerateApiKeyParams) -> ResponseBody:
-    """Make another API key for a user; those before go on."""
+    """Create another API key for a user. The user's existing API keys stay valid."""
     request.service.log_event("generate_api_key", f"user {params.user_id}")
     return {"api_key": _create_api_key(request, params.user_id, params)}
 
 
 def revoke_api_key(request: VertexRequest, params: RevokeApiKeyParams) -> ResponseBody:
-    """End an API key."""
+    """Revoke an API key."""
     request.service.users.revoke_api_key(params.user_id, params.api_key)
     request.service.log_event("revoke_api_key", f"user {params.user_id}")
     return {}
 
 
 def delete_user(request: VertexRequest, params: UserIdParams) -> ResponseBody:
-    """Delete a user who has no keys."""
+    """Delete a user who has no key shares."""
     request.service.users.require_user(params.user_id)
     if request.service.keys.owned_by(params.user_id):
         raise VertexError("user_has_associated_keys", "delete the user's key shares first")
@@ -73,7 +73,7 @@ def delete_user(request: VertexRequest, params: UserIdParams) -> ResponseBody:
 
 
 def list_system_keys(request: VertexRequest, params: NoParams) -> ResponseBody:
-    """Every key of this API's users."""
+    """List the signing keys of all users of this API."""
     by_user: dict[str, list[dict[str, str]]] = {user_id: [] for user_id in request.service.users.list_ids()}
     for key in request.service.keys.all():
         # The misspelling is part of Sodot's API.

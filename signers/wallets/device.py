@@ -65,7 +65,7 @@ class WalletDevice:
         keys: RoomKeyStore,
         relay: HttpRelay,
         timeout_s: float,
-        show: Callable[[str], None] = lambda words: None,
+        show: Callable[[str], None] = lambda line: None,
     ) -> None:
         self._relay, self._show = relay, show
         self._wallet_shares = WalletShares(keys, relay, timeout_s)

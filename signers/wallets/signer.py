@@ -49,16 +49,16 @@ class WalletSigner:
         self._running: set[str] = set()
         self._activated: set[str] = set()
 
-    def run(self, sleep: Callable[[float], None], hold: Callable[[], None]) -> None:
+    def run(self, sleep: Callable[[float], None], ensure_lock: Callable[[], None]) -> None:
         """Poll the coordinator until the process is stopped.
 
-        `hold` confirms that this process still has the database lock (see `NodeDatabase`). Raises
+        `ensure_lock` confirms that this process still has the database lock (see `NodeDatabase`). Raises
         LockTakenOver.
         """
         back_off = BackOff()
         while True:
             try:
-                hold()
+                ensure_lock()
                 self.sync_once(MAX_WAIT_MS)
                 back_off.succeeded()
             except TransportError as error:
@@ -72,9 +72,9 @@ class WalletSigner:
 
     def sync_once(self, wait_ms: int) -> None:
         """Poll the coordinator once, and start a thread for each new ceremony. Raises TransportError."""
-        seen = tuple(self._activated)
-        response = self._send_sync(wait_ms, activated=seen)
-        self._activated.difference_update(seen)
+        activated = tuple(self._activated)
+        response = self._send_sync(wait_ms, activated=activated)
+        self._activated.difference_update(activated)
         for ceremony_id in response.malformed_ids:
             self._report(
                 ceremony_id, "failed", code="malformed_order", detail="no order that this signer knows"

@@ -147,13 +147,13 @@ class WalletShares:
         """
         active_ids = {key.key_id for key in self.find_shares(wallet_id, share_set)}
 
-        def follows(key: RoomKey) -> bool:
+        def is_successor(key: RoomKey) -> bool:
             if key.certificate:
                 return certified_statement(key).context.previous_certificate_hash.hex() == share_set
             return not key.source or key.source in active_ids
 
         for key in self.keys.owned_by(wallet_id):
-            if active_ids and key.key_id not in active_ids and not follows(key):
+            if active_ids and key.key_id not in active_ids and not is_successor(key):
                 self.keys.delete(key)
 
     def _run_dealing(self, invitation: RoomInvitation, key: RoomKey, private_key: bytes) -> RoomKey:

@@ -125,7 +125,7 @@ class SetupPages:
     def _send_test_notification(self, form: Mapping[str, str]) -> PageResponse:
         address = form.get("address", "").strip()
         notification_transport.make_sender(address)(
-            notification_transport.trial_message(self._node.identity.node_id)
+            notification_transport.build_test_notification(self._node.identity.node_id)
         )
         # The form carries a MAC instead of a hash, because the address may contain a password.
         address_mac = self._node.data_key.mac("quorate/trial-address/v1", address.encode()).hex()

@@ -78,7 +78,7 @@ class CeremonyRunner:
             raise RefusalError("session_id_mismatch", "the session id does not follow from the request (R20)")
         ceremony = self._new_ceremony(checked, context)
         self._leave_conflicting(ceremony)
-        began = time.perf_counter_ns()
+        start_ns = time.perf_counter_ns()
         machine, step = Dealing.start(
             context,
             ceremony.index,
@@ -107,7 +107,7 @@ class CeremonyRunner:
                     round=machine.round,
                     sealed=sealed,
                     started_at=now,
-                    compute_us=_micros_since(began),
+                    compute_us=_micros_since(start_ns),
                 )
             )
             self._store.history.save(start.documents.as_history(), proved=False)
@@ -153,7 +153,7 @@ class CeremonyRunner:
 
     def _leave_conflicting(self, ceremony: LiveCeremony) -> None:
         """Leave the sessions and abandon the sets that conflict with a new attempt (R24, R26). Raises
-        Refusal.
+        RefusalError.
         """
         target = ceremony.intent.target
         held = self._store.shares.of_group(target.group_id)
@@ -225,7 +225,7 @@ class CeremonyRunner:
             return False
         if len(envelopes) < ceremony.context.size - 1:
             return False
-        began = time.perf_counter_ns()
+        start_ns = time.perf_counter_ns()
         machine = self._ceremonies.load_machine(record, ceremony)
         try:
             step = machine.receive({sender: envelope.body for sender, envelope in envelopes.items()})
@@ -237,8 +237,8 @@ class CeremonyRunner:
         pending = self._check_and_seal_share(record, ceremony, step)
         pairs = b""
         if pending is not None and step.pairs is not None:
-            place = share_associated_data(pending, self._identity.node_id, PENDING_PAIRS)
-            pairs = self._data_key.seal(place, step.pairs.encode())
+            associated_data = share_associated_data(pending, self._identity.node_id, PENDING_PAIRS)
+            pairs = self._data_key.seal(associated_data, step.pairs.encode())
         sealed = self._ceremonies.seal(ceremony, machine)
         with self._store.database.transaction():
             advanced = self._store.sessions.advance(
@@ -246,7 +246,7 @@ class CeremonyRunner:
                 from_round=record.round,
                 to_round=machine.round,
                 sealed=sealed,
-                compute_us=_micros_since(began),
+                compute_us=_micros_since(start_ns),
             )
             if not advanced:
                 # A CLI command has ended the session in the meantime.
@@ -311,8 +311,8 @@ class CeremonyRunner:
             raise SessionAbort("key_mismatch", "the new set is of another root key or chain code")  # N11
         share.verify()
         draft = ShareRecord.for_ceremony(ceremony.context, record.vault_id, target.group_id, PREPARED)
-        place = share_associated_data(draft, self._identity.node_id)
-        return replace(draft, sealed=self._data_key.seal(place, share.encode()))
+        associated_data = share_associated_data(draft, self._identity.node_id)
+        return replace(draft, sealed=self._data_key.seal(associated_data, share.encode()))
 
     # Faults
 
@@ -403,7 +403,7 @@ class CeremonyRunner:
         """Leave a session, log the reason, and queue a signed ABORT for the others. A prepared set is
         abandoned.
         """
-        talk = self._ceremonies.session_channel(self._ceremonies.load(record))
+        channel = self._ceremonies.session_channel(self._ceremonies.load(record))
         message = reason.message[:_MAX_TEXT]
         with self._store.database.transaction():
             stage = self._ceremonies.stage(record)
@@ -416,7 +416,7 @@ class CeremonyRunner:
                 # A node that has left sends nothing else. An undelivered `prepared` is of no use to anybody
                 # (R13).
                 self._store.sessions.drop_undelivered(record.session_id)
-                self._store.sessions.queue(record.session_id, talk.sign_abort(record.round, reason))
+                self._store.sessions.queue(record.session_id, channel.sign_abort(record.round, reason))
         self._ceremonies.forget(record.session_id)
 
     def enforce_deadlines(self) -> None:
@@ -456,5 +456,5 @@ def _deadline_error() -> SessionAbort:
     return SessionAbort("deadline", "the ceremony did not end within 10 minutes")
 
 
-def _micros_since(began: int) -> int:
-    return (time.perf_counter_ns() - began) // 1000
+def _micros_since(start_ns: int) -> int:
+    return (time.perf_counter_ns() - start_ns) // 1000

@@ -53,12 +53,19 @@ class LiveCeremony:
         return dealing_source(self.intent, self.source)
 
     def roster(self) -> CeremonyRoster:
-        ids = [each.node_id for each in self.context.participants]
+        ids = [participant.node_id for participant in self.context.participants]
         return CeremonyRoster(frozenset(ids), frozenset(ids[: self.context.receivers]))
 
     def verify_key(self, node_id: str) -> bytes | None:
         """Return the certified or pinned signing key of a participant, or None for any other node."""
-        return next((each.verify_key for each in self.context.participants if each.node_id == node_id), None)
+        return next(
+            (
+                participant.verify_key
+                for participant in self.context.participants
+                if participant.node_id == node_id
+            ),
+            None,
+        )
 
 
 def index_of(context: SessionContext, node_id: str) -> int:

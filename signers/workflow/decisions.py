@@ -53,13 +53,13 @@ class RequestDecisions:
         identity: NodeIdentity,
         checks: RequestChecks,
         runner: CeremonyRunner,
-        introducing: IntroductionExchange,
+        introductions: IntroductionExchange,
     ) -> None:
         self._store = store
         self._identity = identity
         self._checks = checks
         self._runner = runner
-        self._introductions = introducing
+        self._introductions = introductions
         self._last_inputs: object = None
 
     # The holder's decisions
@@ -129,8 +129,8 @@ class RequestDecisions:
 
         Raises NodeError nothing_to_withdraw.
         """
-        own = self._store.requests.own_decision(record.digest, self._identity.node_id)
-        if own is None or own.decision != APPROVE:
+        own_decision = self._store.requests.own_decision(record.digest, self._identity.node_id)
+        if own_decision is None or own_decision.decision != APPROVE:
             raise NodeError("nothing_to_withdraw", "this node has no approval of this request to take back")
         decision = self._sign_objection(record, WITHDRAW, reason)
         with self._store.database.transaction():
@@ -209,13 +209,13 @@ class RequestDecisions:
         """
         store = self._store
         tables = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
-        inputs = (policy, *(each.revision() for each in tables))
+        inputs = (policy, *(table.revision() for table in tables))
         changed, self._last_inputs = inputs != self._last_inputs, inputs
         if not self._store.requests.any_refused():
             return
         # The coordinator must receive a refusal before the node revises it, or it would start the request
         # again.
-        unreported = {each.key[0] for each in self._store.unsent.of_kind(REFUSAL)}
+        unreported = {item.key[0] for item in self._store.unsent.of_kind(REFUSAL)}
         for record in self._store.requests.all():
             if (
                 record.verdict != REFUSED
@@ -240,11 +240,11 @@ class RequestDecisions:
     def _check_and_record(self, documents: RequestDocuments, policy: LocalPolicy) -> CheckedRequest | None:
         """Check a request and store the verdict. Return the checked request if a rule just approved it."""
         digest = documents.digest
-        own = self._store.requests.own_decision(digest, self._identity.node_id)
+        own_decision = self._store.requests.own_decision(digest, self._identity.node_id)
         try:
             self._bind_request_id(documents)
             checked = self._checks.check_request(documents, policy)
-            if own is not None and own.decision == REJECT:
+            if own_decision is not None and own_decision.decision == REJECT:
                 raise RefusalError("rejected", "the operator of this node rejected the request")  # R13
             presented = parse_decisions_leniently(documents.decisions)
             self._checks.record_vetoes(
@@ -264,7 +264,7 @@ class RequestDecisions:
                 self._introductions.sign_introductions(documents)
             return None
         verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
-        approves = verdict == AUTO and own is None
+        approves = verdict == AUTO and own_decision is None
         with self._store.database.transaction():
             self._save(digest, documents, verdict)
             if checked.intent.makes_shares:

@@ -22,7 +22,7 @@ _MAX_CANDIDATES = 64
 
 def find_double_payments(store: NodeStore, intent: Intent) -> list[str]:
     """Return a warning for each recent request with an equal payment that could be executed as well."""
-    # The machine's clock, so that a request can be displayed while the node's clock is stopped (R15).
+    # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now = clock()
     candidates = store.approved_payments.find_equal(intent, now, _MAX_CANDIDATES)
     messages = [text for record in candidates if (text := _warning(store, intent, record, now))]
@@ -41,10 +41,10 @@ def _warning(store: NodeStore, intent: Intent, record: RequestRecord, now: int) 
     other = Intent.parse(record.intent.encode())
     if not _repeats_a_payment(intent, other):
         return ""
-    own = store.requests.own_decision(record.digest, store.card().node_id)
+    decision = store.requests.own_decision(record.digest, store.card().node_id)
     if record.attempt:
         fact = "this node took part in signing it"
-    elif own is not None and own.decision == APPROVE and now < other.expires:
+    elif decision is not None and decision.decision == APPROVE and now < other.expires:
         fact = f"this node's approval of it is valid until {format_utc(other.expires)}"
     else:
         return ""
@@ -68,7 +68,7 @@ def _repeats_a_payment(intent: Intent, other: Intent) -> bool:
         )
 
     return any(
-        earlier[key] and not any(replaces(decoded, each) for each in earlier[key])
+        earlier[key] and not any(replaces(decoded, previous) for previous in earlier[key])
         for decoded in intent.decoded_payloads
         for key in payment_keys(intent, decoded)
     )

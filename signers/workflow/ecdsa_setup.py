@@ -30,16 +30,16 @@ class PairwiseSetup:
 
         Return None if the set has none (R30). Raises NodeError as `DataKey.open` does, or EncodingError.
         """
-        place = share_associated_data(record, self._node_id, "pairs")
+        associated_data = share_associated_data(record, self._node_id, "pairs")
         if pending := self._shares.pending_pairs(record.session_id):
             encoded = self._data_key.open(
                 share_associated_data(record, self._node_id, PENDING_PAIRS), pending
             )
             pairs = PendingPairs.parse(encoded).finish()
-            self._shares.finish_pairs(record.session_id, self._data_key.seal(place, pairs.encode()))
+            self._shares.finish_pairs(record.session_id, self._data_key.seal(associated_data, pairs.encode()))
             return pairs
         sealed = self._shares.pairs(record.session_id)
-        return Pairs.parse(self._data_key.open(place, sealed)) if sealed else None
+        return Pairs.parse(self._data_key.open(associated_data, sealed)) if sealed else None
 
     def finish_one(self) -> bool:
         """Finish the pairwise secrets of one set, so that no signature has to. Return False if none is left

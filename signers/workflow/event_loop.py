@@ -26,7 +26,7 @@ _MAX_IDLE = 50
 
 
 class SyncingNode(Protocol):
-    """The methods of `Node` that the event loop uses."""
+    """The methods of `SignerNode` that the event loop uses."""
 
     @property
     def transport(self) -> CoordinatorTransport: ...
@@ -96,7 +96,7 @@ class NodeEventLoop:
         progress.
         """
         progressed = self._node.handle_events(events)
-        if self._node.has_more or any(each.look for each in events):
+        if self._node.has_more or any(event.look for event in events):
             self._next_sync_at, self._events_flowing = now, False
         elif progressed:
             self._next_sync_at, self._events_flowing = (

@@ -17,11 +17,11 @@ def store_envelope_evidence(store: NodeStore, record: SessionRecord, error: Sess
         store.evidence.add(record.session_id, EQUIVOCATION, error.first, error.second)
     elif isinstance(error, ForeignMessage):
         # N05: a message from another session that this node knows is only a replay, and is no evidence.
-        own = store.sessions.outgoing(record.session_id, record.round)
+        own_envelope = store.sessions.outgoing(record.session_id, record.round)
         foreign = error.envelope.session_id.hex()
         replayed = foreign != record.session_id and store.sessions.get(foreign) is not None
-        if own is not None and not replayed:
-            store.evidence.add(record.session_id, SPLIT_VIEW, Envelope.parse(own), error.envelope)
+        if own_envelope is not None and not replayed:
+            store.evidence.add(record.session_id, SPLIT_VIEW, Envelope.parse(own_envelope), error.envelope)
 
 
 def store_protocol_evidence(
@@ -34,17 +34,17 @@ def store_protocol_evidence(
     round are. If another participant or the coordinator has a different message from the same sender and
     round, the two prove that the sender equivocated (N03).
     """
-    own = store.sessions.outgoing(record.session_id, record.round)
-    if own is None or error.index not in envelopes:
+    own_envelope = store.sessions.outgoing(record.session_id, record.round)
+    if own_envelope is None or error.index not in envelopes:
         return
     split = error.code == "echo_mismatch"
     kind = SPLIT_VIEW if split else FAULT
-    store.evidence.add(record.session_id, kind, Envelope.parse(own), envelopes[error.index])
+    store.evidence.add(record.session_id, kind, Envelope.parse(own_envelope), envelopes[error.index])
     received = [envelopes[error.index]]
     if split and record.round > 0:
-        before = (
+        previous_round = (
             store.sessions.incoming(record.session_id, record.round - 1, sender) for sender in envelopes
         )
-        received = [Envelope.parse(each) for each in before if each is not None]
+        received = [Envelope.parse(encoded) for encoded in previous_round if encoded is not None]
     for envelope in received:
         store.evidence.add(record.session_id, SEEN, envelope, envelope)

@@ -25,12 +25,12 @@ class HelloRound:
     """The builder of this node's notes for round 0, and the checks of the other participants' notes."""
 
     def __init__(
-        self, store: NodeStore, checks: RequestChecks, ceremonies: CeremonyCache, settlement: ShareLifecycle
+        self, store: NodeStore, checks: RequestChecks, ceremonies: CeremonyCache, lifecycle: ShareLifecycle
     ) -> None:
         self._store = store
         self._checks = checks
         self._ceremonies = ceremonies
-        self._settlement = settlement
+        self._lifecycle = lifecycle
 
     def build_notes(self, ceremony: LiveCeremony) -> bytes:
         """Return this node's encoded notes: the decisions, share sets and abandonment statements that it
@@ -38,20 +38,20 @@ class HelloRound:
         """
         decisions = self._store.requests.decisions(ceremony.context.digest.hex())
         # Rejections and withdrawals come first, because the start order carries the approvals anyway.
-        decisions.sort(key=lambda each: each.decision == APPROVE)
+        decisions.sort(key=lambda decision: decision.decision == APPROVE)
         groups = _epochs_before(ceremony.intent)
-        held = [each for group_id in groups for each in self._store.shares.of_group(group_id)]
-        held.sort(key=lambda each: -each.number)
+        held = [share_set for group_id in groups for share_set in self._store.shares.of_group(group_id)]
+        held.sort(key=lambda share_set: -share_set.number)
         sets = tuple(
             ShareSetNote(
-                each.group_id,
-                each.epoch,
-                each.attempt,
-                bytes.fromhex(each.session_id),
-                each.base,
-                each.state,
+                share_set.group_id,
+                share_set.epoch,
+                share_set.attempt,
+                bytes.fromhex(share_set.session_id),
+                share_set.base,
+                share_set.state,
             )
-            for each in held[:_MAX_SETS]
+            for share_set in held[:_MAX_SETS]
         )
         abandoned = self._store.statements.abandoned_in(ceremony.intent.target.group_id)
         return HandshakeNotes(
@@ -59,7 +59,10 @@ class HelloRound:
         ).encode()
 
     def check(self, ceremony: LiveCeremony, machine: Dealing) -> None:
-        """Check the other participants' notes before any secret is sent. Raises SessionAbort or Refusal."""
+        """Check the other participants' notes before any secret is sent.
+
+        Raises SessionAbort or RefusalError.
+        """
         for index, data in machine.notes.items():
             if index == ceremony.index:
                 continue
@@ -126,7 +129,7 @@ class HelloRound:
                         "group_has_key", f"participant {index} already activated shares of this group"
                     )
             elif note.state == FINAL and note.epoch > _epochs_before(intent).get(note.group_id, note.epoch):
-                self._settlement.quarantine_behind_peer(intent, note, index)
+                self._lifecycle.quarantine_behind_peer(intent, note, index)
                 raise SessionAbort(
                     "behind_peers",
                     f"participant {index} holds a final set of epoch {note.epoch} of group {note.group_id}",

@@ -68,20 +68,20 @@ class IntroductionExchange:
         """
         undelivered = self._store.unsent.of_kind(INTRODUCTION)[:MAX_INTRODUCTIONS]
         removed = self._store.pins.removed() if undelivered else ()
-        own = [each for each in undelivered if each.key[1] not in removed]
+        outgoing = [item for item in undelivered if item.key[1] not in removed]
         refused = self._store.requests.refused_as(UNPINNED)
         waiting = [digest for digest, vault_id in refused if policy.allows_introductions(vault_id)]
-        if not (own or waiting) or time.monotonic() - self._failed_at < _PAUSE_S:
+        if not (outgoing or waiting) or time.monotonic() - self._failed_at < _PAUSE_S:
             return False
         try:
             received = transport.introduce(
-                [SignedIntroduction.parse(each.body[0].encode()) for each in own], waiting
+                [SignedIntroduction.parse(item.body[0].encode()) for item in outgoing], waiting
             )
         except TransportError as error:
             self._failed_at = time.monotonic()
             log.warning("event=not_introduced code=%s detail=%s", error.code, sanitize(error.message))
             return False
-        self._store.unsent.mark_delivered(own)
+        self._store.unsent.mark_delivered(outgoing)
         # Unlike `any`, `sum` processes every introduction.
         return (
             sum(

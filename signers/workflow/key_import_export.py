@@ -10,7 +10,7 @@ from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.export import ExportContext, open_export
 from mpc.sealing import KEY_SIZE, public_key
-from mpc.signing import EXPORT as SESSION
+from mpc.signing import EXPORT as EXPORT_PROTOCOL
 from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
 from signers.private_key_formats import ParsedPrivateKey
@@ -59,20 +59,20 @@ def find_key_uses(node: SignerNode, key: ParsedPrivateKey) -> list[str]:
     this key.
     """
     store, public = node.store, key.public_key
-    vaults = (each.anchor for each in store.anchors.all())
+    vaults = (record.anchor for record in store.anchors.all())
     uses = [
-        f"vault {each.vault_id} has it"
-        for each in vaults
-        if public in (root.root_key for root in each.root_keys)
+        f"vault {anchor.vault_id} has it"
+        for anchor in vaults
+        if public in (root.root_key for root in anchor.root_keys)
     ]
     uses += [
-        f"it waits for an Import into vault {each.vault_id}"
-        for each in store.private_keys.all()
-        if each.purpose == IMPORT and key.secret in each.open(node.identity.node_id, node.data_key)
+        f"it waits for an Import into vault {waiting.vault_id}"
+        for waiting in store.private_keys.all()
+        if waiting.purpose == IMPORT and key.secret in waiting.open(node.identity.node_id, node.data_key)
     ]
     for domain, kind in (("local", "key {0.key_id} of this node's API"), (WALLET, "wallet {0.owner}")):
         keys = RoomKeyStore(store.database, node.data_key, domain=domain, holder=node.identity.node_id)
-        uses += [f"{kind.format(each)} has it" for each in keys.with_root_key(public)]
+        uses += [f"{kind.format(room_key)} has it" for room_key in keys.with_root_key(public)]
     return list(dict.fromkeys(uses))
 
 
@@ -100,7 +100,7 @@ def _store_key(node: SignerNode, name: str, purpose: str, vault_id: str, secret:
 
 def erase_waiting_key(node: SignerNode, name: str) -> None:
     """Erase the waiting key whose name begins with `name`. Raises NodeError unknown_key."""
-    matching = [each for each in node.store.private_keys.all() if each.name.startswith(name)]
+    matching = [key for key in node.store.private_keys.all() if key.name.startswith(name)]
     if len(matching) != 1:
         raise NodeError("unknown_key", f"{len(matching)} waiting keys begin with {name}")
     with node.store.database.transaction():
@@ -132,7 +132,11 @@ def open_export_package(node: SignerNode, package: bytes) -> tuple[ExtendedPriva
     )
     try:
         certificate.verify()
-        sealed = {each.sender: each.body for each in envelopes if _is_signed_by_holder(each, certificate)}
+        sealed = {
+            envelope.sender: envelope.body
+            for envelope in envelopes
+            if _is_signed_by_holder(envelope, certificate)
+        }
         private_key = waiting.open(node.identity.node_id, node.data_key)
         return open_export(context, certificate.statement, private_key, sealed)
     except MPCError as error:
@@ -145,7 +149,7 @@ def _is_signed_by_holder(envelope: Envelope, certificate: Certificate) -> bool:
     """
     context = certificate.statement.context
     return (
-        envelope.protocol == SESSION
+        envelope.protocol == EXPORT_PROTOCOL
         and envelope.sender <= context.receivers
         and envelope.verify(context.verify_key(envelope.sender))
     )
@@ -158,7 +162,7 @@ def _parse_package(package: bytes) -> tuple[Intent, Certificate, list[Envelope]]
         certificate = b64decode(fields.text("certificate", max_length=1 << 20), validate=True)
         messages = fields.texts("messages", max_length=MAX_PARTICIPANTS)
         fields.end()
-        envelopes = [Envelope.parse(b64decode(each, validate=True)) for each in messages]
+        envelopes = [Envelope.parse(b64decode(message, validate=True)) for message in messages]
         return intent, Certificate.parse(certificate), envelopes
     except (CanonicalError, WireError, MPCError, EnvelopeError, Base64Error) as error:
         raise NodeError("bad_package", str(error)) from None

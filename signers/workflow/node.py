@@ -211,8 +211,8 @@ class SignerNode:
             if error.status != 404:
                 raise
             raise NodeError("no_cards", "this site hands out no cards: ask the others for theirs") from None
-        known = {self.identity.node_id, *(each.node_id for each in self.store.pins.all())}
-        return [each for each in peers if each.card.node_id not in known]
+        known = {self.identity.node_id, *(pin.node_id for pin in self.store.pins.all())}
+        return [peer for peer in peers if peer.card.node_id not in known]
 
     def pin_peers(self, peers: Iterable[ListedPeer], *, checked_how: str, pinned_by: str) -> None:
         """Pin peers whose fingerprints the operator has compared with their holders (R5)."""
@@ -354,7 +354,7 @@ class SignerNode:
     @property
     def _in_ceremony(self) -> bool:
         return bool(self.signing.session_count) or any(
-            each.state == RUNNING for each in self.store.sessions.not_closed()
+            session.state == RUNNING for session in self.store.sessions.not_closed()
         )
 
     def handle_events(self, events: Iterable[StreamEvent]) -> bool:

@@ -38,29 +38,29 @@ def build_notification(request: ShownRequest) -> NotificationText:
     enough.
     """
     summary = request.intent_summary
-    effects = list(chain.from_iterable(each.effects for each in request.intent.decoded_payloads))
+    effects = list(chain.from_iterable(decoded.effects for decoded in request.intent.decoded_payloads))
     details = []
     if len(effects) > MAX_SUMMARY_PHRASES:
         # The summary leaves out some of the effects.
-        details += [f"* {describe_effect(each, request.book)}" for each in effects]
+        details += [f"* {describe_effect(effect, request.book)}" for effect in effects]
     details += [
         f"> {line}"
-        for each in effects
-        if isinstance(each, TextEffect)
-        for line in _sanitized_lines(each.text)
+        for effect in effects
+        if isinstance(effect, TextEffect)
+        for line in _sanitized_lines(effect.text)
     ]
-    details += [_describe_change(each) for each in summary.changes if not each.alarm]
+    details += [_describe_change(change) for change in summary.changes if not change.alarm]
     for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
-        names = [_node_label(request, each.node_id) for each in summary.members if each.fate == fate]
+        names = [_node_label(request, member.node_id) for member in summary.members if member.fate == fate]
         details += [f"{label}: {', '.join(names)}"] if names else []
-    alarms = [each for each in summary.changes if each.alarm]
-    cautions = [*request.warnings, *(f"Mind: {each}" for each in summary.cautions)]
+    alarms = [change for change in summary.changes if change.alarm]
+    cautions = [*request.warnings, *(f"Mind: {caution}" for caution in summary.cautions)]
     text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
     node_only_reason = ""
     if len(text.encode()) > _MAX_BYTES:
-        addresses = {each.to for each in effects if isinstance(each, PaymentEffect)}
-        addresses |= {each.spender for each in effects if isinstance(each, AllowanceEffect)}
-        if count := sum(request.book.find_lookalike(each) is not None for each in addresses):
+        addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
+        addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
+        if count := sum(request.book.find_lookalike(address) is not None for address in addresses):
             cautions.append(f"Mind: {count} of the addresses only look like entries of the address book.")
         node_only_reason, text = (
             "it is too long for this message",
@@ -71,7 +71,7 @@ def build_notification(request: ShownRequest) -> NotificationText:
     elif request.warnings:
         # The warning may be newer than the notification that had the code.
         node_only_reason = "it may be a double payment"
-    elif any(isinstance(each, OwnerChangeEffect) for each in effects):
+    elif any(isinstance(effect, OwnerChangeEffect) for effect in effects):
         node_only_reason = "it changes who controls a Safe"
     elif not all(map(is_fully_decoded, effects)):
         node_only_reason = "nobody can tell all that it does"
@@ -84,20 +84,20 @@ def _abridge(summary: str, cautions: Sequence[str], alarms: Sequence[ChangeRow])
     An address book can have 200 new entries, each with an alarm. These come last, and those that do not fit
     are only counted.
     """
-    ordered = sorted(alarms, key=lambda each: (each.in_book, LOOKALIKE not in each.after))
-    others = [_describe_change(each) for each in ordered if not each.in_book]
+    ordered = sorted(alarms, key=lambda alarm: (alarm.in_book, LOOKALIKE not in alarm.after))
+    others = [_describe_change(alarm) for alarm in ordered if not alarm.in_book]
     warnings = [*others, *dict.fromkeys(cautions)]
-    entries = [_describe_change(each) for each in ordered if each.in_book]
+    entries = [_describe_change(alarm) for alarm in ordered if alarm.in_book]
     end = "This message is shortened. Your node shows the whole request."
-    room = _MAX_BYTES - _SUMMARY_BYTES - len(end) - 200
+    bytes_left = _MAX_BYTES - _SUMMARY_BYTES - len(end) - 200
     # Each warning gets an equal part, so that none is lost.
-    each_size = min(_WARNING_BYTES, room // max(len(warnings), 1) - 1)
-    lines = [truncate(each, each_size) for each in warnings]
-    room -= sum(len(each.encode()) + 1 for each in lines)
-    while entries and (room := room - len(entries[0].encode()) - 1) >= 0:
+    warning_bytes = min(_WARNING_BYTES, bytes_left // max(len(warnings), 1) - 1)
+    lines = [truncate(warning, warning_bytes) for warning in warnings]
+    bytes_left -= sum(len(line.encode()) + 1 for line in lines)
+    while entries and (bytes_left := bytes_left - len(entries[0].encode()) - 1) >= 0:
         lines.append(entries.pop(0))
     if entries:
-        lookalikes = sum(LOOKALIKE in each for each in entries)
+        lookalikes = sum(LOOKALIKE in entry for entry in entries)
         lines.append(
             f"LESS STANDS IN THE WAY: {len(entries)} more new or changed entries of the address book"
             + (f", of which {lookalikes} look like a known address." if lookalikes else ".")

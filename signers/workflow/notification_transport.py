@@ -48,7 +48,7 @@ def make_sender(address: str) -> Callable[[str], None]:
     return send
 
 
-def trial_message(node_id: str) -> str:
+def build_test_notification(node_id: str) -> str:
     """Return the test message for a new address, so that the holder can confirm who receives it."""
     return f"Node {node_id} will write here when a request waits for you."
 

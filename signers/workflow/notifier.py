@@ -188,7 +188,7 @@ class HolderNotifier:
         """
         self._record_result()
         # Unlike `any`, `sum` processes every code.
-        return sum(self._verify_code(each, policy) for each in codes) > 0
+        return sum(self._verify_code(code, policy) for code in codes) > 0
 
     def _verify_code(self, typed: TypedCode, policy: LocalPolicy) -> bool:
         """Verify one typed code, and approve its request if the passkey vote and the rules allow that too."""
@@ -206,10 +206,10 @@ class HolderNotifier:
         if not hmac.compare_digest(
             typed.code.encode(), self.confirmation_code(bytes.fromhex(record.digest)).encode()
         ):
-            left = MAX_CODE_ATTEMPTS - notifications.get(record.digest).tries
-            self._store.log("wrong_code", f"request {record.digest}: a wrong code, {left} tries left")
+            tries_left = MAX_CODE_ATTEMPTS - notifications.get(record.digest).tries
+            self._store.log("wrong_code", f"request {record.digest}: a wrong code, {tries_left} tries left")
             notifications.set_code_feedback(
-                record.digest, f"that was not the code of this request; tries left: {left}"
+                record.digest, f"that was not the code of this request; tries left: {tries_left}"
             )
             return False
         try:

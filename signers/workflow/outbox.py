@@ -78,7 +78,7 @@ class SyncOutbox:
         bytes_left, more = MAX_CALL_BYTES, False
         for item in items:
             name = _LISTS[item.kind]
-            size = sum(len(each) for each in item.body if isinstance(each, bytes))
+            size = sum(len(value) for value in item.body if isinstance(value, bytes))
             count, bytes_left = len(lists.get(name, ())), bytes_left - size
             # One message is always sent, however large. Evidence that does not fit must not set `more`, which
             # would hurry the next request.
@@ -110,11 +110,11 @@ class SyncOutbox:
         for decision in self.lists.get("decisions", ()):
             messages = self.signing.prepared_messages(decision.key[0]) if self.signing else []
             bytes_left -= sum(map(len, messages))
-            per_decision.append([_base64(each) for each in messages if bytes_left >= 0])
+            per_decision.append([_base64(message) for message in messages if bytes_left >= 0])
         return per_decision
 
     def _list_json(self, name: str) -> list[Json]:
-        return [_item_json(each) for each in self.lists.get(name, ())]
+        return [_item_json(item) for item in self.lists.get(name, ())]
 
     def body(self, store: NodeStore) -> dict[str, Json]:
         """Return the JSON body of a sync request: the items, and what the node already knows."""

@@ -57,7 +57,7 @@ class PasskeyVoteHandler:
     def _check(self, vote: PasskeyApproval, record: RequestRecord) -> None:
         """Verify a vote against this node's current card, so that a removed passkey never counts.
 
-        The card in the request's roster is not used. Raises PasskeyError or Refusal.
+        The card in the request's roster is not used. Raises PasskeyError or RefusalError.
         """
         intent = Intent.parse(record.intent.encode())
         counter = verify_passkey_for_intent(vote, intent, vote.digest, {self._own_id: self._store.card()})
@@ -77,22 +77,23 @@ class PasskeyVoteHandler:
         return sum(self._apply_vote(vote, policy) for vote in votes) > 0
 
     def _apply_vote(self, vote: PasskeyApproval, policy: LocalPolicy) -> bool:
+        """Turn one stored vote into this node's rejection, withdrawal or approval. Return whether it did."""
         digest = vote.digest.hex()
         record = self._store.requests.get(digest)
-        own = self._store.requests.own_decision(digest, self._own_id)
+        own_decision = self._store.requests.own_decision(digest, self._own_id)
         if record is None:
             return False
         if vote.decision == REJECT:
-            if own is not None and own.decision == REJECT:
+            if own_decision is not None and own_decision.decision == REJECT:
                 return False
             self._decisions.reject(record, vote.reason)
             return True
         if vote.decision != APPROVE:
-            if own is None or own.decision != APPROVE:
+            if own_decision is None or own_decision.decision != APPROVE:
                 return False
             self._decisions.withdraw(record, vote.reason)
             return True
-        if own is not None or record.verdict != ASK:
+        if own_decision is not None or record.verdict != ASK:
             return False
         # The passkey may have been removed while the vote was waiting for this node to accept the request.
         if self._store.card().find_credential(vote.credential_id) is None:

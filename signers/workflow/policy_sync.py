@@ -44,13 +44,13 @@ class PolicySync:
         identity: NodeIdentity,
         data_key: DataKey,
         checks: RequestChecks,
-        erasing: EraseHandler,
+        erase_handler: EraseHandler,
     ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
-        self._erase_handler = erasing
+        self._erase_handler = erase_handler
         self._due: dict[str, None] = {}
         # These vaults' last statement reports an open ceremony, which may end without a new certificate.
         self._unsettled: set[str] = set()
@@ -97,14 +97,15 @@ class PolicySync:
         store, announced = self._store, set(announced)
         candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
         if not self._started:
-            candidates |= {each.anchor.vault_id for each in store.anchors.all()}
+            candidates |= {record.anchor.vault_id for record in store.anchors.all()}
         for vault_id in sorted(candidates - self._due.keys()):
-            has_held_share = any(each.certificate for each in store.shares.of_vault(vault_id))
+            has_held_share = any(share.certificate for share in store.shares.of_vault(vault_id))
             if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
                 self._due[vault_id] = None
         self._started = True
 
     def _is_outdated(self, vault_id: str) -> bool:
+        """Return whether the vault's last delivered statement is missing or no longer describes this node."""
         status = self._store.policy_status.get(vault_id)
         # An announcement may have been lost with the previous process.
         if status is None or (status.gaps and not self._started):
@@ -120,24 +121,24 @@ class PolicySync:
         anchor = self._anchor(vault_id)
         sent = self._sign_statement(anchor)
         response = transport.policies(sent)
-        proofs = CertificateVerifier(
+        verifier = CertificateVerifier(
             self._store.anchors, self._data_key, anchor, parse_certificates(response.certificates)
         )
         # An Erase is verified against the policy of its time.
         self._erase_handler.handle(response.erasures)
         # The changes come before the rosters: a node refuses a change that an older set of Main decided.
-        self._checks.apply_changes(vault_id, proofs, response.decrees)
-        rosters = [self._verify_roster(anchor, proofs, each) for each in response.groups]
-        own = self._sign_statement(self._anchor(vault_id))
-        self._unsettled = self._unsettled - {vault_id} | ({vault_id} if own.open_ceremony else set())
-        if own == sent:
+        self._checks.apply_changes(vault_id, verifier, response.decrees)
+        rosters = [self._verify_roster(anchor, verifier, group) for group in response.groups]
+        current = self._sign_statement(self._anchor(vault_id))
+        self._unsettled = self._unsettled - {vault_id} | ({vault_id} if current.open_ceremony else set())
+        if current == sent:
             gaps = policy_enforcement.find_enforcement_gaps(
-                own, self._known_sets(vault_id), rosters, response.statements
+                current, self._known_sets(vault_id), rosters, response.statements
             )
-            self._store.policy_status.save(PolicyStatus(own, tuple(gaps)))
+            self._store.policy_status.save(PolicyStatus(current, tuple(gaps)))
         else:
             self._due[vault_id] = None
-        return own.governance != sent.governance
+        return current.governance != sent.governance
 
     def _known_sets(self, vault_id: str) -> list[KnownSet]:
         """Return every certified set of the vault that can sign."""
@@ -150,15 +151,18 @@ class PolicySync:
         return sets
 
     def _read_set(self, certificate_hash: bytes) -> KnownSet | None:
+        """Load a trusted certificate as a `KnownSet`. Return None for a Recovery group, which cannot sign."""
         certificate = self._store.anchors.certificate(certificate_hash, self._data_key)
         if certificate is None or (context := certificate.statement.context).role == "recovery":
             return None
         return KnownSet("", context.epoch, context.threshold, frozenset(holders_of(certificate)))
 
-    def _verify_roster(self, anchor: TrustAnchor, proofs: CertificateVerifier, shown: ShownGroup) -> Manifest:
+    def _verify_roster(
+        self, anchor: TrustAnchor, verifier: CertificateVerifier, shown: ShownGroup
+    ) -> Manifest:
         """Parse a roster, verify it against its certificate, and store the certificate as trusted."""
         manifest = Manifest.parse(shown.manifest.encode())
-        certificate = proofs.verify(shown.certificate_hash, "source_not_certified")
+        certificate = verifier.verify(shown.certificate_hash, "source_not_certified")
         if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
             manifest.hash(),
             manifest.vault_id,
@@ -190,7 +194,7 @@ class PolicySync:
             main_since=anchor.main_since,
             groups=tuple(groups),
             open_ceremony=any(
-                each.vault_id == vault_id and not self._store.statements.abandoned_by(each.session_id)
-                for each in self._store.sessions.active()
+                session.vault_id == vault_id and not self._store.statements.abandoned_by(session.session_id)
+                for session in self._store.sessions.active()
             ),
         ).signed_by(self._identity.sign)

@@ -50,14 +50,14 @@ def describe_request(request: "ShownRequest", replaced: Iterable[Intent] = (), r
     intent, summary = request.intent, request.intent_summary
     lines = [
         *_wrap(f"{intent.type}: {summary.sentence}"),
-        *(line for each in request.warnings for line in _wrap(f"  {each}")),
-        *(line for each in replaced for line in _replaced_lines(request, each)),
+        *(line for warning in request.warnings for line in _wrap(f"  {warning}")),
+        *(line for other in replaced for line in _replaced_lines(request, other)),
         *_batch_lines(request),
         *_import_export_lines(request),
         "",
         *_change_lines(request),
-        *(line for each in summary.stays for line in _wrap(f"  stays: {each}")),
-        *(line for each in summary.cautions for line in _wrap(f"  MIND: {each}")),
+        *(line for text in summary.stays for line in _wrap(f"  stays: {text}")),
+        *(line for caution in summary.cautions for line in _wrap(f"  MIND: {caution}")),
         *_lookalike_warnings(intent.description, "what the requester says"),
         "",
         *_row("request", intent.request_id),
@@ -129,9 +129,12 @@ class ShownRequest:
             return f"{node_id}  this node"
         if node_id in self.pins:
             return f"{node_id}  {sanitize(self.pins[node_id].label)}"
-        introducers = [each.introducer for each in self.introduced if each.node_id == node_id]
+        introducers = [
+            introduction.introducer for introduction in self.introduced if introduction.node_id == node_id
+        ]
         names = ", ".join(
-            sanitize(self.pins[each].label) if each in self.pins else each for each in introducers
+            sanitize(self.pins[introducer].label) if introducer in self.pins else introducer
+            for introducer in introducers
         )
         return f"{node_id}  NOT PINNED{f', compared by {names}' if introducers else ''}"
 
@@ -148,7 +151,7 @@ class ShownRequest:
 
 def _replaced_lines(request: ShownRequest, other: Intent) -> list[str]:
     """Return the lines which say that the request conflicts with `other`, which this node has signed."""
-    effects_text = summarize_effects((each.effects for each in other.decoded_payloads), request.book)
+    effects_text = summarize_effects((decoded.effects for decoded in other.decoded_payloads), request.book)
     which = f"request {other.request_id}, which this node has signed"
     return _wrap(f"  REPLACES {which}: {effects_text} Only one of the two can come true.")
 
@@ -156,14 +159,14 @@ def _replaced_lines(request: ShownRequest, other: Intent) -> list[str]:
 def _change_lines(request: ShownRequest) -> list[str]:
     """Return the lines that list what the request changes: settings, members and quorums."""
     lines = []
-    for each in request.intent_summary.changes:
-        alarm = "WARNING, LESS STANDS IN THE WAY: " if each.alarm else ""
-        lines += _wrap(f"  {alarm}{each.what}: {each.before} -> {each.after}")
+    for change in request.intent_summary.changes:
+        alarm = "WARNING, LESS STANDS IN THE WAY: " if change.alarm else ""
+        lines += _wrap(f"  {alarm}{change.what}: {change.before} -> {change.after}")
     for sign, fate in (("-", LEAVES), ("+", JOINS)):
         lines += [
-            f"  {sign} {request.node_label(each.node_id)}"
-            for each in request.intent_summary.members
-            if each.fate == fate
+            f"  {sign} {request.node_label(member.node_id)}"
+            for member in request.intent_summary.members
+            if member.fate == fate
         ]
     return [
         *lines,
@@ -202,9 +205,9 @@ def _batch_lines(request: ShownRequest) -> list[str]:
 def _payload_lines(decoded: DecodedPayload, book: AddressBook) -> list[str]:
     """Return the lines that show a payload's decoded effects, followed by its text or its bytes."""
     text = decoded.text
-    effects = [each for each in decoded.effects if not isinstance(each, TextEffect)]
+    effects = [effect for effect in decoded.effects if not isinstance(effect, TextEffect)]
     effect_lines = [
-        line for each in effects for line in _wrap(f"     {describe_effect(each, book)}", indent=7)
+        line for effect in effects for line in _wrap(f"     {describe_effect(effect, book)}", indent=7)
     ]
     shown = [f"0x{decoded.data.hex()}"] if text is None else text.split("\n")
     pieces = [piece for line in shown for piece in _split_untrusted(line)]

@@ -40,7 +40,7 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
 
     Raises CanonicalError or WireError.
     """
-    pins = {each.node_id: each for each in store.pins.all()}
+    pins = {pin.node_id: pin for pin in store.pins.all()}
     introduced = store.introductions.for_request(record.digest)
     context = load_context(store, Intent.parse(record.intent.encode()))
     request = ShownRequest.from_documents(record.documents(), pins, store.card().node_id, introduced, context)
@@ -69,14 +69,14 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
     """Return a short text for the request's status on this node, such as "waits for you"."""
     if record.result:
         return record.result
-    own = store.requests.own_decision(record.digest, store.card().node_id)
+    decision = store.requests.own_decision(record.digest, store.card().node_id)
     if record.verdict == REFUSED:
         return f"refused: {record.code}: {record.message}"
     if record.verdict == NOTICE:
         return "you are only told: it goes on without this holder"
     if waits_for_holder(store, record):
         return "waits for you"
-    return f"you said {own.decision}; {record.state}" if own else record.state
+    return f"you said {decision.decision}; {record.state}" if decision else record.state
 
 
 def status_line(store: NodeStore, record: RequestRecord) -> str:
@@ -91,7 +91,9 @@ def status_line(store: NodeStore, record: RequestRecord) -> str:
             if intent.sign is None:
                 return f"{text}: {intent.type}"
             book = VaultPolicy.parse(record.policy.encode()).book
-            return f"{text}: {summarize_effects((each.effects for each in intent.decoded_payloads), book)}"
+            return (
+                f"{text}: {summarize_effects((decoded.effects for decoded in intent.decoded_payloads), book)}"
+            )
     except RefusalError:
         return f"{text}: {_UNREADABLE}."
 
@@ -101,9 +103,9 @@ def _find_replaced(store: NodeStore, record: RequestRecord) -> list[Intent]:
     intent = Intent.parse(record.intent.encode())
     conflicting = store.signed_nonces.find_conflicting(conflict_keys(intent), record.digest)
     signed = [
-        Intent.parse(each.intent.encode()) for each in conflicting if each.received_at < record.received_at
+        Intent.parse(other.intent.encode()) for other in conflicting if other.received_at < record.received_at
     ]
-    return [each for each in signed if is_replaced(each, intent)]
+    return [other for other in signed if is_replaced(other, intent)]
 
 
 def _passkey_lines(store: NodeStore, record: RequestRecord) -> list[str]:

@@ -109,23 +109,24 @@ class RestoreUploader:
 
     def _upload(self, transport: CoordinatorTransport, missing: list[str]) -> list[str]:
         """Upload past requests in batches, and return the digests that are still missing, in order."""
-        still_missing, batch, room = list[str](), list[HistoryDocuments](), MAX_CALL_BYTES
+        still_missing, batch, bytes_left = list[str](), list[HistoryDocuments](), MAX_CALL_BYTES
         for documents in self._store.history.get(missing):
             size = _estimate_size(documents)
-            if batch and (size > room or len(batch) == MAX_HISTORIC_REQUESTS):
+            if batch and (size > bytes_left or len(batch) == MAX_HISTORIC_REQUESTS):
                 still_missing += _upload_batch(transport, batch)
-                batch, room = [], MAX_CALL_BYTES
+                batch, bytes_left = [], MAX_CALL_BYTES
             batch.append(documents)
-            room -= size
+            bytes_left -= size
         return still_missing + _upload_batch(transport, batch) if batch else still_missing
 
 
 def _upload_batch(transport: CoordinatorTransport, batch: list[HistoryDocuments]) -> list[str]:
     """Upload one batch, and return the digests in it that the coordinator still lacks."""
-    lacking = set(transport.history([each.digest for each in batch], batch))
-    return [each.digest for each in batch if each.digest in lacking]
+    lacking = set(transport.history([documents.digest for documents in batch], batch))
+    return [documents.digest for documents in batch if documents.digest in lacking]
 
 
 def _estimate_size(documents: HistoryDocuments) -> int:
+    """Return a generous estimate of the bytes that a past request takes in an upload."""
     texts = (documents.intent, documents.manifest, documents.source_manifest)
     return sum(map(len, texts)) + 2 * len(documents.certificate) + 4096 * (1 + len(documents.decisions))

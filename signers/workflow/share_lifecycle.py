@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 
 from mpc.certificate import Certificate
-from mpc.dealing import FINISHED as OVER
+from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
@@ -57,7 +57,7 @@ class ShareLifecycle:
         try:
             with self._store.database.transaction():
                 self.adopt(record, self._ceremonies.load(record), certificate)
-                self._store.sessions.finish(record.session_id, OVER)
+                self._store.sessions.finish(record.session_id, FINISHED_ROUND)
         except ShareMissing:
             self._quarantine_restored(record.vault_id, certificate)
             raise
@@ -187,12 +187,12 @@ class ShareLifecycle:
             if self._ceremonies.load(session).intent.target.group_id == group_id:
                 self._store.sessions.close(session.session_id, "group_erased", "the group is being erased")
         held = [
-            each
-            for each in self._store.shares.of_group(group_id)
-            if each.vault_id == intent.vault_id and not each.erase_at
+            share
+            for share in self._store.shares.of_group(group_id)
+            if share.vault_id == intent.vault_id and not share.erase_at
         ]
         self._store.shares.retire(held, erase_at)
-        return [each.session_id for each in held]
+        return [share.session_id for share in held]
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
         """Erase the shares whose grace period has ended, and sign a statement for each (R26, R28).
@@ -227,13 +227,13 @@ class ShareLifecycle:
         trust anchor. Return whether anything changed.
         """
         certificates = parse_certificates(offered)
-        proofs: dict[str, CertificateVerifier] = {}
+        verifiers: dict[str, CertificateVerifier] = {}
         changed = False
         for certificate in certificates:
             if certificate.hash() in self._examined:
                 continue
             try:
-                changed = self._handle_certificate(certificate, certificates, proofs) or changed
+                changed = self._handle_certificate(certificate, certificates, verifiers) or changed
                 self._examined.add(certificate.hash())
             except (MPCError, NodeError) as error:
                 if certificate.hash() not in self._unproved:
@@ -244,7 +244,7 @@ class ShareLifecycle:
         return changed
 
     def _handle_certificate(
-        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, CertificateVerifier]
+        self, certificate: Certificate, offered: list[Certificate], verifiers: dict[str, CertificateVerifier]
     ) -> bool:
         """Adopt a certificate, or detect from it that this node was restored from an old copy or was left
         out.
@@ -256,32 +256,32 @@ class ShareLifecycle:
         if record is not None and record.state in ACTIVE_STATES:
             self.adopt_and_finish(record, certificate)
             return True
-        vault_id = self._verify_to_anchor(certificate, offered, proofs)
+        vault_id = self._verify_to_anchor(certificate, offered, verifiers)
         if vault_id is None or self._has_held_share(session_id):
             return False
         context = certificate.statement.context
-        receivers = {each.node_id for each in context.participants[: context.receivers]}
+        receivers = {receiver.node_id for receiver in context.participants[: context.receivers]}
         if self._identity.node_id in receivers:
             return self._quarantine_restored(vault_id, certificate)
         return self._handle_left_out(vault_id, certificate)
 
     def _verify_to_anchor(
-        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, CertificateVerifier]
+        self, certificate: Certificate, offered: list[Certificate], verifiers: dict[str, CertificateVerifier]
     ) -> str | None:
         """Verify a certificate back to the trust anchor with the same root keys, and return that vault's id.
 
-        Return None if no anchor has these keys. `proofs` caches one verifier for each vault id.
+        Return None if no anchor has these keys. `verifiers` caches one verifier for each vault id.
         """
-        for known in self._store.anchors.all():
-            record = self._store.anchors.get(known.anchor.vault_id, self._data_key)
+        for unverified in self._store.anchors.all():
+            record = self._store.anchors.get(unverified.anchor.vault_id, self._data_key)
             if record is not None and record.anchor.root_keys == expected_keys(certificate.statement):
                 vault_id = record.anchor.vault_id
-                if vault_id not in proofs:
-                    proofs[vault_id] = CertificateVerifier(
+                if vault_id not in verifiers:
+                    verifiers[vault_id] = CertificateVerifier(
                         self._store.anchors, self._data_key, record.anchor, offered
                     )
                 with self._store.database.transaction():
-                    proofs[vault_id].verify(certificate.hash(), "unproved_certificate")
+                    verifiers[vault_id].verify(certificate.hash(), "unproved_certificate")
                 return vault_id
         return None
 
@@ -298,8 +298,8 @@ class ShareLifecycle:
         retires.
         """
         context = certificate.statement.context
-        own_sets = [each for each in self._store.shares.active() if each.vault_id == vault_id]
-        older = [each for each in own_sets if each.role == context.role and each.epoch < context.epoch]
+        own_sets = [share for share in self._store.shares.active() if share.vault_id == vault_id]
+        older = [share for share in own_sets if share.role == context.role and share.epoch < context.epoch]
         intent = self._accepted_intent(certificate)
         with self._store.database.transaction():
             if intent is not None:

@@ -72,24 +72,27 @@ class _SignerChannel(SessionChannel):
         """
         if envelope.recipient == BROADCAST:
             return envelope.body
-        place = self._associated_data(envelope.round, envelope.sender, envelope.recipient)
+        associated_data = self._associated_data(envelope.round, envelope.sender, envelope.recipient)
         try:
-            return self._identity.unseal(envelope.body, place)
+            return self._identity.unseal(envelope.body, associated_data)
         except MPCError as error:
             raise SessionAbort("unreadable_message", str(error), envelope.sender) from None
 
     def _encrypt_body(self, type: int, round: int, to: int, body: bytes) -> bytes:
         if to == BROADCAST:
             return body
-        key, place = self._holders[to - 1].encryption_key, self._associated_data(round, self.index, to)
-        return sealing.seal(body, key, place, secrets.token_bytes(sealing.KEY_SIZE))
+        key, associated_data = (
+            self._holders[to - 1].encryption_key,
+            self._associated_data(round, self.index, to),
+        )
+        return sealing.seal(body, key, associated_data, secrets.token_bytes(sealing.KEY_SIZE))
 
     def _associated_data(self, round: int, sender: int, recipient: int) -> bytes:
         """Return the associated data that binds an encrypted body to its session, round, sender and
         recipient.
         """
-        place = (number.to_bytes(2, "big") for number in (round, sender, recipient))
-        return encode_fields("quorate/sealed-message/v1", self.session_id, *place)
+        numbers = (number.to_bytes(2, "big") for number in (round, sender, recipient))
+        return encode_fields("quorate/sealed-message/v1", self.session_id, *numbers)
 
 
 @dataclass
@@ -105,7 +108,7 @@ class _SigningSession:
     checked: CheckedRequest = field(repr=False)
     share_session_id: str
     context: SigningContext
-    talk: _SignerChannel
+    channel: _SignerChannel
     started_at: int
     machine: SigningMachine | None = field(default=None, repr=False)
     outgoing: list[OutboxItem] = field(default_factory=list)
@@ -122,15 +125,15 @@ class _SigningSession:
         return self.machine.round if self.machine else len(self.rounds)
 
     def send(self, envelope: Envelope) -> None:
-        slot = envelope.session_id.hex(), envelope.type, envelope.round, envelope.recipient
-        self.outgoing.append(OutboxItem(MESSAGE, slot, (envelope.encode(),)))
+        key = envelope.session_id.hex(), envelope.type, envelope.round, envelope.recipient
+        self.outgoing.append(OutboxItem(MESSAGE, key, (envelope.encode(),)))
 
     def queue(self, step: SigningStep) -> None:
         """Sign and queue the messages of a step. After the last round's message, drop the machine with its
         secrets.
         """
         for message in step.outgoing:
-            self.send(self.talk.sign_envelope(message.round, message.to, message.body))
+            self.send(self.channel.sign_envelope(message.round, message.to, message.body))
         if self.round == len(self.rounds) - 1:
             self.machine = None
 
@@ -204,13 +207,15 @@ class SigningSessions:
                 context = signing_context(checked.intent, manifest, EARLY, signers)
                 self._store.bans.check(context)
                 share_session_id, share, pairs = self._open_share(source)
-                talk = _SignerChannel(context, manifest, share.index, self._identity)
-                session = _SigningSession(digest, checked, share_session_id, context, talk, self._store.now())
+                channel = _SignerChannel(context, manifest, share.index, self._identity)
+                session = _SigningSession(
+                    digest, checked, share_session_id, context, channel, self._store.now()
+                )
                 self._begin(session, share, pairs)
             except (RefusalError, MPCError, WireError) as error:
                 log.info("event=not_prepared digest=%s detail=%s", digest[:16], sanitize(str(error)))
             else:
-                prepared[talk.session_id.hex()] = session
+                prepared[channel.session_id.hex()] = session
         if prepared:
             self._early[digest] = prepared
 
@@ -257,8 +262,8 @@ class SigningSessions:
                 raise RefusalError("stale_attempt", "this node already entered this attempt or a later one")
             if checked.intent.export is not None:
                 self._store.anchors.mark_exported(checked.intent.vault_id, self._store.now())  # R19
-        talk = _SignerChannel(context, manifest, share.index, self._identity)
-        session = _SigningSession(digest, checked, share_session_id, context, talk, self._store.now())
+        channel = _SignerChannel(context, manifest, share.index, self._identity)
+        session = _SigningSession(digest, checked, share_session_id, context, channel, self._store.now())
         self._sessions[start.session_id] = session
         try:
             self._store.bans.check(context)
@@ -298,11 +303,11 @@ class SigningSessions:
         """
         set_key = source.group_id, source.certificate_hash
 
-        def maker() -> str:
+        def find_session_id() -> str:
             record = find_certified_share(self._store, *set_key)
             return record.session_id if record else ""
 
-        share_session_id = self._share_session_ids.get(set_key, maker)
+        share_session_id = self._share_session_ids.get(set_key, find_session_id)
         opened = self._shares.get(share_session_id)
         if opened is None:
             record = find_certified_share(self._store, *set_key)
@@ -344,14 +349,14 @@ class SigningSessions:
 
     def _advance(self, messages: RoundMessages, session: _SigningSession, machine: SigningMachine) -> None:
         """Verify a round's envelopes, advance the protocol, and queue this node's next messages."""
-        round_number, context, talk = messages.round, session.context, session.talk
-        recipient = BROADCAST if session.rounds[round_number] is RoundDelivery.BROADCAST else talk.index
-        envelopes = talk.verify_round(messages.envelopes, round_number, recipient)
-        if set(envelopes) != set(context.others(talk.index)):
+        round_number, context, channel = messages.round, session.context, session.channel
+        recipient = BROADCAST if session.rounds[round_number] is RoundDelivery.BROADCAST else channel.index
+        envelopes = channel.verify_round(messages.envelopes, round_number, recipient)
+        if set(envelopes) != set(context.others(channel.index)):
             raise SessionAbort("incomplete_round", f"messages of round {round_number} are missing")
         if context.protocol == SIGN_ECDSA:
-            self._store.peer_protocols.add(SIGN_ECDSA, (each.node_id for each in context.signers))
-        bodies = {sender: talk.read(each) for sender, each in envelopes.items()}
+            self._store.peer_protocols.add(SIGN_ECDSA, (signer.node_id for signer in context.signers))
+        bodies = {sender: channel.read(envelope) for sender, envelope in envelopes.items()}
         step = self._store.bans.receive(context, machine, bodies)  # R31
         if machine.round == len(session.rounds) - 1 and session.checked.intent.sign is not None:
             # The last message contains this node's signature shares, so the spending is recorded first.
@@ -366,8 +371,8 @@ class SigningSessions:
 
         It also aborts if `RequestChecks.check_still_valid` refuses the request.
         """
-        own = self._store.requests.own_decision(session.digest, self._identity.node_id)
-        if own is None or own.decision != APPROVE:
+        decision = self._store.requests.own_decision(session.digest, self._identity.node_id)
+        if decision is None or decision.decision != APPROVE:
             raise SessionAbort("withdrawn", "the operator of this node does not approve any more")
         if self._store.freezes.active(session.checked.intent.vault_id):
             raise SessionAbort("frozen", "a holder has frozen the vault")
@@ -434,7 +439,7 @@ class SigningSessions:
         if session is None:
             return False
         try:
-            envelope = session.talk.verify_abort(abort.envelope)
+            envelope = session.channel.verify_abort(abort.envelope)
         except SessionAbort as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
             return False
@@ -447,7 +452,7 @@ class SigningSessions:
         session = self._sessions[session_id]
         round_number = min(session.round, len(session.rounds) - 1)
         session.machine, session.outgoing = None, []
-        session.send(session.talk.sign_abort(round_number, reason))
+        session.send(session.channel.sign_abort(round_number, reason))
         self._store.log(reason.code, f"signing session {session_id} round {round_number}: {reason.message}")
 
 
