@@ -2,7 +2,7 @@
 
     .venv/bin/python -m benchmarks.webhook_throughput [--runs 3] [--seconds 60] [--endpoints 20]
 
-It uses a durable Postgres, Redis, one Celery worker started as in docs/operations.md, and one receiver
+It uses a durable Postgres, Redis, one Celery worker started as in docs/operators/install.md, and one receiver
 process on loopback. More events than a run can deliver are stored before the worker starts, and the worker is
 notified once per endpoint. The result is the median rate at the receiver, counted from the first delivery.
 Each delivery is signed in three ways and logged.

@@ -1,4 +1,6 @@
-"""The `quorate-bitcoin` command, which has a vault sign the PSBTs of Bitcoin wallets (docs/bitcoin.md)."""
+"""The `quorate-bitcoin` command, which has a vault sign the PSBTs of Bitcoin wallets
+(docs/api/bitcoin.md).
+"""
 
 import argparse
 import json

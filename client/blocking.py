@@ -44,7 +44,7 @@ class Quorate:
         self._http.close()
 
     def get(self, path: str, **query: Any) -> Any:
-        """Send a GET request to any endpoint of docs/api.md and return the JSON body.
+        """Send a GET request to any endpoint of docs/reference/rest-api.md and return the JSON body.
 
         `path` is the part after /v2. A list as a `query` value matches any of its elements.
         """
@@ -103,7 +103,7 @@ class Vault:
     def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         """Return the vault's address number `index` on `chain`.
 
-        Compare it with the address that a signer node prints before you fund it (docs/api.md).
+        Compare it with the address that a signer node prints before you fund it (docs/reference/rest-api.md).
         """
         return self._client.run(steps.address(self.id, chain, index, type))
 

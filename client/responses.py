@@ -63,7 +63,9 @@ class Signed:
 
 
 class RequestData:
-    """A snapshot of a request. `answer` holds the whole response body, as docs/api.md describes it."""
+    """A snapshot of a request. `answer` holds the whole response body, as docs/reference/rest-api.md
+    describes it.
+    """
 
     def __init__(self, answer: ResponseBody) -> None:
         self.answer = answer

@@ -1,4 +1,6 @@
-"""API authentication: signs each HTTP request and verifies the signature of each response (docs/api.md)."""
+"""API authentication: signs each HTTP request and verifies the signature of each response
+(docs/reference/rest-api.md).
+"""
 
 import time
 from collections.abc import Generator

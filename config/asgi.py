@@ -46,8 +46,8 @@ class CoordinatorApp:
         elif scope["type"] == "lifespan":
             await _lifespan(receive, send)
         else:
-            # Quorate does not implement Cobo's WebSocket stream (docs/api.md). The client sees a 403 or a
-            # 404.
+            # Quorate does not implement Cobo's WebSocket stream (docs/reference/rest-api.md). The client sees
+            # a 403 or a 404.
             await receive()
             await send({"type": "websocket.close", "code": 1008})
 

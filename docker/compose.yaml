@@ -1,4 +1,4 @@
-# Quorate on one machine (docs/containers.md). Create the secrets first: python3 docker/make_secrets.py
+# Quorate on one machine (docs/operators/containers.md). Create the secrets first: python3 docker/make_secrets.py
 # You provide the HTTPS proxy. The coordinator listens only on the host's loopback interface.
 name: quorate
 
@@ -57,7 +57,7 @@ services:
 
   redis:
     image: ${REDIS_IMAGE:-redis:7.0.15-bookworm}
-    # Redis only wakes processes up, and lost notifications are sent again (docs/development.md).
+    # Redis only wakes processes up, and lost notifications are sent again (docs/development/architecture.md).
     command: ["redis-server", "/run/secrets/redis_conf"]
     user: "999:999"
     read_only: true
@@ -108,7 +108,7 @@ services:
     <<: *coordinator
     command: ["quorate", "beat"]
 
-  # The service signer is an ordinary node. Set it up once (docs/containers.md), then start it with this profile.
+  # The service signer is an ordinary node. Set it up once (docs/operators/containers.md), then start it with this profile.
   service-signer:
     <<: *hardened
     image: quorate:0.3.0

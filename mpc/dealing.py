@@ -15,7 +15,7 @@ between the three protocols.
 Every message body is broadcast, including the encrypted shares, and starts with the hash of all earlier
 bodies. So two participants who were shown different messages cannot both continue, and anyone can adjudicate
 a complaint. The protocol is secure with abort against an adversary who controls the network and fewer than t
-participants, both of the source set and of the new set (docs/security.md).
+participants, both of the source set and of the new set (docs/reference/security.md).
 
 A machine draws randomness only once, when it starts. All of its secrets are derived from two seeds, the
 constants that it was given to deal, and the transcript. So a step that is repeated after a restart produces

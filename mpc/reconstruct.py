@@ -1,7 +1,8 @@
 """Reconstruction of a root private key from t secret shares, which all other protocols exist to avoid.
 
 Only two programs may reconstruct a key, both on a machine of the key's owners: the offline recovery tool
-(docs/recovery.md) and the recipient of an Export. Sums and products run in the libraries' constant-time code.
+(docs/holders/disaster-recovery.md) and the recipient of an Export. Sums and products run in the libraries'
+constant-time code.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,6 @@
-"""The small API client of release 0.1.0, now a wrapper around `client.Quorate` (docs/client.md)."""
+"""The small API client of release 0.1.0, now a wrapper around `client.Quorate` (docs/api/python-
+client.md).
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

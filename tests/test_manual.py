@@ -14,9 +14,10 @@ from wire.software_version import parse_version
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
-PAGES = [ROOT / "README.md", ROOT / "benchmarks" / "README.md", *sorted(DOCS.glob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "benchmarks" / "README.md", *sorted(DOCS.rglob("*.md"))]
 PROTOCOL, SECURITY, DEVELOPMENT = (
-    (DOCS / f"{name}.md").read_text() for name in ("protocol", "security", "development")
+    (DOCS / f"{name}.md").read_text()
+    for name in ("reference/protocol", "reference/security", "development/architecture")
 )
 PRODUCT = ("chains", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, site and relay, and the modules that raise them.
@@ -100,7 +101,7 @@ def test_the_protocol_has_the_limits_of_a_call() -> None:
 
 
 def test_every_setting_is_shown_and_every_limit_with_its_default() -> None:
-    page = (DOCS / "settings.md").read_text()
+    page = (DOCS / "reference/settings.md").read_text()
     production = (ROOT / "config" / "settings" / "production.py").read_text()
     read = set(re.findall(r'\b[a-z_]+\(\s*"([A-Z][A-Z_]+)"', production))
     assert len(read) > 15
@@ -129,7 +130,7 @@ def test_the_way_back_takes_every_later_migration_back(version: str) -> None:
 
 
 def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
-    page = " ".join((DOCS / "upgrading.md").read_text().split())
+    page = " ".join((DOCS / "operators/upgrading.md").read_text().split())
     later = {
         version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
         for version in RELEASES

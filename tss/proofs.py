@@ -65,7 +65,7 @@ def governance_changes_query(request: TssRequest, verified: VerifiedHistory) -> 
 def build_documents(request: TssRequest, verified: VerifiedHistory = NOTHING_VERIFIED) -> dict[str, Any]:
     """Return everything that a node needs to verify the request, except the history that it has `verified`.
 
-    See docs/protocol.md, section 5.
+    See docs/reference/protocol.md, section 5.
     """
     governance_changes = (
         load_governance_changes(request.vault_id, verified.changes_until)

@@ -21,7 +21,7 @@ from vaults.responses import (
 from wire.sign_batch import PROTOCOLS
 from wire.signed_request import MAX_EXTERNAL_ID
 
-# Cobo's status for each state. It is less precise than the state (docs/api.md).
+# Cobo's status for each state. It is less precise than the state (docs/reference/rest-api.md).
 COMPATIBLE_STATUS = {
     State.AWAITING_APPROVAL: "PendingKeyHolderConfirmation",
     State.APPROVED: "MPCProcessing",

@@ -268,7 +268,7 @@ class Group(models.Model):
 
     class Meta:
         constraints: ClassVar = [
-            # With t = 1, each holder would have the complete key (docs/api.md).
+            # With t = 1, each holder would have the complete key (docs/reference/rest-api.md).
             models.CheckConstraint(
                 condition=Q(threshold__gte=2, threshold__lte=F("participants")), name="group_threshold"
             ),

@@ -1,4 +1,6 @@
-"""Counters for the `total_count` of API lists (docs/api.md), updated in the same transaction as the rows."""
+"""Counters for the `total_count` of API lists (docs/reference/rest-api.md), updated in the same transaction
+as the rows.
+"""
 
 from django.db import IntegrityError, transaction
 from django.db.models import F

@@ -11,7 +11,7 @@ network or signer node.
 The program asks for the password of each file. `verify` does everything that `reveal` does except printing
 the keys. It exits with status 0 only if every file is valid and there are enough of them. Run `reveal` only
 on a machine that is offline and stays offline: anyone who sees its output controls all funds of these keys.
-docs/recovery.md explains what to do with the keys.
+docs/holders/disaster-recovery.md explains what to do with the keys.
 
 A backup file has three lines: the hash of the other two, a public header that lists its shares and their
 share sets, and the shares, encrypted with the password (scrypt, XChaCha20-Poly1305). The arithmetic comes
@@ -276,7 +276,8 @@ def explain_unused(backup: BackupFile, used: Sequence[ShareSetFiles]) -> str:
 
 @dataclass(frozen=True)
 class PrivateKey:
-    """An extended private key with its position in the tree (BIP 32, or docs/protocol.md for Ed25519).
+    """An extended private key with its position in the tree (BIP 32, or docs/reference/protocol.md for
+    Ed25519).
 
     `rule` is the child key derivation rule, as in `public.child_tweak`.
     """

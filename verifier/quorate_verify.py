@@ -929,7 +929,9 @@ def is_sharing(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
 
 
 class RecordReader:
-    """A reader for the binary records of docs/protocol.md: big-endian unsigned integers, u32 lengths."""
+    """A reader for the binary records of docs/reference/protocol.md: big-endian unsigned integers, u32
+    lengths.
+    """
 
     def __init__(self, data: bytes, what: str) -> None:
         self.data, self.at, self.what = data, 0, what
@@ -1923,7 +1925,8 @@ def extended_root(key: Mapping[str, str]) -> ExtendedKey:
 def child_tweak(key: bytes, chain_code: bytes, number: int, rule: str) -> tuple[int, bytes]:
     """Return the scalar offset from a 33-byte `key` to its child `number`, and the child's chain code.
 
-    For Ed25519, the `rule` "cobo" selects Cobo's derivation, and any other value that of docs/protocol.md.
+    For Ed25519, the `rule` "cobo" selects Cobo's derivation, and any other value that of
+    docs/reference/protocol.md.
     """
     if key[0] or rule == "cobo":
         digest = hmac.digest(chain_code, key + number.to_bytes(4, "big"), "sha512")

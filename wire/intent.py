@@ -44,7 +44,8 @@ ERASE = "Erase"
 SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IMPORT)
 # The request types that give a vault its key.
 KEY_CREATION_TYPES = (KEY_GEN, IMPORT)
-# Governance changes run no protocol. They change only what the nodes know about a vault (docs/protocol.md).
+# Governance changes run no protocol. They change only what the nodes know about a vault
+# (docs/reference/protocol.md).
 GOVERNANCE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
 REQUEST_TYPES = (*SHARING_TYPES, SIGN, EXPORT, *GOVERNANCE_TYPES, ERASE)
 CURVES = CURVE_NAMES

@@ -1,6 +1,6 @@
 """The wallet order: the document that binds a ceremony to exactly the operation that a user requested (R32).
 
-Every party obtains the order from the ceremony's room (docs/wallets.md) and checks it independently. The
+Every party obtains the order from the ceremony's room (docs/api/wallets.md) and checks it independently. The
 order is bound into the session id, so parties that received different orders never finish.
 """
 

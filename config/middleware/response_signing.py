@@ -1,4 +1,5 @@
-"""Middleware that signs every response under /v2, including Django's own error responses (docs/api.md).
+"""Middleware that signs every response under /v2, including Django's own error responses
+(docs/reference/rest-api.md).
 
 It is ASGI middleware outside Django, so that no response can bypass it. An event stream (text/event-stream)
 is exempt, because each of its events carries its own signature.

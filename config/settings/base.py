@@ -120,7 +120,7 @@ REST_FRAMEWORK: dict[str, Any] = {
     "UNICODE_JSON": True,
 }
 
-# Tasks carry only row ids. The database records what has to be done (docs/development.md).
+# Tasks carry only row ids. The database records what has to be done (docs/development/architecture.md).
 CELERY_TASK_IGNORE_RESULT = True
 CELERY_TASK_ACKS_LATE = True
 CELERY_TASK_REJECT_ON_WORKER_LOST = True
@@ -163,7 +163,8 @@ def log_format(default: str) -> str:
 # Quorate's own settings. Names that end in _S are in seconds, and names that end in _MS are in milliseconds.
 # In production, an environment variable of the same name overrides each integer.
 QUORATE: dict[str, Any] = {
-    # The largest allowed difference between an API request's nonce and the server's clock (docs/api.md).
+    # The largest allowed difference between an API request's nonce and the server's clock
+    # (docs/reference/rest-api.md).
     "API_CLOCK_SKEW_MS": 120_000,
     # The sustained number of requests per second that one API key may send. 0 means no limit.
     "API_RATE": 50,

@@ -1,7 +1,7 @@
 """GET /v2/events/stream: a live stream of an organisation's events, as server-sent events (SSE).
 
-Each event is signed like a response (docs/api.md). A waiting stream holds neither a thread nor a database
-connection.
+Each event is signed like a response (docs/reference/rest-api.md). A waiting stream holds neither a thread nor
+a database connection.
 """
 
 import asyncio

@@ -43,7 +43,8 @@ Every response under /v2 is signed with the coordinator's key, including errors 
 
 `BIZ-RESP-SIGNATURE = hex(Ed25519(SHA-256(SHA-256(body "|" BIZ-TIMESTAMP))))`
 
-Every authenticated GET endpoint except the event stream also supports HEAD. See docs/api.md for more."""
+Every authenticated GET endpoint except the event stream also supports HEAD. See
+docs/reference/rest-api.md for more."""
 
 
 class OpenApiView(AsyncApiView):
@@ -207,7 +208,7 @@ def _error_statuses(
 def _success_response(method: str, operation: ApiOperation, schemas: dict[Any, Schema]) -> dict[str, Any]:
     if operation.stream:
         return {
-            "description": "A stream of individually signed events (docs/api.md)",
+            "description": "A stream of individually signed events (docs/reference/rest-api.md)",
             "content": {"text/event-stream": {"schema": {"type": "string"}}},
         }
     return {

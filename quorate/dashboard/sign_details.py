@@ -15,7 +15,8 @@ from wire.summaries.effects import describe_effect
 
 # The maximum number of characters shown per message. The request's download has the full message.
 _MAX_SHOWN = 4000
-# A heading and a usage hint for each kind of signed output, keyed by its name in the API (docs/api.md).
+# A heading and a usage hint for each kind of signed output, keyed by its name in the API
+# (docs/reference/rest-api.md).
 _OUTPUT_LABELS = {
     "transaction": (
         "Ready to be sent",

@@ -1,6 +1,7 @@
 """Fast database access for the signing and sync paths: compiled queries and batched writes.
 
-All other code uses the plain ORM. docs/database-access.md explains when and how to use this package.
+All other code uses the plain ORM. docs/development/database-access.md explains when and how to use this
+package.
 """
 
 from quorate.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, execute_deferred, preload

@@ -31,7 +31,7 @@ def _quorate_command() -> str:
 _QUORATE = _quorate_command()
 _HEADER = f"""\
 # The site's settings and secrets, for web, worker, beat and `{_QUORATE} manage`.
-# Back SECRET_KEY and RESPONSE_SIGNING_KEY up elsewhere. What else may stand here: docs/settings.md.
+# Back SECRET_KEY and RESPONSE_SIGNING_KEY up elsewhere. What else may stand here: docs/reference/settings.md.
 """
 
 

@@ -1,4 +1,4 @@
-"""Errors of the wallet API, with the codes that Dynamic's clients know (docs/wallets.md)."""
+"""Errors of the wallet API, with the codes that Dynamic's clients know (docs/api/wallets.md)."""
 
 
 class WalletError(Exception):

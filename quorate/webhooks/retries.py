@@ -1,4 +1,4 @@
-"""The retry schedule for failed webhook deliveries (docs/webhooks.md)."""
+"""The retry schedule for failed webhook deliveries (docs/api/webhooks.md)."""
 
 import random
 import re

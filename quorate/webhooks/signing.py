@@ -2,7 +2,7 @@
 
 An endpoint's secrets are derived from the coordinator's response signing key, the endpoint's id and a
 generation number, so neither the database nor its backups contain them. Rotation increments the generation
-(docs/webhooks.md).
+(docs/api/webhooks.md).
 """
 
 import base64

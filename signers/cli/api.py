@@ -21,7 +21,7 @@ from signers.vertex_api.users import VertexUserStore
 def api() -> None:
     """Manage and serve this node's own REST API.
 
-    The API is for teams that run ceremonies directly between their nodes (docs/vertex-api.md).
+    The API is for teams that run ceremonies directly between their nodes (docs/reference/vertex-api.md).
     """
 
 

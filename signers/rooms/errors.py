@@ -2,8 +2,8 @@
 
 from signers.errors import NodeError
 
-# The error codes of this package. Codes from `mpc.errors` and from the relay (docs/vertex-api.md) are passed
-# through unchanged.
+# The error codes of this package. Codes from `mpc.errors` and from the relay (docs/reference/vertex-api.md)
+# are passed through unchanged.
 TIMED_OUT = "timed_out"
 PEER_LEFT = "peer_left"
 DISAGREEMENT = "disagreement"

@@ -193,7 +193,7 @@ class ShareStore:
 
         SQLite overwrites the bytes (secure_delete), and `NodeDatabase.scrub` empties the write-ahead log that
         still has them. Postgres keeps them in the dead row until a vacuum, and in its WAL until that is
-        recycled. So its disk must be encrypted, and its backups must expire (docs/security.md).
+        recycled. So its disk must be encrypted, and its backups must expire (docs/reference/security.md).
         """
         self._database.execute(
             "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", (ERASED, b"", session_id)

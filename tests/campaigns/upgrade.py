@@ -1,9 +1,9 @@
 """Tests the upgrade from each release to the current version, and the downgrade, with real processes of both.
 
 A coordinator and three nodes of the release generate a key on Postgres. Then the coordinator is upgraded
-first and the nodes follow one by one, as docs/upgrading.md says. Every mixed state generates keys, refreshes
-them and signs with every scheme. New features are used, everything is downgraded with the guide's commands,
-and then upgraded again. Finally, the current version opens the state folder of the released demo.
+first and the nodes follow one by one, as docs/operators/upgrading.md says. Every mixed state generates keys,
+refreshes them and signs with every scheme. New features are used, everything is downgraded with the guide's
+commands, and then upgraded again. Finally, the current version opens the state folder of the released demo.
 
 Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """

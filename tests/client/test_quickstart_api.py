@@ -11,7 +11,7 @@ from tests.vaults.conftest import ACTOR
 from vaults import services
 from vaults.scopes import ALL_SCOPES
 
-# The key pair of the example in docs/api.md.
+# The key pair of the example in docs/reference/rest-api.md.
 SECRET = bytes(range(32)).hex()
 PUBLIC_KEY = "03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8"
 

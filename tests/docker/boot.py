@@ -113,7 +113,7 @@ class Boot:
         assert set(self.get("/readyz").json()["checks"].values()) == {"ok"}
 
     def _set_up_service_signer(self):
-        """Initialise and enrol the service signer as docs/containers.md describes."""
+        """Initialise and enrol the service signer as docs/operators/containers.md describes."""
         code = json.loads((self.volumes["demo"] / "setup.json").read_text())["codes"]["service"]
         signer = "quorate signer --state $SERVICE_SIGNER_STATE --key-file $SERVICE_SIGNER_KEY_FILE"
         signer += ' --database "$(cat $SERVICE_SIGNER_DATABASE_URL_FILE)"'

@@ -1,5 +1,5 @@
-"""Tests of the installation commands that docs/operations.md gives for the coordinator and the key share
-holders.
+"""Tests of the installation commands that docs/operators/install.md gives for the coordinator and the key
+share holders.
 """
 
 import re

@@ -22,7 +22,7 @@ from vaults.errors import ErrorCode, ServiceError
 
 pytestmark = [pytest.mark.embedded, pytest.mark.slow]
 
-# docs/development.md, "Lifecycle", written out by hand: the code's table must say the same.
+# docs/development/architecture.md, "Lifecycle", written out by hand: the code's table must say the same.
 ALLOWED = {
     ("AwaitingApproval", "Approved"),
     ("AwaitingApproval", "Rejected"),

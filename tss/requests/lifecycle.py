@@ -59,7 +59,7 @@ T = TypeVar("T")
 
 _BEFORE_RUNNING = frozenset({State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE})
 
-# docs/development.md has a diagram of this table. A state without an entry is final.
+# docs/development/architecture.md has a diagram of this table. A state without an entry is final.
 TRANSITIONS: dict[State, frozenset[State]] = {
     State.AWAITING_APPROVAL: _BEFORE_RUNNING | {State.APPROVED},
     # A request returns to AwaitingApproval when a holder withdraws its approval.

@@ -1,4 +1,5 @@
-"""Replay protection and idempotency: a repeated request gets the stored response (docs/api.md).
+"""Replay protection and idempotency: a repeated request gets the stored response
+(docs/reference/rest-api.md).
 
 A request is identified by its signature and, if present, by its Idempotency-Key header. With that header, a
 retry with a new signature still counts as the same request. The header is not signed, so it adds to the

@@ -99,7 +99,9 @@ def nullable(schema: Schema) -> Schema:
 
 
 def body_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """Return the schema of a request body that requires `fields` and ignores unknown ones (docs/api.md)."""
+    """Return the schema of a request body that requires `fields` and ignores unknown ones
+    (docs/reference/rest-api.md).
+    """
     return {
         "type": "object",
         "properties": {**fields, **{name: nullable(schema) for name, schema in (optional or {}).items()}},

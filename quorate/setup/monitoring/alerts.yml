@@ -1,6 +1,6 @@
 # Alert rules for Prometheus. List this file under rule_files, and scrape /metrics of one web process as the job
 # "quorate".
-# The HELP lines in /metrics explain each metric, and docs/failures.md explains what to do.
+# The HELP lines in /metrics explain each metric, and docs/operators/failures.md explains what to do.
 groups:
   - name: quorate
     rules:

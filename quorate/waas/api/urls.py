@@ -14,7 +14,7 @@ from quorate.waas.errors import WalletError
 
 _CHAINS = "Aleo is not among the chains of this service"
 _DELEGATION = "delegated share sets are not built"
-_POLICIES = "the wallet signer has rules of its own, in a file that its operator keeps (docs/wallets.md)"
+_POLICIES = "the wallet signer has rules of its own, in a file that its operator keeps (docs/api/wallets.md)"
 _BROADCAST = "this service signs and sends nothing to a chain: use a node of your own"
 _ADDRESSES = "a wallet has the address of its key, and this service keeps no others"
 _REALTIME = "ask for server-sent events with Accept: text/event-stream"

@@ -209,7 +209,9 @@ class TestEventView(ApiView):
 
 
 class CallbackMessageListView(ApiView):
-    """An empty list of callback messages, because Quorate has no API callbacks (docs/api.md)."""
+    """An empty list of callback messages, because Quorate has no API callbacks (docs/reference/rest-
+    api.md).
+    """
 
     @ApiOperation("callback.read", "List API callback messages (always empty)", _TAG)
     def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEvent]:

@@ -1,4 +1,4 @@
-"""The commands of docs/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
+"""The commands of docs/api/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
 
 import json
 import os
@@ -27,7 +27,7 @@ pytestmark = [
     pytest.mark.skipif(sys.version_info >= (3, 14), reason="bdkpython has no build for it"),
 ]
 
-PAGE = (ROOT / "docs" / "bitcoin.md").read_text()
+PAGE = (ROOT / "docs" / "api/bitcoin.md").read_text()
 
 
 def docs_example(of: str) -> str:

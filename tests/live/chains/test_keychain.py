@@ -1,4 +1,4 @@
-"""The examples of docs/solana.md: solana-keychain signs through the vault, holders approve, and Solana
+"""The examples of docs/api/solana.md: solana-keychain signs through the vault, holders approve, and Solana
 executes.
 """
 
@@ -74,13 +74,13 @@ def test_a_payment_outlasts_the_time_that_people_take(
         '"NONCE_ACCOUNT"': f'"{account.nonce}"',
         '"PAYEE"': f'"{payee}"',
     }
-    (example,) = docs_code_blocks("solana.md", language, real)
+    (example,) = docs_code_blocks("api/solana.md", language, real)
 
     def sign() -> str:
         if language == "js":
             return run(NODE, "--input-type=module", "-", given=example)
         try:
-            exec(compile(example, "docs/solana.md", "exec"), {})  # noqa: S102
+            exec(compile(example, "docs/api/solana.md", "exec"), {})  # noqa: S102
         except Exception as error:
             # It keeps what it was told to itself.
             raise AssertionError(getattr(error, "_detail", "")) from error

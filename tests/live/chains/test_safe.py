@@ -1,4 +1,4 @@
-"""The unchanged script of docs/ethereum.md: a Safe executes a payment that its owning vault signed."""
+"""The unchanged script of docs/api/ethereum.md: a Safe executes a payment that its owning vault signed."""
 
 import sys
 
@@ -45,10 +45,10 @@ def test_a_safe_pays_what_its_owner_has_signed(
         "52ab...": vault.stack.response_key,
         '"Treasury"': f'"{vault.id}"',
     }
-    (example,) = docs_code_blocks("ethereum.md", "python", real)
+    (example,) = docs_code_blocks("api/ethereum.md", "python", real)
     before = ethereum.balance(PAYEE)
     names = {"SECRET_HEX": vault.stack.setup["api_secret"], "SAFE": safe}
-    exec(compile(example, "docs/ethereum.md", "exec"), names)  # noqa: S102
+    exec(compile(example, "docs/api/ethereum.md", "exec"), names)  # noqa: S102
     receipt = ethereum.ask("eth_getTransactionReceipt", capsys.readouterr().out.strip())
     assert (receipt["status"], receipt["to"]) == ("0x1", safe.lower())
     assert ethereum.balance(PAYEE) - before == 10**16

@@ -1,11 +1,11 @@
-"""The numbered commands of docs/operations.md, adapted to the test machine."""
+"""The numbered commands of docs/operators/install.md, adapted to the test machine."""
 
 import re
 
 from quickstart.processes import ROOT
 
 LIMIT = 15
-_PAGE = ROOT / "docs" / "operations.md"
+_PAGE = ROOT / "docs" / "operators/install.md"
 
 
 def numbered_commands():

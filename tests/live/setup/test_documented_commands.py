@@ -1,4 +1,4 @@
-"""From an empty machine to a key, by running the numbered commands of docs/operations.md in order."""
+"""From an empty machine to a key, by running the numbered commands of docs/operators/install.md in order."""
 
 import json
 import re

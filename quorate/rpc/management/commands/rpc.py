@@ -28,7 +28,7 @@ _MAX_DAYS = 1_000_000
 
 
 class Command(BaseCommand):
-    help = "Keys by which tools ask a vault to pay (docs/ethereum.md, docs/solana.md)."
+    help = "Keys by which tools ask a vault to pay (docs/api/ethereum.md, docs/api/solana.md)."
 
     def add_arguments(self, parser: CommandParser) -> None:
         subcommands = parser.add_subparsers(dest="act", required=True)
