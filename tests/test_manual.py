@@ -113,6 +113,24 @@ def test_every_setting_is_shown_and_every_limit_with_its_default() -> None:
     assert shown == {name: re.sub(r"[() ]", "", str(value)) for name, value in limits.items()}
 
 
+def test_the_settings_page_has_every_environment_variable_of_the_public_interface():
+    snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
+    # Quorate sets PYTHONPATH for the demo's processes. It is not a setting.
+    names = set(re.findall(r"^environment (\w+)$", snapshot, re.M)) - {"PYTHONPATH"}
+    assert len(names) > 70
+    page = (DOCS / "reference/settings.md").read_text()
+    first_cells = " ".join(re.findall(r"^\| (.+?) \|", page, re.M))
+    assert names - set(re.findall(r"`(\w+)`", first_cells)) == set()
+
+
+def test_the_settings_page_has_every_option_of_setup():
+    snapshot = (ROOT / "tests" / "interface" / "snapshot.txt").read_text()
+    options = set(re.findall(r"^command quorate setup (--[\w-]+)$", snapshot, re.M)) - {"--help"}
+    page = (DOCS / "reference/settings.md").read_text()
+    assert options
+    assert set(re.findall(r"^\| `(--[\w-]+)", page, re.M)) == options
+
+
 # The newest migration of each app in each release, where it is not 0001.
 RELEASED_MIGRATIONS = {
     "0.1.0": {"tss": "0002", "rpc": "zero"},

@@ -6,11 +6,12 @@ from quickstart.processes import ROOT
 
 LIMIT = 15
 _PAGE = ROOT / "docs" / "operators/install.md"
+_HEADING = "\n## Install the coordinator and create a key\n"
 
 
 def numbered_commands():
     """Map each documented command to its step numbers, one for each time that it is run."""
-    section = _PAGE.read_text().partition("\n## From nothing to a key\n")[2].partition("\n### ")[0]
+    section = _PAGE.read_text().partition(_HEADING)[2].partition("\n## ")[0]
     found = {}
     for block in re.findall(r"^```sh\n(.*?)^```$", section, re.M | re.S):
         for line in block.replace("\\\n", "").splitlines():
