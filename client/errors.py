@@ -5,7 +5,7 @@ from typing import Any
 from .responses import Explanation
 
 _RETRY_IS_SAFE = "Asking again is safe: it is the same request."
-# Hints for the API's error codes (docs/reference/rest-api.md).
+# Hints for the API's error codes (docs/reference/errors.md).
 _HINTS = {
     2022: "Something on the way to the site takes headers out.",
     2023: "Compare the secret with the key that the site shows, and this machine's clock with the time.",
@@ -39,7 +39,7 @@ class NotVerified(QuorateError):
 class ApiError(QuorateError):
     """The coordinator rejected the HTTP request and changed nothing.
 
-    `status` is the HTTP status code and `body` is the whole response body. docs/reference/rest-api.md
+    `status` is the HTTP status code and `body` is the whole response body. docs/reference/errors.md
     describes `code`, `field` and `error_id`.
     """
 

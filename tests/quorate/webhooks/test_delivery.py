@@ -211,7 +211,7 @@ def test_same_id_and_body_but_a_fresh_time_at_every_try(
 def test_schedule_runs_over_days_and_ends(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
-    """docs/api/webhooks.md, "When it is tried again": eleven tries, each wait within its jitter."""
+    """docs/api/webhooks.md, "Retries": eleven tries, each wait within its jitter."""
     receiver.answer = lambda request: ReceiverReply(500)
     emit(tenant)
     for tries, delay in enumerate(retries.DELAYS_S, start=1):
