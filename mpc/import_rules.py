@@ -2,7 +2,7 @@
 
 Everything else works as in a KeyGen: the dealer proves that it knows the key, every receiver verifies its
 share, and all participants sign the certificate. The dealer still knows the key afterwards, and a Refresh
-does not change that (docs/concepts/share-sets.md).
+does not change that (docs/holders/import-export.md).
 """
 
 from collections.abc import Mapping, Sequence

@@ -12,7 +12,7 @@ from wire.fields import FieldReader
 from wire.spending import amounts_codec, total_spent
 
 # Wallets offer up to three times the base fee. At a base fee of 50 gwei, 0.03 ETH then buys almost 200,000
-# gas, which is three times a usual token transfer. docs/holders/setup.md lists these values.
+# gas, which is three times a usual token transfer. docs/reference/policy.md lists these values.
 _DEFAULTS: Mapping[str, str] = {
     "ETH": "0.03",
     "BNB": "0.03",

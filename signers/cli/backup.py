@@ -1,4 +1,4 @@
-"""The `backup` and `restore` commands (R30, docs/holders/disaster-recovery.md)."""
+"""The `backup` and `restore` commands (R30, docs/holders/backups.md)."""
 
 from contextlib import suppress
 from pathlib import Path

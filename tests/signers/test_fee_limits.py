@@ -78,7 +78,7 @@ def test_r35_a_coin_without_a_default_needs_a_limit():
 
 def test_every_known_coin_has_a_documented_default_that_covers_a_token_transfer():
     assert DEFAULT_FEES.keys() == evm_networks.NATIVE_SYMBOLS
-    manual = Path("docs/holders/setup.md").read_text()
+    manual = Path("docs/reference/policy.md").read_text()
     assert f"| coin | {' | '.join(DEFAULT_FEES)} |" in manual
     assert f"| default `fee` | {' | '.join(map(format_decimal, DEFAULT_FEES.values()))} |" in manual
     for chain in evm_networks.KNOWN_CHAINS:

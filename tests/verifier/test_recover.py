@@ -134,9 +134,7 @@ def test_d04_enough_backups_give_the_key_that_the_nodes_showed(
 
 
 def test_d04_old_backups_give_the_same_key_as_long_as_they_are_kept(offline_machine: OfflineMachine) -> None:
-    """So they are worth as much to a thief: docs/holders/disaster-recovery.md has them destroyed after a
-    Refresh.
-    """
+    """So they are worth as much to a thief: docs/holders/backups.md has them destroyed after a Refresh."""
     done = offline_machine.run("reveal", "alice.old", "bob.old")
     root = independent.HDKey.from_string(lines(done, "secp256k1", "m")["xprv"])
     assert root.to_public().to_string() == offline_machine.roots["secp256k1"]

@@ -1,0 +1,83 @@
+"""Tests that hold the references of the command line and of policy.toml to the code."""
+
+import os
+import re
+import subprocess
+import sys
+import tomllib
+from dataclasses import MISSING, fields
+
+import pytest
+
+from mpc.message_hash import MESSAGE_HASHES
+from product import ROOT
+from signers.checks.local_policy import LocalPolicy, LocalRule, parse_policy
+from tests.interface.cli_reference import PAGE
+from tests.interface.compatibility import SNAPSHOT
+from wire.intent import REQUEST_TYPES
+from wire.sign_batch import PROTOCOLS
+
+POLICY_PAGE = ROOT / "docs" / "reference" / "policy.md"
+
+
+def test_the_cli_reference_is_up_to_date(tmp_path):
+    # A fresh process, because the generator loads other Django settings than the tests do.
+    generated = subprocess.run(
+        [sys.executable, "-m", "tests.interface.cli_reference"],
+        cwd=ROOT,
+        env=os.environ | {"QUORATE_STATE": str(tmp_path)},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+    ).stdout
+    assert PAGE.read_text() == generated, "run: python -m tests.interface.cli_reference --update"
+
+
+def test_the_cli_reference_has_every_public_command_and_flag():
+    sections = dict(re.findall(r"^#{2,3} (.+?)\n(.*?)(?=^#|\Z)", PAGE.read_text(), re.M | re.S))
+    snapshot = SNAPSHOT.read_text().replace("command manage.py ", "command quorate manage ")
+    promised = re.findall(r"^command (quorate(?:-signer)?(?: \w\S*)*)(?: (-\S+))?$", snapshot, re.M)
+    assert len(promised) > 200
+    assert not [(name, flag) for name, flag in promised if name not in sections or flag not in sections[name]]
+
+
+def documented_keys():
+    """Return the default and the description of each key in the tables of the policy reference."""
+    rows = re.findall(r"^\| `(\w+)` \| ([^|]+) \| ([^|]+) \|$", POLICY_PAGE.read_text(), re.M)
+    return {key: (default, description) for key, default, description in rows}
+
+
+def test_the_policy_reference_has_every_key_with_its_default():
+    keys = documented_keys()
+    parsed = {each.name: each.default for table in (LocalPolicy, LocalRule) for each in fields(table)}
+    parsed["rule"] = parsed.pop("rules")
+    assert keys.keys() == parsed.keys()
+    required = {key for key, (default, _) in keys.items() if default == "required"}
+    assert required == {"version", *(key for key, default in parsed.items() if default is MISSING)}
+
+    # Writing out all documented defaults must not change a policy.
+    defaults = tomllib.loads(
+        "\n".join(f"{key} = {default.strip('`')}" for key, (default, _) in keys.items() if default[0] == "`")
+    )
+    assert keys.keys() - required - defaults.keys() == {key for key in parsed if parsed[key] is None}
+    of_rule = {each.name: defaults.pop(each.name) for each in fields(LocalRule) if each.name in defaults}
+    rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask"}
+    explicit = parse_policy(defaults | {"version": 3, "rule": [rule | of_rule]}, "")
+    assert explicit == parse_policy({"version": 3, "rule": [rule]}, "")
+
+
+@pytest.mark.parametrize(
+    ("key", "values"), [("types", REQUEST_TYPES), ("schemes", PROTOCOLS), ("hash_algos", MESSAGE_HASHES)]
+)
+def test_the_policy_reference_has_every_value(key, values):
+    assert set(re.findall(r'"([\w-]+)"', " ".join(documented_keys()[key]))) == set(values)
+
+
+@pytest.mark.parametrize("page", ["reference/policy.md", "holders/spending-limits.md"])
+def test_the_documented_rules_are_accepted_and_reachable(page):
+    examples = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
+    assert examples
+    for example in examples:
+        policy = parse_policy({"version": 3} | tomllib.loads(example), "https://quorate.example.com")
+        assert policy.rules
+        assert not policy.find_unreachable_rules("")
