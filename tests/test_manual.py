@@ -14,10 +14,10 @@ from wire.software_version import parse_version
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
-PAGES = [ROOT / "README.md", ROOT / "benchmarks" / "README.md", *sorted(DOCS.rglob("*.md"))]
-PROTOCOL, SECURITY, DEVELOPMENT = (
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "benchmarks" / "README.md", *sorted(DOCS.rglob("*.md"))]
+PROTOCOL, SECURITY, TESTING = (
     (DOCS / f"{name}.md").read_text()
-    for name in ("reference/protocol", "reference/security", "development/architecture")
+    for name in ("reference/protocol", "reference/security", "development/testing")
 )
 PRODUCT = ("chains", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, site and relay, and the modules that raise them.
@@ -182,7 +182,7 @@ def test_every_attack_that_a_test_is_named_after_is_in_the_list() -> None:
     for _, text in sources("tests"):
         for name in re.findall(r"def test_((?:(?:[acdnptw]\d\d|\d\d?)_)+)", text):
             named |= {each if each[0].isalpha() else str(int(each)) for each in name.rstrip("_").split("_")}
-    section = DEVELOPMENT.partition("### Tests named after attacks")[2].partition("\n#")[0]
+    section = TESTING.partition("## Tests named after attacks")[2].partition("\n#")[0]
     listed = set()
     for letter, first, last in re.findall(r"\b([A-Z]?)(\d+)(?:-[A-Z]?(\d+))?", section):
         listed |= {

@@ -1,5 +1,5 @@
 """Tests of a hostile mailbox or peer: each fault ends in an error code, a signed ABORT and no share (attacks
-N02-N06 in docs/development/architecture.md).
+N02-N06 in docs/development/testing.md).
 """
 
 from base64 import b64decode, b64encode

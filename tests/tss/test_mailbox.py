@@ -1,6 +1,6 @@
 """The mailbox stores only messages that their sender signed, and only one per slot (R22).
 
-The numbers in the test names are attacks from docs/development/architecture.md: 1 wrong signature, 2 signer
+The numbers in the test names are attacks from docs/development/testing.md: 1 wrong signature, 2 signer
 not in the roster, 3 altered header, 6 replay, 7 replay from elsewhere, 8 reflection, 9 not a member, 10 two
 messages in one slot, 11 reordering and duplicates, 14 oversize, 15 non-canonical encoding.
 """
