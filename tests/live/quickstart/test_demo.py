@@ -211,6 +211,37 @@ def test_the_printed_way_into_the_admin_works(finished_demo: tuple[Path, str], s
 
 
 @pytest.mark.story
+def test_the_tutorial_works_as_written(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+    follow_tutorial(finished_demo[0])
+
+
+def follow_tutorial(state: Path) -> None:
+    """Run the shell blocks of docs/tutorial.md in one shell, and compare the output with the page."""
+    page = (ROOT / "docs" / "tutorial.md").read_text().replace("var/quickstart", str(state))
+    ask, submit, approve, result = re.findall(r"^```sh\n(.*?)\n```$", page, re.M | re.S)
+    prompt = re.findall(r"^```text\n(.*?)\n```$", page, re.M | re.S)[1]
+    # The loops stand in for the time that a reader takes between two steps.
+    script = f"""
+        {ask}
+        {submit}
+        until alice requests | grep 'waits for you'; do sleep 0.2; done
+        echo y | {approve}
+        until {result} | tail -1 | grep succeeded; do sleep 0.2; done
+    """
+    policy = state / "nodes" / "alice" / "policy.toml"
+    automatic = policy.read_text()
+    try:
+        output = subprocess.check_output(
+            ["sh", "-ec", script], cwd=ROOT, env=environment(), text=True, timeout=200
+        )
+    finally:
+        policy.write_text(automatic)
+    assert [line for line in prompt.splitlines() if line not in output] == []
+    request_id = re.search(r"/admin/request/(\d+)/", output)[1]
+    assert re.search(rf"^{request_id}  \w{{16}}  succeeded$", output, re.M)
+
+
+@pytest.mark.story
 def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
