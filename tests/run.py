@@ -1,4 +1,4 @@
-"""bin/test: lint, types, migrations, and every test on real Postgres and Redis.
+"""bin/test: lint, types, migrations, the manual, and every test on real Postgres and Redis.
 
 `bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
 the selected tests run. `bin/stories` runs this program with --stories: it runs the tests marked story, and
@@ -94,9 +94,12 @@ def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
         Stage("import rules", [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"], env),
         Stage("pytest", tests, env),
     ]
+    # QUORATE_STATE is a temporary folder outside the checkout.
+    manual = f"{env['QUORATE_STATE']}/manual"
     code = [
         Stage("mypy", ["-m", "mypy"], env),
         Stage("migrations", ["manage.py", "makemigrations", "--check", "--dry-run"], env),
+        Stage("mkdocs", ["-m", "mkdocs", "build", "--strict", "--site-dir", manual], env),
     ]
     clients = Stage("environments of clients", ["-m", "bin._bootstrap", *CLIENTS], env)
     if whole:

@@ -1,0 +1,86 @@
+# The manual as a searchable site. bin/test builds it with --strict; `.venv-dev/bin/mkdocs serve` shows it.
+site_name: Quorate
+site_description: Self-hosted threshold signatures
+site_dir: var/manual
+
+theme:
+  name: readthedocs
+  # The highlighter would replace the text of Mermaid blocks.
+  highlightjs: false
+
+plugins:
+  - search
+
+markdown_extensions:
+  - toc:
+      permalink: true
+
+extra_css:
+  - assets/manual.css
+extra_javascript:
+  - assets/diagrams.js
+
+# --strict turns these warnings into errors.
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+  - Overview: index.md
+  - Tutorial: tutorial.md
+  - Concepts:
+      - concepts/vaults-and-groups.md
+      - concepts/requests.md
+      - concepts/share-sets.md
+      - concepts/trust-model.md
+  - Running a coordinator:
+      - operators/requirements.md
+      - operators/install.md
+      - operators/packages.md
+      - operators/containers.md
+      - operators/email.md
+      - operators/login.md
+      - operators/members.md
+      - operators/network.md
+      - operators/high-availability.md
+      - operators/monitoring.md
+      - operators/failures.md
+      - operators/upgrading.md
+      - operators/troubleshooting.md
+  - Holding a key share:
+      - holders/setup.md
+      - holders/approving.md
+      - holders/spending-limits.md
+      - holders/notifications.md
+      - holders/key-storage.md
+      - holders/rotating-shares.md
+      - holders/freeze.md
+      - holders/backups.md
+      - holders/disaster-recovery.md
+      - holders/import-export.md
+      - holders/troubleshooting.md
+  - Using the API:
+      - api/python-client.md
+      - api/ethereum.md
+      - api/solana.md
+      - api/bitcoin.md
+      - api/webhooks.md
+      - api/wallets.md
+  - Reference:
+      - reference/settings.md
+      - reference/policy.md
+      - reference/cli.md
+      - reference/rest-api.md
+      - reference/errors.md
+      - reference/vertex-api.md
+      - reference/public-interface.md
+      - reference/security.md
+      - reference/protocol.md
+      - reference/glossary.md
+  - Development:
+      - development/architecture.md
+      - development/database-access.md
+      - development/testing.md
+      - development/reviewing.md
