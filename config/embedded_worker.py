@@ -38,10 +38,10 @@ class EmbeddedWorker:
         """Release stale leases, start both threads and enqueue the first sweep."""
         from quorate.runtime import task_queue
         from quorate.webhooks import delivery_worker
-        from tss import jobs
+        from tss import job_queue
 
         # Any lease that is still held belongs to a thread of the previous process.
-        jobs.release_all_leases()
+        job_queue.release_all_leases()
         delivery_worker.release_all_leases()
         self._thread.start()
         self._beat.start()

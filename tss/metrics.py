@@ -11,7 +11,7 @@ from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Met
 from redis.exceptions import RedisError
 
 from quorate.runtime import heartbeats
-from tss import jobs
+from tss import job_queue
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -56,8 +56,8 @@ def _collect_heartbeats() -> Metric:
 
 
 def _collect_jobs() -> Iterator[Metric]:
-    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", jobs.count_open_jobs())
-    oldest = jobs.oldest_due_s()
+    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", job_queue.count_open_jobs())
+    oldest = job_queue.oldest_due_s()
     yield GaugeMetricFamily(
         "quorate_job_oldest_due_seconds",
         "How long a job has been due, the oldest one.",

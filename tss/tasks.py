@@ -3,15 +3,15 @@
 from celery import shared_task
 
 from quorate.runtime import heartbeats
-from tss import jobs, retention, services
+from tss import job_queue, retention, services
 from tss.ceremonies import driver
 from tss.services import scheduled_refresh
 
 
-@shared_task(name=jobs.DO_JOB)
+@shared_task(name=job_queue.DO_JOB)
 def do_job(kind: str, reference: str) -> None:
     """Run the step that is due for a request or a ceremony."""
-    driver.run_due_step(jobs.JobKind(kind), reference)
+    driver.run_due_step(job_queue.JobKind(kind), reference)
 
 
 @shared_task(name="tss.tasks.run_job")
@@ -22,8 +22,8 @@ def run_job(job_id: int) -> None:
 @shared_task(name="tss.tasks.sweep")
 def sweep() -> None:
     """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""
-    for kind, reference in jobs.list_due_jobs():
-        jobs.enqueue_job(kind, reference)
+    for kind, reference in job_queue.list_due_jobs():
+        job_queue.enqueue_job(kind, reference)
     services.expire_overdue()
     scheduled_refresh.request_due_refreshes()
     heartbeats.record(heartbeats.SWEEP)

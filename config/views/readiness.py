@@ -13,7 +13,7 @@ from django.db.migrations.executor import MigrationExecutor
 
 from quorate.audit import services as audit
 from quorate.runtime import db_clock, heartbeats
-from tss import jobs
+from tss import job_queue
 
 logger = logging.getLogger(__name__)
 
@@ -72,7 +72,7 @@ def _run_checks() -> Readiness:
 
     def read_jobs() -> bool:
         nonlocal age, clock_offset_s
-        age, (_, clock_offset_s) = jobs.oldest_due_s(), db_clock.now_and_offset()
+        age, (_, clock_offset_s) = job_queue.oldest_due_s(), db_clock.now_and_offset()
         return True
 
     for name, probe in {

@@ -38,7 +38,8 @@ class QuorateAdminSite(AdminSite):
 
     def get_urls(self) -> list[Any]:
         # Imported late, because models cannot be imported until all apps are loaded.
-        from quorate.dashboard import downloads, views
+        from quorate.dashboard import views
+        from quorate.dashboard.exports import verification_files
 
         def page(view: Callable[..., Any]) -> Callable[..., HttpResponse]:
             return self.admin_view(views.dashboard_view(self, view))
@@ -50,17 +51,23 @@ class QuorateAdminSite(AdminSite):
             path("request/<id:request_id>/live/", page(views.request_live), name="request_live"),
             path("request/<id:request_id>/ceremony/", page(views.ceremony), name="ceremony"),
             path("request/<id:request_id>/ceremony/live/", page(views.ceremony_live), name="ceremony_live"),
-            path("request/<id:request_id>/intent.json", page(downloads.intent), name="request_intent"),
-            path("request/<id:request_id>/audit.json", page(downloads.audit), name="request_audit"),
+            path(
+                "request/<id:request_id>/intent.json", page(verification_files.intent), name="request_intent"
+            ),
+            path("request/<id:request_id>/audit.json", page(verification_files.audit), name="request_audit"),
             path(
                 "request/<id:request_id>/signed-<int:number>.<str:form>",
-                page(downloads.signed_payment),
+                page(verification_files.signed_payment),
                 name="request_signed",
             ),
             path("vault/", page(views.vaults), name="vaults"),
             path("vault/<id:vault_id>/", page(views.vault), name="vault"),
             path("vault/<id:vault_id>/group/<id:group_id>/", page(views.group), name="group"),
-            path("vault/<id:vault_id>/addresses.json", page(downloads.address_list), name="vault_addresses"),
+            path(
+                "vault/<id:vault_id>/addresses.json",
+                page(verification_files.address_list),
+                name="vault_addresses",
+            ),
             path("nodes/", page(views.nodes), name="nodes"),
             path("states/", page(views.states), name="states"),
         ]

@@ -17,7 +17,7 @@ from signers.checks import (
     certificate_chain,
     delay,
     erase_checks,
-    former_main,
+    former_main_group,
     membership,
     pending_restrictions,
     quarantine,
@@ -86,7 +86,7 @@ class RequestChecks:
         self._groups_cache = RevisionCache[_VerifiedGroups](store.database)
         self._data_key = data_key
         self._own_id = store.card().node_id
-        former_main.record_from_history(store)
+        former_main_group.record_from_history(store)
 
     # Checks before the node approves
 

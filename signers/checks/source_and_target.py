@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from functools import partial
 
 from mpc.certificate import Certificate
-from signers.checks import certificate_chain, erase_checks, former_main, type_rules
+from signers.checks import certificate_chain, erase_checks, former_main_group, type_rules
 from signers.checks.approvals import stored_decisions
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.governance_changes import apply_governance_changes
@@ -76,7 +76,7 @@ def verify_share_sets(
             raise RefusalError("target_mismatch", "the target's set is another group's")
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
-        former_main.check_kept_for_signing(anchors, peers, verifier, anchor, source, documents.decrees)
+        former_main_group.check_kept_for_signing(anchors, peers, verifier, anchor, source, documents.decrees)
     target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
         anchors, vault_id, target, target_epoch, "target", retired_too=intent.type == ERASE

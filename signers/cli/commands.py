@@ -22,8 +22,8 @@ from signers.cli import (
     notify,
     requests,
     shares,
+    systemd_unit,
     trust,
-    unit,
     wallets,
 )
 from signers.cli.context import CliContext, ErrorReportingGroup
@@ -131,7 +131,7 @@ def _is_from_command_line(ctx: click.Context, name: str) -> bool:
 for _module in (
     node_admin,
     join,
-    unit,
+    systemd_unit,
     card,
     trust,
     requests,

@@ -13,7 +13,7 @@ import click
 import product
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
-from signers.store import encryption, key_command
+from signers.store import encryption, external_key_command
 from signers.store.database import DATABASE_FILE
 from signers.store.encryption import KEY_FILE, UnlockSecret
 from signers.store.store import NodeStore
@@ -92,7 +92,7 @@ class CliContext:
         if self.key_file is not None:
             return encryption.read_key_file(self.key_file)
         if self.key_command:
-            return key_command.run_key_command(self.key_command)
+            return external_key_command.run_key_command(self.key_command)
         return encryption.read_password_file(self.password_file, new=new) if self.password_file else None
 
     @contextmanager

@@ -10,7 +10,7 @@ import click
 from product import NODE_PAGE_PORT
 from signers.checks import local_policy
 from signers.cli.context import CliContext
-from signers.cli.unit import unit
+from signers.cli.systemd_unit import unit
 from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, sanitize
 from signers.store import encryption

@@ -3,7 +3,6 @@
 Request and response bodies are never logged.
 """
 
-import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
@@ -257,29 +256,6 @@ class HttpTransport:
             time=time.time_ns() // 1_000_000,
             body=content,
         )
-
-
-class BackOff:
-    """Exponential backoff for failed requests: the first retry is almost immediate, then pauses double up to
-    30 s.
-    """
-
-    def __init__(self) -> None:
-        self._failures = 0
-
-    def succeeded(self) -> None:
-        """Reset the backoff after a request has succeeded."""
-        self._failures = 0
-
-    def next_pause(self) -> float:
-        """Count another failure, and return the seconds to wait before the retry."""
-        self._failures += 1
-        if self._failures == 1:
-            # A single failure means little: one of several web processes may have been restarted.
-            return 0.05
-        longest = min(30.0, 0.25 * 2.0 ** min(self._failures, 10))
-        # The jitter keeps all nodes from retrying at the same moment.
-        return longest * (0.5 + secrets.randbelow(1000) / 2000)
 
 
 def check_url(url: str) -> str:

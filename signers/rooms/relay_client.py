@@ -5,7 +5,8 @@ import time
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-from signers.coordinator.transport import BackOff, JsonClient, TransportError, parse_response
+from signers.coordinator.backoff import BackOff
+from signers.coordinator.transport import JsonClient, TransportError, parse_response
 from signers.rooms.errors import RELAY_CHEATS, TIMED_OUT, CeremonyFailed
 from signers.rooms.party import RoomParty
 from signers.threads import start_thread

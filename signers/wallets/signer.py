@@ -13,7 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from signers import __version__
-from signers.coordinator.transport import BackOff, HttpTransport, TransportError, parse_response
+from signers.coordinator.backoff import BackOff
+from signers.coordinator.transport import HttpTransport, TransportError, parse_response
 from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore

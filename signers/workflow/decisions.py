@@ -30,7 +30,7 @@ from signers.store.requests import (
 )
 from signers.store.store import NodeStore
 from signers.store.undelivered import REFUSAL
-from signers.workflow import notices, request_status
+from signers.workflow import event_notices, request_status
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.introduction_exchange import IntroductionExchange
 from signers.workflow.request_description import describe_request
@@ -102,7 +102,7 @@ class RequestDecisions:
         with self._store.database.transaction():
             self._approve(checked, PASSKEY)
             # The coordinator's page does not show this node's warnings.
-            notices.notify_double_payment(self._store, checked.intent)
+            event_notices.notify_double_payment(self._store, checked.intent)
         return True
 
     def approve_by_code(self, checked: CheckedRequest) -> None:
@@ -271,7 +271,7 @@ class RequestDecisions:
                 self._introductions.sign_introductions(documents)
             if approves:
                 self._approve(checked, RULE)
-                notices.notify_double_payment(self._store, checked.intent)
+                event_notices.notify_double_payment(self._store, checked.intent)
             if verdict == NOTICE:
                 self._notify(digest)
                 intent = checked.intent
@@ -307,7 +307,7 @@ class RequestDecisions:
         # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
         is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
         if record.verdict == NOTICE or (is_recovery and self._holds_share_of(record.vault_id)):
-            notices.notify_takeover(self._store, record)
+            event_notices.notify_takeover(self._store, record)
 
     def _holds_share_of(self, vault_id: str) -> bool:
         return any(share.vault_id == vault_id for share in self._store.shares.active())

@@ -7,7 +7,7 @@ from signers.checks import RequestChecks
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError, refuse_on_error, sanitize
 from signers.store.store import NodeStore
-from signers.workflow import notices
+from signers.workflow import event_notices
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.signing_sessions import SigningSessions
 
@@ -48,7 +48,7 @@ class EraseHandler:
             self._store.history.save(shown.as_history(), proved=True)
             retired = self._runner.retire_group(checked.intent, checked.policy)
             if retired:
-                notices.notify_group_erased(self._store, checked.intent, checked.policy)
+                event_notices.notify_group_erased(self._store, checked.intent, checked.policy)
         for session_id in retired:
             self._signing.forget_share(session_id)
         if retired:

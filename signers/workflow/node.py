@@ -9,9 +9,9 @@ from pathlib import Path
 from signers.checks import CheckedRequest, RequestChecks, freeze_checks
 from signers.checks.certificate_chain import parse_certificates
 from signers.checks.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
+from signers.coordinator.backoff import BackOff
 from signers.coordinator.responses import ClosedRequest, ListedPeer, NodeSyncResponse, StreamEvent
 from signers.coordinator.transport import (
-    BackOff,
     CoordinatorTransport,
     HttpTransport,
     TransportError,
@@ -28,7 +28,7 @@ from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sessions import RUNNING
 from signers.store.store import NodeStore
-from signers.workflow import anchor_fetch, notices
+from signers.workflow import anchor_fetch, event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.decisions import RequestDecisions
@@ -272,7 +272,7 @@ class SignerNode:
         message = freeze_checks.describe_freeze(freeze)
         self.store.log("frozen", message)
         if freeze.card.node_id != self.identity.node_id:
-            notices.notify_vault_frozen(self.store, freeze)
+            event_notices.notify_vault_frozen(self.store, freeze)
         log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, message)
         return True
 
@@ -326,7 +326,7 @@ class SignerNode:
         self.decisions.recheck_refused(policy)
         if introduced := self.introduction_exchange.exchange(self.transport, policy):
             self.decisions.recheck_refused(policy)
-        notices.check_expired_changes(self.store)
+        event_notices.check_expired_changes(self.store)
         notifying = self.notifier.send_next(policy)
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
@@ -514,7 +514,7 @@ class SignerNode:
         """Notify the holder if a governance change that this node approved was closed without success."""
         change = self.store.pending_changes.get(closed.digest)
         if change is not None and closed.state != _SUCCEEDED:
-            notices.notify_change_not_verified(
+            event_notices.notify_change_not_verified(
                 self.store, change, f"the coordinator reports it as {closed.state}"
             )
 

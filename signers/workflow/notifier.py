@@ -23,14 +23,14 @@ from signers.store.notification_log import MAX_CODE_ATTEMPTS
 from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
 from signers.workflow import notification_transport, request_status
-from signers.workflow.decisions import RequestDecisions
-from signers.workflow.notices import CHANNEL_SETTING
-from signers.workflow.notification_text import (
+from signers.workflow.approval_notification import (
     MAX_NOTIFICATION_BYTES,
     NotificationText,
     build_notification,
     truncate,
 )
+from signers.workflow.decisions import RequestDecisions
+from signers.workflow.event_notices import CHANNEL_SETTING
 from wire.approval import APPROVE
 
 log = logging.getLogger("quorate.node")

@@ -8,7 +8,7 @@ from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
 from signers.store.requests import ASK, NOTICE, REFUSED, RULE, RequestRecord
 from signers.store.store import NodeStore
 from signers.workflow import double_payments, governance_status
-from signers.workflow.notification_text import build_notification
+from signers.workflow.approval_notification import build_notification
 from signers.workflow.request_description import ShownRequest, describe_request
 from wire.conflict_keys import conflict_keys, is_replaced
 from wire.intent import Intent

@@ -8,7 +8,7 @@ from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_signing import sign_params
 from tests.vaults.conftest import Tenant
-from tss import jobs, retention
+from tss import job_queue, retention
 from tss.models import OPEN_STATES, Message, TssRequest
 
 
@@ -40,7 +40,7 @@ def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
     assert related_rows(signs[0]) == related_rows(signs[-2]) == related_rows(like)
     # Those of six days; the seventh is at the limit.
     assert Message.objects.count() - messages == 6 * like.ceremonies.get().messages.count() > 0
-    assert (jobs.count_open_jobs(), retention.prune()["messages"]) == (0, 0)
+    assert (job_queue.count_open_jobs(), retention.prune()["messages"]) == (0, 0)
     assert names_of_indexes() == indexes
     assert site.sign(site.started(**sign_params())).state == "Succeeded"
 

@@ -16,7 +16,7 @@ from config.json_logging import ClientErrorTracebackFilter, JsonFormatter
 from quorate.audit import log_context
 from tests.tss.simulation import SimulatedCoordinator, run_job
 from tss.ceremonies import driver
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 
 logger = logging.getLogger("quorate.test")
 

@@ -10,8 +10,8 @@ from click.testing import CliRunner, Result
 
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store import key_command
-from signers.store.key_command import run_key_command
+from signers.store import external_key_command
+from signers.store.external_key_command import run_key_command
 from tests.signers.test_cli import wait_for
 
 KEY = bytes(range(32)).hex()
@@ -82,7 +82,7 @@ def test_each_fault_is_told_and_quotes_no_key(command: str, code: str, says: str
 def test_a_program_that_does_not_end_is_ended(
     monkeypatch: pytest.MonkeyPatch, command: str, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(key_command, "TIMEOUT_S", 0.5)
+    monkeypatch.setattr(external_key_command, "TIMEOUT_S", 0.5)
     pid = tmp_path / "pid"
     assert code_of(script(f"echo $$ > {pid}; {command}"))[0] == "key_command_failed"
     wait_for(lambda: not is_group_alive(pid.read_text().strip()))

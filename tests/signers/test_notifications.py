@@ -7,7 +7,7 @@ import pytest
 from chains.addresses import evm_checksum_address
 from signers.errors import NodeError
 from signers.workflow import notification_transport, request_description, request_status
-from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES
+from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES
 from tests.chains.evm_builders import USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED

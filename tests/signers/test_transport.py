@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 import trustme
 
+from signers.coordinator.backoff import BackOff
 from signers.coordinator.connection_pool import HttpConnectionPool
 from signers.coordinator.responses import NodeSyncResponse
 from signers.coordinator.transport import (
     MAX_RESPONSE_BYTES,
-    BackOff,
     HttpTransport,
     JsonClient,
     TransportError,

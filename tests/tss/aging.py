@@ -24,7 +24,7 @@ from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import drive_ceremony, reload_request, run_job, submit_decision
 from tss.ceremonies import certificates
 from tss.documents import build_dealing_context, get_dealing_context
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import (
     Approval,
     Ceremony,

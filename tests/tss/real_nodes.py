@@ -30,7 +30,7 @@ from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
 from tests.tss.simulation import SYSTEM
-from tss import jobs
+from tss import job_queue
 from tss.builders import RequestParams
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
@@ -199,7 +199,7 @@ class CoordinatorWithRealNodes:
         for node in self.nodes.values():
             node.sync_once(0)
         TssRequest.objects.filter(state="Approved").update(look_at=None)
-        for job in jobs.list_due_jobs():
+        for job in job_queue.list_due_jobs():
             driver.run_due_step(*job)
         request.refresh_from_db()
 

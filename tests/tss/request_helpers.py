@@ -8,7 +8,7 @@ from django.contrib.auth.models import User
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
 from tss.documents import parse_intent
 from tss.models import ShareSet, TssRequest, Voter
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, Member, Node, Vault
@@ -48,7 +48,7 @@ def voter_roles(request: TssRequest) -> dict[str, str]:
 
 def replace_holder(site: SimulatedCoordinator, old: SimulatedSigner, new: SimulatedSigner) -> None:
     holder = site.group.holders.select_related("group__vault").get(node=old.node_id)
-    group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=new.node_id)
+    guarded_group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=new.node_id)
 
 
 def overwrite_policy(site: SimulatedCoordinator, **changes: Any) -> None:

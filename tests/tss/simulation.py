@@ -20,7 +20,7 @@ from tss import services
 from tss.builders import RequestParams
 from tss.ceremonies import driver, mailbox, share_statements
 from tss.documents import get_ceremony_context, get_dealing_context, get_signing_context, load_dealing_source
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
 from tss.representation import milliseconds

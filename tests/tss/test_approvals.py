@@ -10,9 +10,9 @@ from django.utils import timezone
 from quorate.audit.models import AuditRow
 from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
-from tss import jobs
+from tss import job_queue
 from tss.errors import ItemRefused
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Approval, Refusal, RequestEvent, TssRequest
 from tss.representation import milliseconds, serialize_request
 from tss.voting import node_decisions
@@ -42,7 +42,7 @@ def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:
         assert serialize_request(reload_request(request))["approvals"]["received"] == position
     assert reload_request(request).state == "Approved"
     assert OutboxEvent.objects.filter(type="quorate.approval.approved").count() == len(coordinator.signers)
-    assert jobs.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
+    assert job_queue.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
     assert serialize_request(reload_request(request))["approvals"]["by"] == sorted(
         signer.node_id for signer in coordinator.signers
     )
@@ -95,7 +95,7 @@ def test_one_rejection_ends_the_request(coordinator: SimulatedCoordinator) -> No
         refusal_code(coordinator, coordinator.signers[2], coordinator.signers[2].decision(request))
         == "closed"
     )
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
 
 
 def test_r9_forged_signature_is_refused_and_audited(coordinator: SimulatedCoordinator) -> None:

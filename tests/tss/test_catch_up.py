@@ -13,7 +13,7 @@ from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, 
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet
 from tss.nodes import sync_response
 from tss.reports.explanation import explain_request
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from tss.sync import reported_epochs
 from vaults import services as vaults
 from vaults.models import Group
@@ -249,7 +249,7 @@ def test_d03_claim_about_a_deleted_group_stops_nothing(
 ) -> None:
     reported_epochs.compare_epochs(keyed.signers[0].row, {str(signing_group.id): 9})
     assert reported_epochs.explain_database_behind(keyed.vault.id)
-    group_changes.delete_group(actor=keyed.actor, group=signing_group)
+    guarded_group_changes.delete_group(actor=keyed.actor, group=signing_group)
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
@@ -266,7 +266,7 @@ def test_r28_replaced_node_is_told(keyed: SimulatedCoordinator) -> None:
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     lost, [spare] = keyed.signers[2], keyed.join("Spare")
     holder = keyed.group.holders.get(node=lost.node_id)
-    group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
+    guarded_group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
     keyed.succeeded(type="Recovery", source_group_id=str(recovery.id))
     *_, certificate = certificates_sent(lost, {str(keyed.group.id): 1})
     assert certificate.hash() == active_set_hash(keyed.group)

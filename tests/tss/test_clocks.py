@@ -10,8 +10,8 @@ from pytest_django import Settings
 
 from quorate.runtime import db_clock
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
-from tss import jobs
-from tss.jobs import JobKind
+from tss import job_queue
+from tss.job_queue import JobKind
 from tss.models import Ceremony, State
 from tss.requests.lifecycle import transition
 
@@ -59,13 +59,13 @@ def test_a_machine_whose_clock_is_wrong(
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
         transition(request=request, to=State.APPROVED, actor=coordinator.actor)
     job = JobKind.START_CEREMONY, request.id
-    assert jobs.list_due_jobs() == [job]
-    assert jobs.claim_job(*job) is not None
-    assert jobs.claim_job(*job) is None
+    assert job_queue.list_due_jobs() == [job]
+    assert job_queue.claim_job(*job) is not None
+    assert job_queue.claim_job(*job) is None
     ceremony = coordinator.started()
     coordinator.signers[0].begin(ceremony)
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        assert jobs.claim_job(*job) is None
+        assert job_queue.claim_job(*job) is None
         drive_ceremony(ceremony)
     assert reload_request(ceremony.request).state == "Running"

@@ -13,7 +13,7 @@ from django.db import InterfaceError, OperationalError, connection
 
 from tests.tss.consistency import assert_records_agree
 from tests.tss.simulation import SimulatedCoordinator, reload_request
-from tss import jobs, services
+from tss import job_queue, services
 from tss.models import Approval, TssRequest, Voter
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
@@ -92,13 +92,13 @@ def test_t05_last_approval(coordinator: SimulatedCoordinator) -> None:
     def unchanged() -> None:
         assert reload_request(request).state == "AwaitingApproval"
         assert Approval.objects.count() == 2
-        assert jobs.count_open_jobs() == 0
+        assert job_queue.count_open_jobs() == 0
 
     assert cut_everywhere(lambda: last.decide(request), unchanged) >= 5
     assert reload_request(request).state == "Approved"
     # The node whose answer was lost says it again.
     last.decide(request)
-    assert len(jobs.list_due_jobs()) == 1
+    assert len(job_queue.list_due_jobs()) == 1
     assert_records_agree(request)
 
 
@@ -107,7 +107,7 @@ def test_t05_cancel(coordinator: SimulatedCoordinator) -> None:
 
     def unchanged() -> None:
         assert reload_request(request).state == "Approved"
-        assert len(jobs.list_due_jobs()) == 1
+        assert len(job_queue.list_due_jobs()) == 1
 
     cuts = cut_everywhere(
         lambda: services.cancel_request(actor=coordinator.actor, request=request), unchanged

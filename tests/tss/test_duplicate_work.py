@@ -16,9 +16,9 @@ from django.utils import timezone
 
 from tests.tss.consistency import assert_records_agree
 from tests.tss.simulation import SimulatedCoordinator, closing_connection, drive_ceremony, reload_request
-from tss import jobs, tasks
+from tss import job_queue, tasks
 from tss.ceremonies import certificates, driver, publish, startup, supervisor
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
 from vaults.models import Group, RootKey
 
@@ -47,7 +47,7 @@ def run_on_other_connection(act: Callable[[], object]) -> None:
 
 
 def open_job(kind: JobKind) -> tuple[JobKind, str]:
-    [job] = [each for each in jobs.list_due_jobs() if each[0] == kind]
+    [job] = [each for each in job_queue.list_due_jobs() if each[0] == kind]
     return job
 
 
@@ -141,7 +141,7 @@ def test_t04_worker_that_slept_past_its_turn_leaves_nothing(
     def slept(*arguments: Any) -> Any:
         if sleeping:
             sleeping.clear()
-            jobs.release_all_leases()
+            job_queue.release_all_leases()
             run_on_other_connection(lambda: driver.run_due_step(*job))
             assert reload_request(ceremony.request).state == "Succeeded"
         return of_messages(*arguments)
@@ -172,12 +172,12 @@ def killed(*_: Any, **__: Any) -> None:
     [
         (JobKind.START_CEREMONY, startup, "retry_on_conflict"),
         (JobKind.START_CEREMONY, startup, "transition"),
-        (JobKind.START_CEREMONY, jobs.JobLease, "finish"),
+        (JobKind.START_CEREMONY, job_queue.JobLease, "finish"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_finish_dealing"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_end_ceremony"),
         (JobKind.DRIVE_CEREMONY, publish, "publish_share_set"),
         (JobKind.DRIVE_CEREMONY, publish, "recheck_requests"),
-        (JobKind.DRIVE_CEREMONY, jobs.JobLease, "finish"),
+        (JobKind.DRIVE_CEREMONY, job_queue.JobLease, "finish"),
     ],
 )
 def test_t01_worker_killed_within_a_step(
@@ -195,7 +195,7 @@ def test_t01_worker_killed_within_a_step(
             driver.run_due_step(*job)
     # While the turn lasts nobody takes the job over.
     assert not driver.run_due_step(*job)
-    jobs.release_all_leases()
+    job_queue.release_all_leases()
     tasks.do_job(*job)
     if kind == JobKind.START_CEREMONY:
         ceremony = request.ceremonies.get()
@@ -232,7 +232,7 @@ def test_t05_connection_cut_within_a_step(
     assert (reload_request(request).state, reload_request(request).version) == (before.state, before.version)
     # On a new connection the worker has given the job back, to be tried again.
     for model in (TssRequest, Ceremony):
-        model.objects.update(look_at=F("look_at") - jobs._RETRY_DELAY)
+        model.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
     tasks.do_job(*job)
     assert reload_request(request).state == ("Running" if kind == JobKind.START_CEREMONY else "Succeeded")
     assert_records_agree(request)
@@ -259,10 +259,10 @@ def test_t05_connection_cut_after_commit_was_sent(
             driver.run_due_step(*job)
     state = "Running" if kind == JobKind.START_CEREMONY else "Succeeded"
     assert reload_request(request).state == state
-    jobs.release_all_leases()
+    job_queue.release_all_leases()
     tasks.do_job(*job)
     assert transitions(request, state) == 1
-    assert jobs.count_open_jobs() == (state == "Running")
+    assert job_queue.count_open_jobs() == (state == "Running")
     assert_records_agree(request)
 
 
@@ -272,7 +272,7 @@ def test_t01_web_process_killed_between_last_message_and_bell(
     """The sweeper finds the job: losing the bell costs time only."""
     ceremony = coordinator.started()
     delivered: list[tuple[JobKind, str]] = []
-    monkeypatch.setattr(jobs, "enqueue_job", lambda *job: delivered.append(job))
+    monkeypatch.setattr(job_queue, "enqueue_job", lambda *job: delivered.append(job))
     coordinator.run(ceremony)
     delivered.clear()
     tasks.sweep()

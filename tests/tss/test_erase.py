@@ -38,7 +38,7 @@ from tss.reports import verification_documents
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.services.group_changes import delete_group
+from tss.services.guarded_group_changes import delete_group
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault

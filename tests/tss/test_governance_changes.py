@@ -16,7 +16,7 @@ from tests.tss.request_helpers import (
 )
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss.documents import parse_manifest
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, RequestEvent, TssRequest
 from vaults.errors import ErrorCode
 from vaults.models import Group

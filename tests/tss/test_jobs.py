@@ -14,9 +14,9 @@ from kombu.exceptions import OperationalError
 from config.celery import app
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, run_job
 from tests.tss.test_signing import sign_params
-from tss import jobs, tasks
+from tss import job_queue, tasks
 from tss.ceremonies import driver
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, TssRequest
 
 pytestmark = pytest.mark.embedded
@@ -25,8 +25,8 @@ START, DRIVE = JobKind
 SECOND = timedelta(seconds=1)
 
 
-def acquire_lease(kind: JobKind, reference: str) -> jobs.JobLease:
-    turn = jobs.claim_job(kind, reference)
+def acquire_lease(kind: JobKind, reference: str) -> job_queue.JobLease:
+    turn = job_queue.claim_job(kind, reference)
     assert turn is not None
     return turn
 
@@ -41,7 +41,7 @@ def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
     found: list[tuple[str, str]] = []
 
     def send(name: str, **options: Any) -> None:
-        if name == jobs.DO_JOB:
+        if name == job_queue.DO_JOB:
             found.append(options["args"])
 
     monkeypatch.setattr(app, "send_task", send)
@@ -51,18 +51,18 @@ def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
 def test_one_claim_at_a_time(coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.approved(), coordinator.approved(coordinator.new_group())
     acquire_lease(START, request.id)
-    assert jobs.claim_job(START, request.id) is None
-    assert (jobs.list_due_jobs(), jobs.count_open_jobs()) == ([(START, other.id)], 2)
+    assert job_queue.claim_job(START, request.id) is None
+    assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([(START, other.id)], 2)
 
 
 def test_what_is_not_due_is_left_alone(coordinator: SimulatedCoordinator) -> None:
     ceremony, request = coordinator.started(), coordinator.request(coordinator.new_group())
-    assert jobs.claim_job(START, request.id) is None
-    assert (jobs.list_due_jobs(), jobs.oldest_due_s(), jobs.count_open_jobs()) == ([], None, 1)
+    assert job_queue.claim_job(START, request.id) is None
+    assert (job_queue.list_due_jobs(), job_queue.oldest_due_s(), job_queue.count_open_jobs()) == ([], None, 1)
     # A bell that comes too early.
     assert run_job(DRIVE, ceremony.pk)
-    assert (reload_request(ceremony.request).state, jobs.list_due_jobs()) == ("Running", [])
-    assert jobs.claim_job(DRIVE, ceremony.pk) is None
+    assert (reload_request(ceremony.request).state, job_queue.list_due_jobs()) == ("Running", [])
+    assert job_queue.claim_job(DRIVE, ceremony.pk) is None
 
 
 @pytest.mark.parametrize(("column", "limit"), [("progress_at", "ROUND_TIMEOUT_S"), ("deadline", "")])
@@ -72,12 +72,12 @@ def test_a_ceremony_is_due_when_its_time_is_over(
     ceremony = coordinator.started()
     over = timezone.now() - settings.QUORATE.get(limit, 0) * SECOND
     Ceremony.objects.update(**{column: over + 30 * SECOND})
-    assert jobs.list_due_jobs() == []
+    assert job_queue.list_due_jobs() == []
     Ceremony.objects.update(**{column: over - 30 * SECOND})
     waiting = coordinator.approved(coordinator.new_group())
-    assert jobs.list_due_jobs() == [(DRIVE, ceremony.pk), (START, waiting.id)]
-    assert jobs.list_due_jobs(limit=1) == [(DRIVE, ceremony.pk)]
-    assert (jobs.oldest_due_s() or 0) >= 30
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk), (START, waiting.id)]
+    assert job_queue.list_due_jobs(limit=1) == [(DRIVE, ceremony.pk)]
+    assert (job_queue.oldest_due_s() or 0) >= 30
 
 
 def test_a_turn_that_ran_out_is_taken_over_and_its_worker_says_no_more(
@@ -86,7 +86,7 @@ def test_a_turn_that_ran_out_is_taken_over_and_its_worker_says_no_more(
     request = coordinator.approved()
     slept = acquire_lease(START, request.id)
     expire_leases()
-    assert jobs.list_due_jobs() == [(START, request.id)]
+    assert job_queue.list_due_jobs() == [(START, request.id)]
     successor = acquire_lease(START, request.id)
     slept.finish(request.expires_at)
     slept.postpone()
@@ -99,21 +99,21 @@ def test_last_message_during_the_work_is_not_lost(coordinator: SimulatedCoordina
     turn = acquire_lease(DRIVE, ceremony.pk)
     coordinator.run(ceremony)
     turn.finish(ceremony.deadline)
-    assert jobs.list_due_jobs() == [(DRIVE, ceremony.pk)]
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
 
 
 def test_progress_gives_a_ceremony_its_time_and_its_tries_again(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     Ceremony.objects.update(look_at=ceremony.started_at, looks=4)
     coordinator.play(ceremony, rounds=0)
-    assert (jobs.list_due_jobs(), Ceremony.objects.get().looks) == ([], 0)
+    assert (job_queue.list_due_jobs(), Ceremony.objects.get().looks) == ([], 0)
 
 
 def test_a_request_that_is_approved_anew_is_due_at_once(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     TssRequest.objects.update(look_at=request.expires_at)
     coordinator.approve(request)
-    assert jobs.list_due_jobs() == [(START, request.id)]
+    assert job_queue.list_due_jobs() == [(START, request.id)]
 
 
 def test_a_stalled_ceremony_is_due_with_its_last_message_only(coordinator: SimulatedCoordinator) -> None:
@@ -124,11 +124,11 @@ def test_a_stalled_ceremony_is_due_with_its_last_message_only(coordinator: Simul
         signer.receive(ceremony)
     Ceremony.objects.update(deadline=ceremony.started_at)
     drive_ceremony(ceremony)
-    assert (Ceremony.objects.get().state, jobs.count_open_jobs()) == ("stalled", 0)
+    assert (Ceremony.objects.get().state, job_queue.count_open_jobs()) == ("stalled", 0)
     last.receive(ceremony)
-    assert jobs.list_due_jobs() == [(DRIVE, ceremony.pk)]
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
     assert run_job(DRIVE, ceremony.pk)
-    assert (reload_request(ceremony.request).state, jobs.count_open_jobs()) == ("Succeeded", 0)
+    assert (reload_request(ceremony.request).state, job_queue.count_open_jobs()) == ("Succeeded", 0)
 
 
 def test_a_stalled_ceremony_that_comes_to_nothing_is_looked_at_once(
@@ -137,7 +137,7 @@ def test_a_stalled_ceremony_that_comes_to_nothing_is_looked_at_once(
     ceremony = coordinator.started()
     Ceremony.objects.update(state="stalled", look_at=ceremony.started_at)
     assert run_job(DRIVE, ceremony.pk)
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
 
 
 def test_a_ceremony_that_nothing_ends_does_not_hold_up_the_sweep(coordinator: SimulatedCoordinator) -> None:
@@ -145,7 +145,7 @@ def test_a_ceremony_that_nothing_ends_does_not_hold_up_the_sweep(coordinator: Si
     TssRequest.objects.update(state="Cancelled")
     Ceremony.objects.update(deadline=ceremony.started_at)
     assert run_job(DRIVE, ceremony.pk)
-    assert (jobs.list_due_jobs(), jobs.count_open_jobs()) == ([], 1)
+    assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([], 1)
 
 
 def test_failed_step_is_tried_again_later(
@@ -162,7 +162,7 @@ def test_failed_step_is_tried_again_later(
             run_job(START, request.id)
     assert not run_job(START, request.id)
     # Sooner than a turn lasts.
-    TssRequest.objects.update(look_at=F("look_at") - jobs._RETRY_DELAY)
+    TssRequest.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
     assert run_job(START, request.id)
     assert reload_request(request).state == "Running"
 
@@ -213,8 +213,8 @@ def test_dead_broker_does_not_fail_the_caller(
     monkeypatch.setattr(app, "send_task", dead)
     with django_capture_on_commit_callbacks(execute=True):
         request = coordinator.approved()
-    assert called == [jobs.DO_JOB]
-    assert jobs.list_due_jobs() == [(START, request.id)]
+    assert called == [job_queue.DO_JOB]
+    assert job_queue.list_due_jobs() == [(START, request.id)]
 
 
 def test_broker_is_rung_after_the_commit_only(
@@ -234,7 +234,7 @@ def test_a_sign_that_goes_well_needs_no_worker(
 ) -> None:
     with django_capture_on_commit_callbacks(execute=True):
         assert keyed.sign(keyed.started(**sign_params())).state == "Succeeded"
-    assert (enqueued_jobs, jobs.count_open_jobs()) == ([], 0)
+    assert (enqueued_jobs, job_queue.count_open_jobs()) == ([], 0)
 
 
 @pytest.mark.slow
@@ -254,7 +254,7 @@ def test_open_work_goes_back_to_the_table_of_jobs_and_comes_from_it(
     assert set(rows.values_list("kind", "reference")) == {(DRIVE, ceremony.pk), (START, waiting.id)}
     with connection.schema_editor() as editor:
         migration.apply(before.clone(), editor)
-    assert set(jobs.list_due_jobs()) == {(DRIVE, ceremony.pk), (START, waiting.id)}
+    assert set(job_queue.list_due_jobs()) == {(DRIVE, ceremony.pk), (START, waiting.id)}
 
 
 def test_a_turn_is_longer_than_the_sweep_interval() -> None:

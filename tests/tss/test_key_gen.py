@@ -17,10 +17,10 @@ from tests.tss.simulation import (
     reload_request,
     run_job,
 )
-from tss import jobs
+from tss import job_queue
 from tss.ceremonies import supervisor
 from tss.documents import build_dealing_context, get_dealing_context
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
 from tss.voting import node_decisions
 from vaults.models import Group, KeyShareGroup, RootKey
@@ -49,7 +49,7 @@ def test_key_gen_from_request_to_root_keys(coordinator: SimulatedCoordinator) ->
     assert Group.objects.get(pk=coordinator.group.pk).status == "Valid"
     ceremony.refresh_from_db()
     assert (ceremony.state, ceremony.finished_at is not None) == ("succeeded", True)
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
     events = RequestEvent.objects.filter(request=ceremony.request).order_by("version")
     assert [event.state for event in events] == [
         *["AwaitingApproval"] * 3,
@@ -257,7 +257,7 @@ def test_r24_one_ceremony_of_a_vault_at_a_time(
     assert reload_request(waiting).state == "Approved"
     assert Ceremony.objects.count() == 1
     # The end of the first one rings the other, which then starts.
-    assert jobs.list_due_jobs() == []
+    assert job_queue.list_due_jobs() == []
     with django_capture_on_commit_callbacks(execute=True):
         coordinator.signers[0].abort(first, 0, code="operator", message="stopped")
     run_job(JobKind.START_CEREMONY, waiting.id)

@@ -11,10 +11,10 @@ from quorate.audit.models import AuditRow
 from quorate.db import batched_writes
 from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
-from tss import jobs
+from tss import job_queue
 from tss.approval_cache import get_approvals
 from tss.errors import StaleRowError
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import RequestEvent, State, TssRequest
 from tss.representation import compatible_status, serialize_request
 from tss.requests.lifecycle import TRANSITIONS, lock_and_retry, record_event, retry_on_conflict, transition
@@ -62,7 +62,7 @@ def in_state(site: SimulatedCoordinator, state: str) -> TssRequest:
 
 def counts() -> tuple[int, ...]:
     return *(model.objects.count() for model in (RequestEvent, OutboxEvent, AuditRow)), len(
-        jobs.list_due_jobs()
+        job_queue.list_due_jobs()
     )
 
 
@@ -125,9 +125,9 @@ def test_leaving_approved_ends_its_job(coordinator: SimulatedCoordinator) -> Non
     for state in ("AwaitingApproval", "Cancelled", "Unsatisfiable"):
         request = coordinator.request(coordinator.new_group())
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
-        assert jobs.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
+        assert job_queue.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
         transition(request=request, to=State(state), actor=SYSTEM)
-        assert jobs.count_open_jobs() == 0
+        assert job_queue.count_open_jobs() == 0
 
 
 def test_what_follows_in_a_transaction_reads_what_has_changed(coordinator: SimulatedCoordinator) -> None:
@@ -135,7 +135,7 @@ def test_what_follows_in_a_transaction_reads_what_has_changed(coordinator: Simul
     with atomic(), batched_writes():
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
         assert (reload_request(request).state, request.events.last().state) == ("Approved", "Approved")
-        assert jobs.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
+        assert job_queue.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
 
 
 def test_a_request_is_held_for_no_longer_than_its_step(coordinator: SimulatedCoordinator) -> None:

@@ -28,7 +28,7 @@ from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request, r
 from tests.vaults.client import ApiReply, Client
 from tss import selectors
 from tss.ceremonies import supervisor
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import TssRequest
 from tss.representation import serialize_request
 from vaults import services

@@ -36,7 +36,7 @@ from tests.tss.simulation import (
 )
 from tests.tss.test_signing import sign_params
 from tss import services
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, Message
 from tss.nodes import sync_response
 from vaults import services as vaults

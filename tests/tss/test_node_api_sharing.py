@@ -5,9 +5,9 @@ import pytest
 from tests.tss.node_api_client import base64, non_empty_fields, sync
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss import services
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import ShareSet
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from wire.abort import Abort
 from wire.envelope import ABORT
 
@@ -81,7 +81,9 @@ def test_told_only_holder_sees_the_request_and_its_end(coordinator: SimulatedCoo
     coordinator.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))
     lost, [spare] = coordinator.signers[2], coordinator.join("Spare")
     holder = coordinator.group.holders.get(node=lost.node_id)
-    group_changes.replace_holder(actor=coordinator.actor, holder=holder, new_tss_node_id=spare.node_id)
+    guarded_group_changes.replace_holder(
+        actor=coordinator.actor, holder=holder, new_tss_node_id=spare.node_id
+    )
     request = coordinator.request(type="Recovery", source_group_id=str(recovery.id))
     epochs = {str(coordinator.group.id): 1}
     [offered] = sync(lost, epochs=epochs)["requests"]

@@ -12,7 +12,7 @@ from django.utils import timezone
 from quorate.audit import throttle
 from quorate.db.raw_sql import SEPARATOR
 from tests.tss.simulation import SimulatedCoordinator
-from tss import jobs, selectors, tasks
+from tss import job_queue, selectors, tasks
 from tss.models import Ceremony, TssRequest
 from tss.nodes import sync_response
 from tss.sync import reported_epochs
@@ -129,7 +129,7 @@ def test_t07_call_of_a_node_that_has_signed_for_years(coordinator: SimulatedCoor
     )
     assert (
         count_queries_and_scans(tasks.sweep, large)[1]
-        == count_queries_and_scans(jobs.count_open_jobs, large)[1]
+        == count_queries_and_scans(job_queue.count_open_jobs, large)[1]
         == set()
     )
     Ceremony.objects.filter(pk=ceremony.pk).update(state="failed")

@@ -25,10 +25,10 @@ from tests.tss.simulation import (
 )
 from tests.tss.submitting import SigningTranscript, submit_items, vote
 from tests.tss.test_signing import sign_params
-from tss import jobs, services
+from tss import job_queue, services
 from tss.ceremonies import driver, startup, supervisor
 from tss.errors import ItemRefused
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import (
     Approval,
     Ceremony,
@@ -78,8 +78,8 @@ def consistent_state(request: TssRequest, *allowed: str) -> str:
     state = reload_request(request).state
     assert state in allowed
     assert Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).count() == (state == "Running")
-    jobs.release_all_leases()
-    assert ((JobKind.START_CEREMONY, request.id) in jobs.list_due_jobs()) == (state == "Approved")
+    job_queue.release_all_leases()
+    assert ((JobKind.START_CEREMONY, request.id) in job_queue.list_due_jobs()) == (state == "Approved")
     assert_records_agree(request, chain=False)
     return state
 

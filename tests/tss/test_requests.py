@@ -11,9 +11,9 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request, run_job
-from tss import jobs, selectors, services, tasks
+from tss import job_queue, selectors, services, tasks
 from tss.documents import parse_intent, parse_manifest
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import TssRequest
 from tss.representation import milliseconds, serialize_request
 from tss.requests import expiry, lifecycle
@@ -184,7 +184,7 @@ def test_cancel_while_awaiting_and_while_approved(coordinator: SimulatedCoordina
     approved = coordinator.approved()
     services.cancel_request(actor=coordinator.actor, request=approved)
     assert reload_request(approved).state == "Cancelled"
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
 
 
 def test_cancel_is_refused_once_it_runs_or_has_ended(coordinator: SimulatedCoordinator) -> None:
@@ -225,8 +225,8 @@ def test_t06_one_request_that_cannot_expire_does_not_stop_the_sweeper(
 
     monkeypatch.setattr(expiry, "retry_on_conflict", expire)
     rung: list[str] = []
-    monkeypatch.setattr(jobs, "list_due_jobs", lambda: [(JobKind.START_CEREMONY, "7")])
-    monkeypatch.setattr(jobs, "enqueue_job", lambda _, reference: rung.append(reference))
+    monkeypatch.setattr(job_queue, "list_due_jobs", lambda: [(JobKind.START_CEREMONY, "7")])
+    monkeypatch.setattr(job_queue, "enqueue_job", lambda _, reference: rung.append(reference))
     tasks.sweep()
     assert reload_request(good).state == "Expired"
     assert reload_request(broken).state == "AwaitingApproval"

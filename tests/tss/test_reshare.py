@@ -8,7 +8,7 @@ from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ce
 from tss import proofs
 from tss.documents import get_dealing_context, parse_intent, parse_manifest
 from tss.models import Ceremony, RequestEvent, ShareSet
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, RootKey
@@ -112,7 +112,7 @@ def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Simulate
     before = root_keys(keyed)
     [spare] = keyed.join("Spare")
     holder = keyed.group.holders.get(node=lost.node_id)
-    group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
+    guarded_group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
     request = keyed.succeeded(type="Recovery", source_group_id=str(source.id))
     # R17: the lost holder's node is told, too.
     assert request.voters.filter(node=lost.node_id, source=False, target=False).exists()

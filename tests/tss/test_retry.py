@@ -10,7 +10,7 @@ from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss import services
 from tss.ceremonies import supervisor
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Ceremony, TssRequest
 from vaults.errors import ErrorCode, ServiceError
 

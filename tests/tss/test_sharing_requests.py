@@ -20,7 +20,7 @@ from tests.tss.request_helpers import (
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.documents import parse_manifest
 from tss.models import TssRequest
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import services as vaults
 from vaults.errors import ErrorCode
 from vaults.models import Group, Node
@@ -190,7 +190,7 @@ def test_key_gen_into_a_second_main_group(keyed: SimulatedCoordinator) -> None:
 
 
 def test_deleted_groups_are_unknown(keyed: SimulatedCoordinator, signing_group: Group) -> None:
-    group_changes.delete_group(actor=keyed.actor, group=signing_group)
+    guarded_group_changes.delete_group(actor=keyed.actor, group=signing_group)
     assert request_error(keyed, group=signing_group, type="Refresh").code is ErrorCode.NOT_FOUND
 
 

@@ -22,7 +22,7 @@ from tests.tss.request_helpers import (
     voter_roles,
 )
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
-from tss import jobs
+from tss import job_queue
 from tss.ceremonies import blame, signatures, startup, supervisor
 from tss.ceremonies.attempts import BlameHistory, choose_next_dealers
 from tss.ceremonies.supervisor import conclude_signing
@@ -158,7 +158,7 @@ def test_the_last_approval_begins_it(keyed: SimulatedCoordinator) -> None:
         ("transition", "Running"),
         ("approved", "Running"),
     ]
-    assert jobs.list_due_jobs() == []
+    assert job_queue.list_due_jobs() == []
     assert_records_agree(request)
 
 

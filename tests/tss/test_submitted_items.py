@@ -27,7 +27,7 @@ from tss import services
 from tss.ceremonies import signatures, supervisor
 from tss.models import Approval, Ceremony, Message, SigningResult, TssRequest
 from tss.requests import lifecycle
-from tss.voting import counting, node_decisions
+from tss.voting import apply_decision, node_decisions
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
 from wire.abort import Abort
@@ -63,7 +63,7 @@ def before_the_lock(change: Callable[[], object]) -> Iterator[None]:
     def cast_all(votes):
         patch.undo()
         change()
-        return counting.count_decisions(votes)
+        return apply_decision.count_decisions(votes)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(node_decisions, "count_decisions", cast_all)
@@ -143,7 +143,7 @@ def test_an_approval_that_was_refused_is_not_kept(
 
     request, alice = keyed.request(**sign_params()), keyed.signers[0]
     with monkeypatch.context() as patch:
-        patch.setattr(counting, "_approve", spoilt)
+        patch.setattr(apply_decision, "_approve", spoilt)
         assert vote(alice, request) == ["malformed"]
     assert vote(alice, request) == []
     assert request.approvals.count() == 1

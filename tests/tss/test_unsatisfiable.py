@@ -6,11 +6,11 @@ from django.db import transaction
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import replace_holder
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
-from tss import jobs, services
-from tss.jobs import JobKind
+from tss import job_queue, services
+from tss.job_queue import JobKind
 from tss.models import Ceremony, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group
@@ -27,7 +27,7 @@ def assert_ended(request: TssRequest, words: str) -> None:
     stored = reload_request(request)
     assert stored.state == "Unsatisfiable", stored.state
     assert words in stored.state_reason
-    assert jobs.claim_job(JobKind.START_CEREMONY, request.id) is None
+    assert job_queue.claim_job(JobKind.START_CEREMONY, request.id) is None
     assert not Ceremony.objects.filter(request=request).exists()
     assert_records_agree(request)
 
@@ -119,7 +119,7 @@ def test_r16_promotion_takes_the_main_group_away_from_others(
 def test_group_of_an_open_request_is_not_deleted(keyed: SimulatedCoordinator) -> None:
     request = sharing_request(keyed, "Dora", "Erin")
     with pytest.raises(ServiceError, match=request.id):
-        group_changes.delete_group(actor=keyed.actor, group=request.target_group)
+        guarded_group_changes.delete_group(actor=keyed.actor, group=request.target_group)
     assert reload_request(request).state == "AwaitingApproval"
 
 

@@ -12,10 +12,10 @@ from quorate.audit.models import AuditRow
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
-from tss import jobs
+from tss import job_queue
 from tss.documents import parse_intent
 from tss.errors import ItemRefused
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 from tss.models import Approval, TssRequest
 from tss.representation import serialize_request
 from vaults.actors import Actor
@@ -233,10 +233,10 @@ def test_p15_withdrawal_takes_an_approved_request_back(
     b.decide(request_, "withdraw", reason="in doubt")
     stored = reload_request(request_)
     assert (stored.state, stored.state_reason) == ("AwaitingApproval", "Holder B withdrew: in doubt")
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
     c.decide(request_)
     assert state(request_) == "Approved"
-    assert jobs.list_due_jobs() == [(JobKind.START_CEREMONY, request_.id)]
+    assert job_queue.list_due_jobs() == [(JobKind.START_CEREMONY, request_.id)]
     assert_records_agree(request_)
 
 
@@ -264,7 +264,7 @@ def test_p15_target_holder_withdraws(keyed: SimulatedCoordinator, request_: TssR
         signer.decide(request_)
     keyed.others[0].decide(request_, "withdraw")
     assert state(request_) == "Unsatisfiable"
-    assert jobs.count_open_jobs() == 0
+    assert job_queue.count_open_jobs() == 0
 
 
 def test_p15_withdrawal_after_the_start(keyed: SimulatedCoordinator, request_: TssRequest) -> None:

@@ -14,7 +14,7 @@ from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_replay import in_parallel
 from tss.models import TssRequest
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import selectors, services
 from vaults.errors import ServiceError
 from vaults.models import RootKey, Vault
@@ -184,7 +184,7 @@ def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
     read = selectors.get_vault(organisation=tenant.organisation, vault_id=str(Vault.objects.get().pk))
     RootKey.objects.create(vault=read, curve="ED25519", root_extended_public_key="xpub")
     with pytest.raises(ServiceError, match="the vault has a key"):
-        group_changes.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
+        guarded_group_changes.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
 
 
 def test_changing_needs_the_right_to(tenant: Tenant, policy_path: str) -> None:

@@ -9,7 +9,7 @@ from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import ShareSet, TssRequest
 from tss.reports import verification_documents
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults.models import Holder, RootKey
 from verifier.quorate_verify import verify
 from wire.canonical_json import canonical_bytes
@@ -51,7 +51,7 @@ def test_r3_the_site_proves_every_request_of_a_vaults_life() -> None:
     from_main = site.succeeded(recovery, type="KeyGenFromKeyGroup", **source)
     (spare,) = site.join("Spare")
     holder = Holder.objects.filter(group=site.group).latest("index")
-    group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=spare.node_id)
+    guarded_group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=spare.node_id)
     requests = [
         key_gen,
         from_main,

@@ -2,7 +2,7 @@
 
 from tss import responses
 from tss.nodes import backup_status
-from tss.services import group_changes
+from tss.services import guarded_group_changes
 from vaults import representation, selectors
 from vaults.api import schemas
 from vaults.api.base import ApiRequest, ApiView
@@ -44,7 +44,7 @@ class GroupDetailView(ApiView):
         handling = body.optional_text("original_main_group_handling") or _DEFAULT_HANDLING
         if handling not in _HANDLINGS:
             raise invalid("original_main_group_handling", f"must be one of {', '.join(_HANDLINGS)}")
-        role_change = group_changes.upgrade_group(
+        role_change = guarded_group_changes.upgrade_group(
             actor=request.actor,
             group=group,
             original_main=_HANDLINGS[handling],
@@ -56,7 +56,7 @@ class GroupDetailView(ApiView):
 class GroupDeleteView(ApiView):
     @ApiOperation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.GroupDeletion:
-        group = group_changes.delete_group(actor=request.actor, group=require_group(request, ids))
+        group = guarded_group_changes.delete_group(actor=request.actor, group=require_group(request, ids))
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
         return {"submitted": True, "warning": _DELETION_WARNING}
@@ -75,7 +75,7 @@ class HolderReplaceView(ApiView):
         group = require_group(request, ids)
         holder = selectors.get_group_holder(group=group, tss_node_id=ids["tss_node_id"])
         new_node_id = request.body().text("new_tss_node_id")
-        group_changes.replace_holder(actor=request.actor, holder=holder, new_tss_node_id=new_node_id)
+        guarded_group_changes.replace_holder(actor=request.actor, holder=holder, new_tss_node_id=new_node_id)
         changed = selectors.get_group(vault=group.vault, group_id=str(group.id))
         memberships = selectors.memberships_elsewhere(
             organisation=request.organisation, tss_node_id=holder.node_id, group=group
@@ -106,5 +106,5 @@ class VaultPolicyView(ApiView):
         vault = require_vault(request, ids["vault_id"])
         changes = request.body().fields()
         return representation.policy(
-            group_changes.set_first_policy(actor=request.actor, vault=vault, changes=changes)
+            guarded_group_changes.set_first_policy(actor=request.actor, vault=vault, changes=changes)
         )

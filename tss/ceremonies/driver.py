@@ -4,9 +4,9 @@ from collections.abc import Callable
 from datetime import datetime
 
 from quorate.audit import log_context
-from tss import jobs
+from tss import job_queue
 from tss.ceremonies import startup, supervisor
-from tss.jobs import JobKind
+from tss.job_queue import JobKind
 
 # Each step is short and idempotent. It returns the time of the next check, or None when it is done.
 _STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
@@ -19,7 +19,7 @@ _LOG_FIELDS = {JobKind.START_CEREMONY: "tss_request_id", JobKind.DRIVE_CEREMONY:
 
 def run_due_step(kind: JobKind, reference: str) -> bool:
     """Lease the job and run its step. Return False if the job is already leased or was postponed."""
-    lease = jobs.claim_job(kind, reference)
+    lease = job_queue.claim_job(kind, reference)
     if lease is None:
         return False
     with log_context.bind_ids(**{_LOG_FIELDS[kind]: reference}):

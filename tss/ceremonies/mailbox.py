@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from mpc.signing import KEY_PROOF
 from quorate.audit import throttle
-from tss import jobs
+from tss import job_queue
 from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
 from tss.documents import get_ceremony_context, load_participant_names
@@ -85,7 +85,7 @@ def _conclude_complete(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     signing = []
     for mailbox in complete:
         if mailbox.ceremony.changes_shares or mailbox.ceremony.protocol == KEY_PROOF:
-            jobs.enqueue_on_commit(jobs.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
+            job_queue.enqueue_on_commit(job_queue.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
         else:
             signing.append(mailbox.ceremony)
     return supervisor.conclude_signings(signing)

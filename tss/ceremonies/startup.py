@@ -17,7 +17,7 @@ from django.db.models import Q
 from mpc.signing import EARLY
 from quorate.db import BoundQuery, CompiledQuery, preload
 from quorate.runtime import db_clock
-from tss import jobs, proofs
+from tss import job_queue, proofs
 from tss.approval_cache import get_approvals, get_voters, voters_queries
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early_round import FirstRound, find_early_round
@@ -302,7 +302,7 @@ def _reopen_ceremony(request: TssRequest, ceremony: Ceremony, now: datetime) -> 
             raise StaleRowError from None
         if reopened != 1:
             raise StaleRowError
-        jobs.enqueue_on_commit(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
+        job_queue.enqueue_on_commit(job_queue.JobKind.DRIVE_CEREMONY, ceremony.session_id)
 
     notify_nodes.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER, reason="goes on where it stopped", rows=rows)

@@ -17,7 +17,7 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import KEY_PROOF, RoundDelivery, Signature
 from quorate.db import RawSql
 from quorate.runtime import db_clock
-from tss import jobs
+from tss import job_queue
 from tss.approval_cache import get_voters, voters_queries
 from tss.ceremonies import attempts, blame, certificates, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
@@ -342,7 +342,7 @@ def _end_ceremony(ceremony: Ceremony, **changes: object) -> None:
     if not Ceremony.objects.filter(**as_read).update(**changes):
         raise StaleRowError
     if ceremony.changes_shares:  # R24: other requests of the vault may be waiting for this ceremony.
-        jobs.enqueue_waiting_on_commit(ceremony.vault_id)
+        job_queue.enqueue_waiting_on_commit(ceremony.vault_id)
 
 
 def _plan_retry(

@@ -58,7 +58,7 @@ class Ceremony(models.Model):
     progress_at = models.DateTimeField(default=timezone.now)
     deadline = models.DateTimeField()
     finished_at = models.DateTimeField(null=True, blank=True)
-    # `look_at` is the time of a worker's next check, which defaults to the round timeout (`tss.jobs`).
+    # `look_at` is the time of a worker's next check, which defaults to the round timeout (`tss.job_queue`).
     # `looks` counts the checks since the last progress.
     look_at = models.DateTimeField(null=True, blank=True)
     looks = models.PositiveIntegerField(default=0, db_default=0)

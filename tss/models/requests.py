@@ -100,7 +100,7 @@ class TssRequest(models.Model):
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
     expires_at = models.DateTimeField()
-    # A worker handles an approved request at this time, or immediately if it is null (`tss.jobs`).
+    # A worker handles an approved request at this time, or immediately if it is null (`tss.job_queue`).
     look_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:

@@ -30,7 +30,7 @@ from quorate.db import (
 )
 from quorate.runtime import pubsub
 from quorate.webhooks import outbox
-from tss import approval_cache, jobs
+from tss import approval_cache, job_queue
 from tss.errors import StaleRowError
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, serialize_request
@@ -417,7 +417,7 @@ def _enqueue_start(request: TssRequest) -> None:
     """Enqueue the job that starts the request, if it is still approved after the commit."""
     # A request that has started in the same transaction needs no worker.
     if request.state == State.APPROVED:
-        jobs.enqueue_job(jobs.JobKind.START_CEREMONY, request.id)
+        job_queue.enqueue_job(job_queue.JobKind.START_CEREMONY, request.id)
 
 
 _Change = _RequestUpdate | _RequiredUpdate | RawSql | Model

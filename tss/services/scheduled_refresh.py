@@ -1,4 +1,7 @@
-"""Automatic Refresh requests: those on a group's schedule, and the Refresh that follows an Import."""
+"""Automatic Refresh requests: those on a group's schedule, and the Refresh that follows an Import.
+
+A group's interval is set by `vaults.services.schedule_refresh`.
+"""
 
 import logging
 from datetime import timedelta

@@ -25,7 +25,7 @@ from tss.models import (
 from tss.requests import expiry
 from tss.requests.lifecycle import record_event, retry_on_conflict
 from tss.sync import proof_cache
-from tss.voting.counting import VerifiedDecision, count_decisions
+from tss.voting.apply_decision import VerifiedDecision, count_decisions
 from vaults.actors import Actor
 from vaults.models import Node
 from wire import approval as wire_approval

@@ -10,7 +10,7 @@ from tss.documents import get_holder_cards, parse_intent
 from tss.errors import ItemRefused
 from tss.models import SignedBy, TssRequest, Voter
 from tss.requests import expiry
-from tss.voting.counting import VerifiedDecision, count_decision
+from tss.voting.apply_decision import VerifiedDecision, count_decision
 from tss.voting.node_decisions import record_voter_audit_event, require_voter
 from vaults.actors import Actor
 from vaults.models import Node

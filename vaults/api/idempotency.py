@@ -32,9 +32,10 @@ logger = logging.getLogger("quorate.api")
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 _MAX_IDEMPOTENCY_KEY = 255
-# A response is stored for this many windows of API_CLOCK_SKEW_MS. After two windows the nonce check rejects
-# the request anyway. The third allows for clock differences between the coordinator's machines.
-_REPLAY_WINDOWS = 3
+# A response is stored under its Idempotency-Key for the setting IDEMPOTENCY_S, and under its request
+# signature for this many windows of API_CLOCK_SKEW_MS. After two windows the nonce check rejects the request
+# anyway. The third allows for clock differences between the coordinator's machines.
+_SIGNATURE_REPLAY_WINDOWS = 3
 _MAX_TRIES = 6
 
 
@@ -53,7 +54,7 @@ class _RequestClaim:
 
     @classmethod
     def for_signature(cls, credential: ApiCredential) -> "_RequestClaim":
-        retention = timedelta(milliseconds=_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
+        retention = timedelta(milliseconds=_SIGNATURE_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
         return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
 
     @classmethod

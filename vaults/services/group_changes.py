@@ -1,8 +1,8 @@
 """Services that change an existing group: deletion, promotion, holder replacement and the Refresh schedule.
 
 `supersede_main` and `promote_group` are steps of a larger action. They run in its transaction, and that
-action writes the audit event. `tss.services.group_changes` checks for conflicting TSS requests before it
-calls these services.
+action writes the audit event. `tss.services.guarded_group_changes` checks for conflicting TSS requests before
+it calls these services.
 """
 
 from collections.abc import Callable

@@ -13,8 +13,8 @@ from django.utils import timezone
 from quorate.audit import display_names, selectors, services
 from quorate.audit.hash_chain import BrokenChainError
 from quorate.audit.models import AuditRow
+from quorate.dashboard.exports.csv_writer import csv_response
 from quorate.dashboard.forms.base import MemberContext, form_view, require_member
-from quorate.dashboard.forms.csv_export import csv_response
 
 _PAGE_SIZE = 100
 _REQUEST = "tss_request:"

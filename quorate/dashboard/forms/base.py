@@ -61,7 +61,10 @@ class MemberContext:
         """Render one of the forms' templates with the admin site's context."""
         site_context = admin.site.each_context(self.request)
         return TemplateResponse(
-            self.request, f"desk/{template}.html", {**site_context, "desk": self, **context}, status=status
+            self.request,
+            f"dashboard/forms/{template}.html",
+            {**site_context, "desk": self, **context},
+            status=status,
         )
 
     def render_form(self, form: forms.Form, **context: Any) -> HttpResponse:

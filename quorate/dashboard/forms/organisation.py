@@ -43,7 +43,7 @@ def home(request: HttpRequest) -> HttpResponse:
         (member.organisation, _allowed_links(member)) for member in members.order_by("organisation__name")
     ]
     context = {**admin.site.each_context(request), "title": "Organisation", "organisations": organisations}
-    return TemplateResponse(request, "desk/organisation.html", context)
+    return TemplateResponse(request, "dashboard/forms/organisation.html", context)
 
 
 def _allowed_links(member: Member) -> list[dict[str, str]]:

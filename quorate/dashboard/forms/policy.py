@@ -14,7 +14,7 @@ from quorate.dashboard.labels import label_for
 from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
 from tss.services import create_request
-from tss.services.group_changes import set_first_policy
+from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Vault

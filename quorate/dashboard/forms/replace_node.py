@@ -21,7 +21,7 @@ from quorate.dashboard.forms.request_actions import CREATE_REQUEST_SCOPE, Reques
 from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, require_vault_member
 from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
-from tss.services import create_request, group_changes
+from tss.services import create_request, guarded_group_changes
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node
 
@@ -65,7 +65,7 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
             with transaction.atomic():
                 for status in statuses:
                     if status.new is None:
-                        group_changes.replace_holder(
+                        guarded_group_changes.replace_holder(
                             actor=ctx.actor, holder=status.holder, new_tss_node_id=new_id
                         )
             return redirect_after_post(request.path)

@@ -2,6 +2,7 @@
 
 from django.urls import path
 
+from quorate.dashboard.exports import payments_csv
 from quorate.dashboard.forms import (
     address_book,
     api_keys,
@@ -13,7 +14,6 @@ from quorate.dashboard.forms import (
     nodes,
     organisation,
     payments,
-    payments_export,
     policy,
     replace_node,
     request_actions,
@@ -46,7 +46,7 @@ urlpatterns = [
     path("webhook/<id:endpoint_id>/", webhooks.webhook, name="webhook"),
     path(f"{_ORGANISATION}log/", audit_log.log, name="log"),
     path(f"{_ORGANISATION}log/export/", audit_log.export, name="log_export"),
-    path(f"{_ORGANISATION}payments/", payments_export.export_payments, name="payments"),
+    path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),
     path(f"{_VAULT}pay/", payments.pay, name="pay"),
     path(f"{_VAULT}bitcoins/", bitcoin_payments.pay_bitcoin, name="bitcoins"),
     path(f"{_VAULT}text/", payments.sign_message, name="message"),

@@ -14,7 +14,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from signers.checks import former_main, pending_restrictions
+from signers.checks import former_main_group, pending_restrictions
 from signers.checks.spending_limits import SpendingLimits
 from signers.store.anchors import AnchorStore
 from signers.store.request_ids import RequestIdBindings
@@ -33,7 +33,7 @@ FIXES = {
     "retired Main": (
         [
             (AnchorStore, "retire_group", lambda *arguments: None),
-            (former_main, "check_kept", lambda *arguments: None),
+            (former_main_group, "check_kept", lambda *arguments: None),
         ],
         "retired",
     ),

@@ -8,7 +8,7 @@ from django.test import Client as Browser
 from django.urls import reverse
 
 from chains.decoders.ethereum import EvmTransaction
-from quorate.dashboard.forms.csv_export import format_cell
+from quorate.dashboard.exports.csv_writer import format_cell
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT
 from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
 from tests.tss.request_helpers import overwrite_policy

@@ -13,7 +13,7 @@ from signers.store.pending_changes import PendingChange
 from signers.store.requests import NOTICE, RequestRecord
 from signers.store.store import NodeStore
 from signers.workflow import double_payments, request_status
-from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES, truncate
+from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES, truncate
 from wire.freeze import SignedFreeze
 from wire.intent import Intent
 from wire.vault_policy import VaultPolicy

@@ -9,8 +9,8 @@ from django.utils import timezone
 from chains import amounts, evm_networks
 from chains.decoders.effects import NETWORK, PaymentEffect
 from mpc.xpub import path_text
+from quorate.dashboard.exports.csv_writer import csv_response
 from quorate.dashboard.forms.base import form_view, require_member
-from quorate.dashboard.forms.csv_export import csv_response
 from quorate.dashboard.labels import label_for
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
