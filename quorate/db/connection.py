@@ -173,7 +173,8 @@ class BatchingConnection(psycopg.Connection[Any]):
 
     def cursor(self, *args: Any, **kwargs: Any) -> Any:
         self._use_fast_utc_loader()
-        self.cursor_factory = _with_batching(self.cursor_factory)
+        cursor_class: Any = self.cursor_factory
+        self.cursor_factory = _with_batching(cursor_class)
         return super().cursor(*args, **kwargs)
 
     def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
