@@ -71,7 +71,7 @@ nav:
   - Reference:
       - reference/settings.md
       - reference/policy.md
-      - reference/cli.md
+      - Command line (CLI): reference/cli.md
       - reference/rest-api.md
       - reference/errors.md
       - reference/vertex-api.md
