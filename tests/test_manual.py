@@ -46,16 +46,18 @@ def sources(*folders: str) -> Iterator[tuple[Path, str]]:
 
 
 def anchors(text: str) -> set[str]:
-    """Those that GitHub gives to headings."""
+    """Return the anchors that GitHub gives to headings, and the explicit anchors."""
     headings = re.findall(r"^#+ (.+)$", re.sub(r"^```.*?^```", "", text, flags=re.M | re.S), re.M)
     plain = (re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", heading).lower() for heading in headings)
-    return {re.sub(r"[^\w\- ]", "", heading).replace(" ", "-") for heading in plain}
+    explicit = set(re.findall(r'<a id="([\w-]+)">', text))
+    return {re.sub(r"[^\w\- ]", "", heading).replace(" ", "-") for heading in plain} | explicit
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_link_leads_somewhere(page: Path) -> None:
     wrong = []
-    for link in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
+    text = page.read_text()
+    for link in re.findall(r"\]\(([^)\s]+)\)", text) + re.findall(r"^\[\w+\]: (\S+)$", text, re.M):
         name, _, anchor = link.partition("#")
         if "://" in link:
             continue
