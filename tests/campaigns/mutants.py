@@ -3,9 +3,9 @@ a test fails.
 
     bin/mutants [MODULE...] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
 
-HELD lists the modules and the test files that cover them: what a node checks, decides, stores and erases; how
-votes are counted, how requests end, and who deals after a failure; which addresses get webhooks; and what the
-audit log proves.
+mutation_targets.toml lists the modules and the test files that cover them: what a node checks, decides,
+stores and erases; how votes are counted, how requests end, and who deals after a failure; which addresses get
+webhooks; and what the audit log proves.
 
 Surviving mutants are compared with tests/campaigns/survivors.toml, which gives the reason why each may
 survive. Exits with status 0 if every mutant was tried and each survivor has a reason, 1 if a survivor has no

@@ -15,7 +15,6 @@ from wire.canonical_json import CanonicalError
 
 logger = logging.getLogger("quorate.api")
 
-PREFIX = "/api/v0"
 _CODED = (404, 422)
 
 
