@@ -21,6 +21,7 @@ class KeyGenRules:
         self._context = context
 
     def entropy(self, seed: bytes) -> bytes:
+        """Return this dealer's random contribution to the chain codes."""
         return derive(seed, "entropy")[:32]
 
     def proof(

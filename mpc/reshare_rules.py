@@ -71,6 +71,7 @@ class ReshareRules:
         }
 
     def entropy(self, seed: bytes) -> bytes:
+        """Return no contribution to the chain codes, because a reshare keeps them."""
         return b""
 
     def proof(

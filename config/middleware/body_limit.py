@@ -1,4 +1,7 @@
-"""Middleware that limits the size of request bodies, even if Content-Length is missing or wrong."""
+"""Middleware that limits the size of request bodies, even if Content-Length is missing or wrong.
+
+The limits are MAX_BODY_BYTES and MAX_API_BODY_BYTES in config/settings/base.py.
+"""
 
 import asyncio
 import logging

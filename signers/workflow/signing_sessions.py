@@ -115,6 +115,7 @@ class _SigningSession:
 
     @property
     def rounds(self) -> tuple[RoundDelivery, ...]:
+        """Return, for each round of the protocol, how its messages are delivered."""
         return SCHEMES[self.context.protocol].rounds
 
     @property
