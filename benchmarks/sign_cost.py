@@ -28,7 +28,7 @@ from tests.live.stack import Stack
 from wire.node_request_signature import sign_request
 
 CALLERS, MORE_CALLERS, NODES, REQUESTS = 8, 80, 1000, 1_000_000
-# What stands in a process's command line, and what it is.
+# The kind of process for each word in a command line.
 _KINDS = {"postgres": "Postgres", "redis": "Redis", "celery": "workers", "signers": "nodes"}
 _TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
 

@@ -67,7 +67,7 @@ def require_wallet_owner(records: WalletRecords, wallet_id: str, token: UserToke
 def _check_operation(order: WalletOrder, rules: EnvironmentRules) -> None:
     """Raise `RefusalError` unless the environment's rules allow the order's operation."""
     name: str = order.operation
-    # A bare digest needs its own permission, because nobody can tell what it authorizes (R18).
+    # A bare digest needs its own permission, because it hides what it authorizes (R18).
     if (
         order.operation is WalletOperation.SIGN
         and order.formatted

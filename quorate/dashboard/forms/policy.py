@@ -27,7 +27,7 @@ _CREATORS_FIELD_PREFIX = "may_"
 
 
 class VaultPolicyForm(RequestForm):
-    """The policy form. Durations are in hours, and each request type has a field for who may create it."""
+    """The policy form. Durations are in hours, and each request type has a field for its creators."""
 
     required_approvals = forms.IntegerField(
         label="Approvals of every request",
