@@ -117,13 +117,13 @@ def test_an_end_right_after_the_first_look_is_not_missed(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waiting_api.at_once(waiting_api.asking(""))
-    wait = native._wait
+    wait = native._wait_until_ended
 
     def late(*args: Any) -> None:
         waiting_api.site.signers[1].decide(newest(), "reject")
         wait(*args)
 
-    monkeypatch.setattr(native, "_wait", late)
+    monkeypatch.setattr(native, "_wait_until_ended", late)
     assert waiting_api.held(waiting_api.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
 
 

@@ -28,12 +28,12 @@ EXAMPLES = int(os.environ.get("QUORATE_HOSTILE_EXAMPLES", "1000"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
 # For each fix: the attributes that take it out, and the violation that has to follow.
 FIXES = {
-    "pending changes": ([(pending_restrictions, "changes_for", lambda store, intent: [])], "pending_change"),
+    "pending changes": ([(pending_restrictions, "find_restricting_changes", lambda store, intent: [])], "pending_change"),
     "closed requests": ([(RequestIdBindings, "final_state", lambda self, digest: "")], "closed"),
     "retired Main": (
         [
             (AnchorStore, "retire_group", lambda *arguments: None),
-            (former_main_group, "check_kept", lambda *arguments: None),
+            (former_main_group, "check_kept_for_signing", lambda *arguments: None),
         ],
         "retired",
     ),
