@@ -69,7 +69,10 @@ def test_a_token_is_paid_to_somebody_who_has_none(payer: SolanaPayer) -> None:
     from solders.pubkey import Pubkey
     from solders.token.state import Mint, TokenAccount, TokenAccountState
 
-    programs = {name: Pubkey(getattr(solana_token_account, name)) for name in ("TOKENS", "PROGRAM")}
+    programs = {
+        "TOKENS": Pubkey(solana_token_account.TOKEN_PROGRAM),
+        "PROGRAM": Pubkey(solana_token_account.ASSOCIATED_TOKEN_PROGRAM),
+    }
     token, payee, tokens = Pubkey.new_unique(), Pubkey.new_unique(), programs["TOKENS"]
     own, new = (
         Pubkey(solana_token_account.derive_token_account(bytes(each), bytes(token)))

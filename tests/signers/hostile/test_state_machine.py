@@ -28,7 +28,10 @@ EXAMPLES = int(os.environ.get("QUORATE_HOSTILE_EXAMPLES", "1000"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
 # For each fix: the attributes that take it out, and the violation that has to follow.
 FIXES = {
-    "pending changes": ([(pending_restrictions, "find_restricting_changes", lambda store, intent: [])], "pending_change"),
+    "pending changes": (
+        [(pending_restrictions, "find_restricting_changes", lambda store, intent: [])],
+        "pending_change",
+    ),
     "closed requests": ([(RequestIdBindings, "final_state", lambda self, digest: "")], "closed"),
     "retired Main": (
         [
