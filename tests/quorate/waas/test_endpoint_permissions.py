@@ -58,7 +58,7 @@ BACKUPS = ("POST waas/<str:wallet_id>/keyShares/backup", "POST waas/<str:wallet_
 def endpoints() -> Iterator[str]:
     for path, entry in patterns(get_resolver()):
         if path.startswith("api/v0/"):
-            methods = tuple(sorted(entry.callback.view_initkwargs["answers"]))  # type: ignore[attr-defined]
+            methods = tuple(sorted(entry.callback.view_initkwargs["handlers"]))  # type: ignore[attr-defined]
             for method in ["ANY"] if methods == ANY else methods:
                 yield f"{method} {path.removeprefix(PREFIX)}"
 
