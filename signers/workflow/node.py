@@ -2,23 +2,21 @@
 
 import logging
 import time
-from collections.abc import Callable, Iterable, Sequence
-from itertools import groupby, islice
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from signers.checks import CheckedRequest, RequestChecks, freeze_checks
-from signers.checks.certificate_chain import parse_certificates
+from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.coordinator.backoff import BackOff
-from signers.coordinator.responses import ClosedRequest, ListedPeer, NodeSyncResponse, StreamEvent
+from signers.coordinator.responses import ListedPeer, StreamEvent
 from signers.coordinator.transport import (
     CoordinatorTransport,
     HttpTransport,
     TransportError,
     check_url,
 )
-from signers.errors import NodeError, RefusalError, sanitize
-from signers.store import audit_watch, cards
+from signers.errors import NodeError, sanitize
+from signers.store import cards
 from signers.store.database import LockTakenOver, open_database
 from signers.store.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.held_keys import HeldKey, load_held_key
@@ -43,23 +41,18 @@ from signers.workflow.policy_sync import PolicySync
 from signers.workflow.restore_upload import RestoreUploader
 from signers.workflow.setup_reporter import SetupReporter
 from signers.workflow.signing_sessions import SigningSessions
+from signers.workflow.update_handler import UpdateHandler
 from wire.approval import NodeApproval
 from wire.freeze import MAX_REASON, SignedFreeze
 from wire.holder_card import HolderCard
-from wire.intent import Intent
 from wire.passkey_credential import PasskeyCredential
 from wire.trust_anchor import TrustAnchor
 
 log = logging.getLogger("quorate.node")
 
-# The coordinator reports a successful request with this state.
-_SUCCEEDED = "Succeeded"
 # The long poll is this short while a refused request is open, because the operator may be about to pin a node
 # or change the rules.
 _SHORT_POLL_MS = 3_000
-# At most this many pushed events, or requests in a response, share a transaction, because CLI commands wait
-# meanwhile.
-_MAX_PER_TRANSACTION = 32
 
 
 def create_node(
@@ -106,14 +99,26 @@ class SignerNode:
         self.policy_sync = PolicySync(
             store, self.identity, data_key, self.checks, self.erase_handler, self.attachment_fetcher
         )
+        self.updates = UpdateHandler(
+            store=store,
+            identity=self.identity,
+            data_key=data_key,
+            runner=self.runner,
+            signing=self.signing,
+            decisions=self.decisions,
+            admission=self.admission,
+            passkey_handler=self.passkey_handler,
+            notifier=self.notifier,
+            erase_handler=self.erase_handler,
+            attachment_fetcher=self.attachment_fetcher,
+            transport=lambda: self.transport,
+        )
         self.restore_uploader = RestoreUploader(store)
         self.setup_reporter = SetupReporter(store, self.identity.node_id)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: LocalPolicy | None = None
         # This is true if the last `handle_events` left something to send or fetch that needs a sync request.
         self.has_more = False
-        # A coordinator that pushes events also accepts first-round messages together with an approval.
-        self._has_stream = False
         self._transport = transport
         self._url = ""
 
@@ -268,26 +273,11 @@ class SignerNode:
         """
         unsigned = SignedFreeze(vault_id, self.store.card(), self.store.now(), sanitize(reason, MAX_REASON))
         freeze = unsigned.signed_by(self.identity.sign)
-        self._accept_freeze(freeze)
+        self.updates.accept_freeze(freeze)
         HttpTransport(self.store.setting("coordinator"), self.identity.node_id, self.identity.sign).freeze(
             freeze
         )
         return freeze
-
-    def _accept_freeze(self, freeze: SignedFreeze, certificates: Iterable[bytes] = ()) -> bool:
-        """Verify, store and log a freeze, and notify the holder of another holder's freeze. Return whether it
-        is new.
-        """
-        if not freeze_checks.verify_and_store_freeze(
-            self.store, self.data_key, freeze, parse_certificates(certificates)
-        ):
-            return False
-        message = freeze_checks.describe_freeze(freeze)
-        self.store.log("frozen", message)
-        if freeze.card.node_id != self.identity.node_id:
-            event_notices.notify_vault_frozen(self.store, freeze)
-        log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, message)
-        return True
 
     def keys(self) -> list[HeldKey]:
         """Return the keys of which this node holds certified shares, from its own store (R3)."""
@@ -328,7 +318,7 @@ class SignerNode:
         """
         response = self.transport.sync(SyncOutbox().body(self.store), 0)
         policy = self._current_policy()
-        self._fetch_attachments([response])
+        self.updates.fetch_attachments([response])
         for presented in response.requests:
             self.decisions.handle_presented(presented.documents, policy)
 
@@ -358,7 +348,9 @@ class SignerNode:
         delivered = outbox.mark_delivered(self.store, response)
         self.store.unsent.flush_marks()
         # The rules are read again, because the operator may have tightened them during the long poll.
-        progressed = self._handle_sync_response(response, self._current_policy()) or delivered or introduced
+        progressed = (
+            self.updates.handle_sync_response(response, self._current_policy()) or delivered or introduced
+        )
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
         return progressed or (not self._in_ceremony and self.signing.pairwise_setup.finish_one())
 
@@ -379,8 +371,7 @@ class SignerNode:
 
         Return whether there was progress. Raises TransportError.
         """
-        policy, self._has_stream = self._current_policy(), True
-        progressed = self._handle_in_batches(list(events), policy, from_sync=False)
+        progressed = self.updates.handle_events(list(events), self._current_policy())
         with self.store.database.cached_reads():
             outbox = SyncOutbox.collect(self.store, self.signing)
         urgent = outbox.urgent
@@ -429,173 +420,6 @@ class SignerNode:
                 # coordinator does.
                 pause(back_off.next_pause())
 
-    # Handling responses and events
-
-    def _handle_sync_response(self, response: NodeSyncResponse, policy: LocalPolicy) -> bool:
-        """Handle all parts of a sync response, in a fixed order. Return whether there was progress."""
-        # An Erase is verified against the policy and Main group of its time, so it comes before later
-        # updates.
-        progressed = self.erase_handler.handle(response.erasures)
-        # Certificates come before `closed`, which may delete the request that names what a certificate
-        # retires (R26).
-        progressed = self.runner.handle_certificates(response.certificates) or progressed
-        # Passkey votes come before `closed` too: a rejection that ended the request binds this node for ever
-        # (R13).
-        progressed = self.passkey_handler.receive(response.passkeys) or progressed
-        progressed = self.passkey_handler.apply_votes(policy) or progressed
-        progressed = self.notifier.verify_codes(response.codes, policy) or progressed
-        for shown in response.freezes:
-            try:
-                progressed = self._accept_freeze(shown.freeze, shown.certificates) or progressed
-            except RefusalError as refusal:
-                log.warning("event=freeze_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
-        progressed = self._handle_in_batches([response], policy, from_sync=True) or progressed
-        self.decisions.capacity.after_sync(had_requests=bool(response.requests))
-        self._watch_audit(response)
-        return progressed
-
-    def _handle_in_batches(
-        self, updates: Sequence[NodeSyncResponse], policy: LocalPolicy, *, from_sync: bool
-    ) -> bool:
-        """Handle the requests and ceremonies in `updates`, several in one transaction where possible.
-
-        `from_sync` is true for a sync response. A known request in it has been reopened, whereas in a pushed
-        event it may merely be late. Return whether there was progress.
-        """
-        progressed = False
-        self._fetch_attachments(updates)
-        # The order is preserved, because the messages of a first round come right after the start order.
-        for may_share, run in groupby(updates, _may_share_transaction):
-            if not may_share:
-                progressed = (
-                    sum(self._handle_update(update, policy, from_sync=from_sync) for update in run) > 0
-                    or progressed
-                )
-                continue
-            while batch := list(islice(run, _MAX_PER_TRANSACTION)):
-                # Updates share a transaction, because each commit waits for the disk.
-                with self.signing.transaction():
-                    self.store.unsent.flush_marks()
-                    progressed = (
-                        sum(self._handle_update(update, policy, from_sync=from_sync) for update in batch) > 0
-                        or progressed
-                    )
-        return progressed
-
-    def _fetch_attachments(self, updates: Iterable[NodeSyncResponse]) -> None:
-        """Fetch the policy attachments of the new requests in `updates`. No transaction may be open."""
-        if requests := [presented.documents for update in updates for presented in update.requests]:
-            self.attachment_fetcher.fetch_for_requests(self.transport, requests)
-
-    def _handle_update(self, update: NodeSyncResponse, policy: LocalPolicy, *, from_sync: bool) -> bool:
-        """Handle the closed requests, messages, aborts, ends, new requests and start orders of one update."""
-        progressed = bool(update.closed)
-        if update.closed:
-            self._close_requests(update.closed)
-            self.decisions.capacity.note_closed()
-        for messages in update.messages:
-            # The read cache is renewed for each round, because the operator may reject or withdraw at any
-            # moment (R13).
-            with self.store.database.cached_reads():
-                progressed = self.signing.receive(messages) or progressed
-                progressed = (
-                    self._log_progress(messages.session_id, self.runner.receive(messages)) or progressed
-                )
-        for abort in update.aborts:
-            progressed = self.signing.handle_peer_abort(abort) or progressed
-            progressed = (
-                self._log_progress(abort.session_id, self.runner.handle_peer_abort(abort)) or progressed
-            )
-        for ended in update.ended:
-            if self.signing.handle_ended(ended) or self.runner.handle_ended(ended):
-                session, state = ended.session_id[:16], sanitize(ended.state)
-                log.info("event=ceremony_ended session=%s state=%s", session, state)
-                progressed = True
-        for presented in update.requests:
-            if from_sync or self.store.requests.get(presented.documents.digest) is None:
-                on_approved = self.signing.prepare if self._has_stream else None
-                progressed = (
-                    self.decisions.handle_presented(
-                        presented.documents, policy, on_approved, from_sync=from_sync
-                    )
-                    or progressed
-                )
-        for start in update.starts:
-            progressed = self.admission.handle_start(start, policy, from_sync=from_sync) or progressed
-        return progressed
-
-    def _close_requests(self, closed_requests: Iterable[ClosedRequest]) -> None:
-        """Record that the coordinator has closed these requests, and delete what is no longer needed for
-        them.
-        """
-        # One transaction covers all requests, because each commit waits for the disk.
-        with self.store.database.transaction():
-            for closed in closed_requests:
-                self._note_export(closed.digest, closed.state)
-                self._note_failed_change(closed)
-                self.store.request_ids.close(closed.digest, closed.state)
-                self.store.requests.close(closed.digest, closed.state)
-                self.store.passkeys.forget_refused(closed.digest)
-                self.store.introductions.forget(closed.digest)
-                self.signing.forget_prepared(closed.digest)
-
-    def _note_failed_change(self, closed: ClosedRequest) -> None:
-        """Notify the holder if a governance change that this node approved was closed without success."""
-        change = self.store.pending_changes.get(closed.digest)
-        if change is not None and closed.state != _SUCCEEDED:
-            event_notices.notify_change_not_verified(
-                self.store, change, f"the coordinator reports it as {closed.state}"
-            )
-
-    def _note_export(self, digest: str, state: str) -> None:
-        """Mark the vault as exported if a successful request was an Export, even if this node did not take
-        part (R19).
-        """
-        record = self.store.requests.get(digest)
-        if state == _SUCCEEDED and record is not None and record.manifest:
-            intent = Intent.parse(record.intent.encode())
-            if intent.export is not None:
-                self.store.anchors.mark_exported(intent.vault_id, self.store.now())
-
-    def _watch_audit(self, response: NodeSyncResponse) -> None:
-        """Countersign the audit log checkpoint in a sync response, or log an alarm if it contradicts an
-        earlier one.
-        """
-        if response.audit is None:
-            return
-        identity, time = self.identity, self.store.now()
-        with self.store.database.transaction():
-            statement = audit_watch.witness_checkpoint(
-                self.store.audit_statements,
-                response.audit,
-                node_id=identity.node_id,
-                sign=identity.sign,
-                time=time,
-            )
-            if statement is not None and statement.verdict in audit_watch.ALARMS:
-                message = f"{audit_watch.ALARMS[statement.verdict]} (row {statement.checkpoint.sequence})"
-                self.store.log(statement.verdict, message)
-                log.error(
-                    "event=%s sequence=%d detail=%s",
-                    statement.verdict,
-                    statement.checkpoint.sequence,
-                    message,
-                )
-
-    def _log_progress(self, session_id: str, progressed: bool) -> bool:
-        """Log the state of a session if it has progressed, and return `progressed`."""
-        record = self.store.sessions.get(session_id)
-        if progressed and record is not None:
-            log.info(
-                "event=session session=%s state=%s round=%d code=%s detail=%s",
-                session_id[:16],
-                record.state,
-                record.round,
-                record.code or "ok",
-                sanitize(record.message),
-            )
-        return progressed
-
     # Local rules
 
     def _current_policy(self) -> LocalPolicy:
@@ -613,11 +437,3 @@ class SignerNode:
             )
         self._policy = policy
         return policy
-
-
-def _may_share_transaction(update: NodeSyncResponse) -> bool:
-    """Return whether an update may share a transaction with others.
-
-    One with protocol messages may not, because a ban must be committed by itself (R31).
-    """
-    return not update.messages and len(update.requests) <= _MAX_PER_TRANSACTION

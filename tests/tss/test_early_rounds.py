@@ -215,7 +215,7 @@ def refusal_of_start(post: PushNetwork, name: str, event: EventJson) -> str:
     before = len(sent_messages(node))
     node.handle_events([parse_pushed_event(json.dumps(event))])
     if node.admission.needs_sync:  # The coordinator sends the same data again.
-        node._handle_sync_response(parse_pushed_event(json.dumps(event)), node.policy())
+        node.updates.handle_sync_response(parse_pushed_event(json.dumps(event)), node.policy())
         node.handle_events([])
     assert len(sent_messages(node)) == before
     return next((each.key[1] for each in node.store.unsent.of_kind(REFUSAL)), "")
