@@ -36,9 +36,8 @@ class Checkout:
 
     def ask(self, *arguments: Any) -> Any:
         """Call the program's handler with `arguments` and return its result. All values are JSON."""
-        assert self._process.stdout is not None
         print(json.dumps(arguments), file=self._process.stdin, flush=True)
-        for line in self._process.stdout:
+        for line in self._process.stdout or ():
             if line.startswith("result "):
                 return json.loads(line.removeprefix("result "))
         raise SystemExit(f"The program in {self.path} exited without a result. See its error above.")

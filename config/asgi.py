@@ -21,6 +21,7 @@ _access_log_enabled = _access_log.hasHandlers()
 django.setup(set_prefix=False)
 _access_log.propagate = _access_log_enabled
 
+from django.apps import apps  # noqa: E402
 from django.conf import settings  # noqa: E402
 from django.urls import get_resolver  # noqa: E402
 
@@ -56,6 +57,17 @@ def _preload_views() -> None:
     """Import all views and exempt them from garbage collection, which paused every request for 0.1 s."""
     _ = get_resolver().url_patterns
     gc.freeze()
+    # Most objects of a request are freed when it ends. With the default threshold of 700, the collector would
+    # examine them several times before that.
+    gc.set_threshold(20_000)
+
+
+async def _warm_up_readiness() -> None:
+    # The import is local because a standalone relay has no readiness checks, nor the tables that they read.
+    if apps.is_installed("tss"):
+        from config.views import readiness
+
+        await readiness.warm_up()
 
 
 async def _lifespan(receive: Receive, send: Send) -> None:
@@ -66,6 +78,7 @@ async def _lifespan(receive: Receive, send: Send) -> None:
         if message["type"] == "lifespan.startup":
             shutdown.install_signal_handlers()
             _preload_views()
+            await _warm_up_readiness()
             try:
                 if embedded:
                     # The import is local because production has no embedded worker and never loads the

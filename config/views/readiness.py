@@ -27,6 +27,8 @@ logger = logging.getLogger(__name__)
 
 # A response waits this long for the checks, which leaves half a second of its two seconds.
 _MAX_WAIT_S = 1.5
+# After this time a process starts even without its database, so that /livez responds.
+_MAX_WARM_UP_S = 5.0
 _TIMEOUTS_SQL = "SET LOCAL lock_timeout = 1000; SET LOCAL statement_timeout = 2000"
 _DATABASE_CHECKS = ("database", "migrations", "audit", "jobs")
 
@@ -112,6 +114,18 @@ def check_readiness_blocking() -> Readiness:
     runs = _database.current_run(), _redis.current_run()
     futures.wait([run.finished for run in runs], timeout=_MAX_WAIT_S)
     return _summarise(*runs)
+
+
+async def warm_up() -> None:
+    """Run the database checks once, before the process accepts requests, and discard the result.
+
+    The first run opens the connection pool and loads the migrations. On a busy machine that takes longer than
+    a response may wait, so the first health check of a new process would fail.
+    """
+    run = _database.current_run()
+    await asyncio.wait([asyncio.wrap_future(run.finished)], timeout=_MAX_WARM_UP_S)
+    if run.finished.done():
+        _database.clear()
 
 
 def clear_cache() -> None:

@@ -64,6 +64,25 @@ def test_the_health_checks_need_no_request_thread(monkeypatch):
     assert (asgi_status("/livez"), asgi_status("/readyz")) == (200, 200)
 
 
+def test_a_new_process_runs_its_first_check_before_it_accepts_requests(monkeypatch):
+    from config import asgi
+
+    events, messages = [], iter(("lifespan.startup", "lifespan.shutdown"))
+    monkeypatch.setattr(asgi, "_preload_views", lambda: None)
+    monkeypatch.setattr(asgi.shutdown, "install_signal_handlers", lambda: None)
+    monkeypatch.setattr(readiness, "_MAX_WARM_UP_S", PATIENCE)
+    monkeypatch.setattr(audit, "probe", lambda: events.append("last check"))
+
+    async def receive():
+        return {"type": next(messages)}
+
+    async def send(message):
+        events.append(message["type"])
+
+    asyncio.run(asgi.application({"type": "lifespan"}, receive, send))
+    assert events == ["last check", "lifespan.startup.complete", "lifespan.shutdown.complete"]
+
+
 def test_a_check_that_hangs_fails_and_is_not_started_again(monkeypatch):
     started, released = [], threading.Event()
     with monkeypatch.context() as patch:
