@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 from django.urls import reverse
 
-from quorate.audit import selectors as audit_selectors
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard import selectors as console_selectors
 from quorate.dashboard.forms import audit_log
 from quorate.rpc import views as rpc_views
@@ -460,7 +460,7 @@ def test_pages_of_the_inbox(ann):
 
 
 def test_audit_events_that_the_console_verifies(coordinator, monkeypatch):
-    rows = audit_selectors.head()[0]
+    rows = current_rows().count()
     for limit, text in ((rows, "is intact"), (rows - 1, "too long to verify")):
         monkeypatch.setattr(audit_log, "_MAX_VERIFIED_ROWS", limit)
         assert text in audit_log._verify()

@@ -39,10 +39,7 @@ class Actor:
     def record_audit_event(
         self, act: str, subject: str, detail: Mapping[str, object], organisation_id: UUID | str | None = None
     ) -> None:
-        """Record an action of this actor in the audit log.
-
-        Call this last in the transaction (see `quorate.audit.services.record`).
-        """
+        """Record an action of this actor in the audit log, in the action's transaction."""
         audit.record(
             actor=self.label,
             act=act,

@@ -150,6 +150,7 @@ CELERY_BEAT_SCHEDULE = {
     "sweep": {"task": "tss.tasks.sweep", "schedule": 2.0},
     "wakeups": {"task": "tss.tasks.repeat_wakeups", "schedule": 2.0},
     "prune": {"task": "tss.tasks.prune", "schedule": 600.0},
+    "audit": {"task": "audit.tasks.append", "schedule": 2.0},
     "checkpoint": {"task": "audit.tasks.checkpoint", "schedule": 60.0},
     "prune_audit": {"task": "audit.tasks.prune", "schedule": 3600.0},
     "webhooks": {"task": "webhooks.tasks.sweep", "schedule": 2.0},

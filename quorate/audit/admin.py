@@ -1,12 +1,19 @@
-"""Django admin tables for the audit log's checkpoints and their witnesses.
+"""Django admin tables for the audit log's pending events, its checkpoints and their witnesses.
 
-The table of events is in `quorate.dashboard.admin`, because it uses the console's sentences.
+The table of the chain's events is in `quorate.dashboard.admin`, because it uses the console's sentences.
 """
 
 from django.contrib import admin
 
-from quorate.audit.models import AuditCheckpoint, CheckpointWitness
+from quorate.audit.models import AuditCheckpoint, CheckpointWitness, PendingEvent
 from quorate.audit.read_only_admin import ReadOnlyAdmin
+
+
+@admin.register(PendingEvent)
+class PendingEventAdmin(ReadOnlyAdmin):
+    list_display = ("id", "actor", "act", "subject")
+    ordering = ("id",)
+    show_full_result_count = False
 
 
 @admin.register(AuditCheckpoint)

@@ -6,26 +6,47 @@ from django.db import models
 from django.utils import timezone
 
 
+class PendingEvent(models.Model):
+    """An audit event that is not in the hash chain yet. Its fields are those of `AuditRow`.
+
+    `quorate.audit.services.record` writes the event in the same transaction as the audited action. If the
+    event cannot be written, the action fails. `quorate.audit.sequencer` then moves it to the chain.
+    """
+
+    time = models.BigIntegerField()
+    organisation_id = models.CharField(max_length=36, blank=True)
+    actor = models.CharField(max_length=120)
+    act = models.CharField(max_length=64)
+    subject = models.CharField(max_length=120)
+    detail = models.TextField()
+
+    def __str__(self) -> str:
+        return self.act
+
+
 class AuditRow(models.Model):
-    """One audit event. `act` is the type of the event.
+    """One audit event in the hash chain. `act` is the type of the event.
 
     `hash` covers the row and `previous_hash`, so any edit, insertion or deletion breaks the chain. Only
-    `quorate.audit.services.record` writes rows, in the same transaction as the audited action. If the row
-    cannot be written, the action fails.
+    `quorate.audit.sequencer` writes rows, and its `current_rows` also returns the newest events.
     """
 
     sequence = models.PositiveBigIntegerField(primary_key=True)
     time = models.BigIntegerField()  # Unix milliseconds.
-    organisation_id = models.CharField(max_length=36, blank=True, db_index=True)
+    organisation_id = models.CharField(max_length=36, blank=True)
     actor = models.CharField(max_length=120)
     act = models.CharField(max_length=64)
     subject = models.CharField(max_length=120)
     detail = models.TextField()  # Canonical JSON without secrets.
     previous_hash = models.CharField(max_length=64)
-    hash = models.CharField(max_length=64, unique=True)
+    hash = models.CharField(max_length=64)
 
     class Meta:
-        indexes: ClassVar = [models.Index(fields=["subject", "sequence"], name="audit_by_subject")]
+        # Postgres stores a repeated key only once, so a second column would make these indexes much larger.
+        indexes: ClassVar = [
+            models.Index(fields=["subject"], name="audit_by_subject"),
+            models.Index(fields=["organisation_id"], name="audit_by_organisation"),
+        ]
 
     def __str__(self) -> str:
         return f"{self.sequence} {self.act}"

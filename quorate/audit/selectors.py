@@ -9,6 +9,7 @@ from django.db.models import Max, QuerySet
 
 from quorate.audit.hash_chain import GENESIS, AuditEntry, BrokenChainError, content_digest, verify_chain
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from quorate.audit.sequencer import append_pending
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint
 from wire.fields import WireError
 
@@ -33,7 +34,7 @@ def iter_entries(after: int = -1) -> Iterator[AuditEntry]:
 
 
 def head() -> tuple[int, str]:
-    """Return the sequence and hash of the last row, or (0, GENESIS) if the log is empty."""
+    """Return the sequence and hash of the chain's last row, or (0, GENESIS) if it has none."""
     row = AuditRow.objects.order_by("-sequence").first()
     return (row.sequence, row.hash) if row else (0, GENESIS)
 
@@ -44,6 +45,7 @@ def verify_log(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()
     Return the sequence and hash of the last row. `keys` are the 32-byte public keys that may have signed
     stored checkpoints; if it is empty, any key is accepted. Raises BrokenChainError.
     """
+    append_pending()
     # Use only the checkpoints that exist now. A later checkpoint could cover rows that are written while the
     # verification is reading.
     tables = (AuditCheckpoint.objects.all(), CheckpointWitness.objects.filter(verdict=SEEN))

@@ -1,6 +1,5 @@
-"""Services that append to the audit log, sign checkpoints and store the nodes' countersignatures."""
+"""Services that record audit events, sign checkpoints and store the nodes' countersignatures."""
 
-import secrets
 import time
 from collections.abc import Mapping
 from datetime import timedelta
@@ -8,17 +7,18 @@ from itertools import islice
 from typing import Any
 
 from django.conf import settings
-from django.db import connection, transaction
+from django.db import transaction
 from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 from nacl.signing import SigningKey
 
-from quorate.audit.hash_chain import GENESIS, AuditEntry, entry_hash, verify_chain
-from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from quorate.audit.hash_chain import GENESIS, entry_hash, verify_chain
+from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness, PendingEvent
 from quorate.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
-from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, execute_deferred, insert_sql
+from quorate.audit.sequencer import append_pending
+from quorate.db import WriteQueue, WriteSteps, insert_sql
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, WitnessStatement
-from wire.canonical_json import canonical_bytes
+from wire.canonical_json import canonical_bytes, check_value
 
 __all__ = [
     "checkpoint",
@@ -33,78 +33,52 @@ __all__ = [
 ]
 
 _MAX_NAME = 120
-# The id of the advisory lock: "audit" in ASCII. Any number that nothing else locks would do.
-_CHAIN_LOCK = int.from_bytes(b"audit")
-# Rolling back to a savepoint releases the locks that were taken after it. The leading comment keeps
-# `BatchingConnection` from deferring these statements like a savepoint of Django.
-_WAIT_FOR_CHAIN = (
-    "/* probe */ SAVEPOINT chain; SELECT pg_advisory_xact_lock_shared(%s); ROLLBACK TO SAVEPOINT chain"
-)
 _COUNTERSIGNATURE_RETENTION = timedelta(days=1)
 MAX_ALARMS = 100
-_HEAD = CompiledQuery(lambda: AuditRow.objects.order_by("-sequence").values_list("sequence", "hash")[:1])
 
 
 def record(
     *, actor: str, act: str, subject: str, detail: Mapping[str, Any], organisation_id: str = ""
 ) -> None:
-    """Append an event to the audit log in the caller's transaction, so that the action fails if this fails.
+    """Store an audit event in the caller's transaction, so that the action fails if this fails.
 
-    Call this last, or inside a block that batches writes, because all other writers of the log wait from here
-    until the commit. `act` is the type of the event. `detail` must be JSON without secrets.
+    `act` is the type of the event. `detail` must be JSON without secrets. The event joins the hash chain
+    after the commit (`quorate.audit.sequencer`). Raises CanonicalError.
     """
-    row = AuditRow(
-        time=time.time_ns() // 1_000_000,
-        organisation_id=organisation_id,
-        actor=actor[:_MAX_NAME],
-        act=act,
-        subject=subject[:_MAX_NAME],
-        detail=canonical_bytes(detail).decode(),
-    )
-    _ROWS.add(row)
+    texts = {
+        "organisation_id": organisation_id,
+        "actor": actor[:_MAX_NAME],
+        "act": act,
+        "subject": subject[:_MAX_NAME],
+        "detail": canonical_bytes(detail).decode(),
+    }
+    # An event that cannot be hashed must fail its own action, or it would stop the sequencer.
+    check_value(texts)
+    _EVENTS.add(PendingEvent(time=time.time_ns() // 1_000_000, **texts))
 
 
-def _append(rows: list[AuditRow]) -> WriteSteps:
-    """Lock the chain, give each row its sequence number and hashes, and insert the rows."""
-    # SQLite needs no lock, because it allows only one writer at a time.
-    lock_statements = [RawSql("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
-    *_, head = yield [*(lock_statements if connection.vendor == "postgresql" else ()), _HEAD.bind()]
-    sequence, previous_hash = next(iter(head), (0, GENESIS))
-    for row in rows:
-        sequence += 1
-        row.sequence, row.previous_hash = sequence, previous_hash
-        row.hash = previous_hash = row_hash(row)
-    execute_deferred(insert_sql(rows))
+def _insert_events(events: list[PendingEvent]) -> WriteSteps:
+    yield [insert_sql(events)]
 
 
-# Audit rows are written last. A transaction that waits for the chain may hold row locks that other
-# transactions need before they can append.
-_ROWS = WriteQueue(_append, order=3, atomic=True)
+# The events get their ids after the changes of a request have locked its row, so they keep its order.
+_EVENTS = WriteQueue(_insert_events, order=3, atomic=True)
 
 
 def probe() -> None:
-    """Check that the audit log is writable by inserting a row and rolling back. Raises DatabaseError.
-
-    The probe waits for the chain's lock, which a frozen process may hold. It blocks no other writer or probe,
-    even if its own process freezes: the row has a random sequence number far beyond the chain, and the lock
-    is released in the round trip that takes it.
-    """
-    sequence = 2**52 + secrets.randbits(51)
-    probe_entry = AuditEntry(sequence, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
+    """Check that an audit event can be stored, by inserting one and rolling back. Raises DatabaseError."""
     with transaction.atomic():
-        if connection.vendor == "postgresql":
-            with connection.cursor() as cursor:
-                cursor.execute(_WAIT_FOR_CHAIN, [_CHAIN_LOCK])
-        AuditRow(**(vars(probe_entry) | {"hash": entry_hash(probe_entry)})).save(force_insert=True)
+        PendingEvent.objects.create(time=0, actor="system:probe", act="probe", subject="", detail="{}")
         transaction.set_rollback(True)
 
 
 def checkpoint() -> Checkpoint | None:
-    """Sign checkpoints for all new rows, and return the latest checkpoint, or None if the log is empty.
+    """Sign checkpoints for all new events, and return the latest checkpoint, or None if the log is empty.
 
     The last row and at least one row in every MAX_LINKS are signed with the response signing key. Raises
     BrokenChainError instead of signing rows that do not follow from the previous checkpoint.
     """
+    append_pending()
     newest = newest_checkpoint()
     position = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
     more_rows = True

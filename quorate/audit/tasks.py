@@ -2,7 +2,13 @@
 
 from celery import shared_task
 
-from quorate.audit import services
+from quorate.audit import sequencer, services
+
+
+@shared_task(name="audit.tasks.append")
+def append() -> None:
+    """Move the pending events to the hash chain, unless another process is doing that."""
+    sequencer.append_pending(wait=False)
 
 
 @shared_task(name="audit.tasks.checkpoint")

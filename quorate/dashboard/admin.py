@@ -10,7 +10,7 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.html import format_html
 
-from quorate.audit import display_names
+from quorate.audit import display_names, sequencer
 from quorate.audit.models import AuditRow
 from quorate.audit.read_only_admin import ReadOnlyAdmin
 from quorate.dashboard import labels
@@ -105,6 +105,7 @@ class AuditRowAdmin(ReadOnlyAdmin):
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Show the list, looking up the display names of all actors and subjects on the page together."""
+        sequencer.append_pending()
         response = super().changelist_view(request, extra_context)
         if isinstance(response, TemplateResponse) and response.context_data and "cl" in response.context_data:
             rows = response.context_data["cl"].result_list

@@ -12,6 +12,7 @@ from django.utils import timezone
 
 from quorate.audit import services as audit
 from quorate.audit.models import AuditCheckpoint, AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard.fingerprints import Fingerprint, node_fingerprint
 from quorate.dashboard.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
@@ -355,7 +356,7 @@ def _node_list_item(node: Node, rows: list[dict[str, Any]], backed_up_at: dateti
 
 def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":
     """Return the audit log rows about a request, in the order of the chain."""
-    rows = AuditRow.objects.filter(
+    rows = current_rows().filter(
         organisation_id=str(request.organisation_id), subject=f"tss_request:{request.id}"
     )
     return rows.order_by("sequence")

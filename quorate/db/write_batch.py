@@ -1,7 +1,6 @@
 """Writes that wait for the end of a block and then share round trips, and builders for their SQL.
 
-The audit log's lock is taken in the last of these round trips, so a transaction holds it only briefly. The
-SQL builders do not call `save()` or `pre_save()` and send no signals.
+The SQL builders do not call `save()` or `pre_save()` and send no signals.
 """
 
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence

@@ -85,7 +85,7 @@ def create_transfers(
     that is taken, and 2040 for an external id that was used for something else.
     """
     try:
-        # The batch writes the events last, so that the audit log is locked only briefly.
+        # The events share their round trips, so that the account is locked only briefly.
         with (
             locked_account(prepared.vault, prepared.chain_id, prepared.sender) as account,
             batched_request_writes(),
@@ -234,7 +234,7 @@ def _withdraw_gap_fillers(account: Account, nonces: Sequence[int]) -> None:
     fillers = queue.live_attempts(account, min(nonces)).filter(
         transfer__nonce__in=nonces, transfer__fills_gap=True, state=AttemptState.PENDING
     )
-    # All requests are locked before the first cancellation locks the audit log.
+    # The requests are locked in the order of their ids, as everywhere else, to avoid a deadlock.
     requests = TssRequest.objects.filter(pk__in=fillers.values("request")).order_by("pk")
     for request in requests.select_for_update(no_key=connection.vendor == "postgresql"):
         try:

@@ -1,6 +1,6 @@
 """Services that manage webhook endpoints and their secrets, resend deliveries and send test events.
 
-Each service takes an explicit actor, runs as one transaction that writes its audit row last, and raises
+Each service takes an explicit actor, runs as one transaction with its audit event, and raises
 ServiceError on failure.
 """
 

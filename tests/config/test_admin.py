@@ -12,7 +12,7 @@ from django.test import RequestFactory
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_tenants import ids_of
 from vaults import services
@@ -164,7 +164,7 @@ def test_a_filter_offers_what_the_newest_rows_have(tenant: Tenant) -> None:
     client, _ = browser(tenant.organisation, "root")
     with CaptureQueriesContext(connection) as captured:
         page = client.get(reverse("admin:audit_auditrow_changelist")).content.decode()
-    acts = set(AuditRow.objects.values_list("act", flat=True))
+    acts = set(current_rows().values_list("act", flat=True))
     assert acts
     assert all(f"?act={act}" in page for act in acts)
     assert not [each["sql"] for each in captured if "DISTINCT" in each["sql"]]

@@ -15,7 +15,7 @@ from pytest_django import DjangoAssertNumQueries, Settings
 
 from config.views.service_endpoints import metrics
 from quorate.audit import services as audit
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.runtime import heartbeats
 from quorate.webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 from tests.services import provide_redis
@@ -53,7 +53,7 @@ def test_a_site_in_order_is_ready() -> None:
     assert {"database", "migrations", "audit", "jobs", "worker", "beat", "sweep"} <= set(body["checks"])
     assert body["oldest_due_job_s"] is None
     assert 0 <= body["last_sweep_s"] < 30
-    assert not AuditRow.objects.exists()
+    assert not current_rows().exists()
 
 
 def test_a_missing_migration_is_seen() -> None:
@@ -169,7 +169,7 @@ def test_metrics_tell_what_the_rows_tell(coordinator: SimulatedCoordinator) -> N
     coordinator.succeeded()
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:1", detail={})
-    rows = audit.head()[0]
+    rows = current_rows().count()
     assert metric_value("quorate_audit_rows") == rows
     assert metric_value("quorate_audit_checkpoint_rows") == rows - 1
     assert metric_value("quorate_requests_day", state="Succeeded") == 1

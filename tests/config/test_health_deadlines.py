@@ -16,6 +16,7 @@ from django.test import Client
 from config.views import readiness
 from quickstart.processes import ProcessSupervisor, python_command
 from quorate.audit import services as audit
+from quorate.audit.sequencer import CHAIN_LOCK
 from quorate.runtime import thread_pool
 from tests.services import provide_postgres
 from tests.services.server import free_port
@@ -105,11 +106,10 @@ def test_the_coordinator_is_ready_while_redis_is_silent(settings):
         assert failed_checks() == (200, {"redis"})
 
 
-def test_the_coordinator_is_not_ready_while_a_frozen_process_holds_the_audit_lock():
+def test_the_coordinator_is_ready_while_a_frozen_process_holds_the_audit_lock():
     with other_session() as frozen:
-        frozen.execute("SELECT pg_advisory_xact_lock(%s)", [audit._CHAIN_LOCK])
-        assert failed_checks() == (503, {"audit"})
-    assert failed_checks() == (200, set())
+        frozen.execute("SELECT pg_advisory_xact_lock(%s)", [CHAIN_LOCK])
+        assert failed_checks() == (200, set())
 
 
 def test_a_process_that_freezes_in_its_probe_blocks_nobody():
@@ -118,15 +118,12 @@ def test_a_process_that_freezes_in_its_probe_blocks_nobody():
     def freeze_after_the_insert(execute, sql, *arguments):
         result = execute(sql, *arguments)
         if sql.startswith("INSERT"):
-            with other_session() as writer:
-                lock = writer.execute("SELECT pg_try_advisory_xact_lock(%s)", [audit._CHAIN_LOCK])
-                found.append(lock.fetchone()[0])
             found.append(failed_checks())
         return result
 
     with connection.execute_wrapper(freeze_after_the_insert):
         audit.probe()
-    assert found == [True, (200, set())]
+    assert found == [(200, set())]
 
 
 @pytest.mark.story

@@ -1,7 +1,7 @@
 """A consistency check of a request's four records: its row, its timeline, the outbox and the audit log."""
 
 from quorate.audit import services as audit
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import reload_request
 from tss.models import RequestEvent, TssRequest
@@ -21,7 +21,7 @@ def assert_records_agree(request: TssRequest, *, chain: bool = True) -> None:
     ).order_by("sequence")
     assert [event.data["state"] for event in outbox] == [event.state for event in events]
     subject = f"tss_request:{request.id}"
-    audited = AuditRow.objects.filter(subject=subject, act__startswith="tss_request.").order_by("sequence")
+    audited = current_rows().filter(subject=subject, act__startswith="tss_request.").order_by("sequence")
     acts = [event.state.lower() if event.kind == "transition" else event.kind for event in events]
     assert [row.act.removeprefix("tss_request.") for row in audited] == acts
     assert not chain or audit.verify() is None

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
 from tss import job_queue
@@ -102,10 +102,10 @@ def test_r9_forged_signature_is_refused_and_audited(coordinator: SimulatedCoordi
     request = coordinator.request()
     alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory")
     forged = mallory.decision(request, node_id=alice.node_id)
-    audited = AuditRow.objects.count()
+    audited = current_rows().count()
     assert refusal_code(coordinator, alice, forged) == "bad_signature"
-    assert AuditRow.objects.count() == audited + 1
-    assert AuditRow.objects.order_by("-sequence")[0].act == "denied"
+    assert current_rows().count() == audited + 1
+    assert current_rows().order_by("-sequence")[0].act == "denied"
 
 
 @pytest.mark.parametrize("field", ["digest", "decision", "time", "reason"])
@@ -229,12 +229,12 @@ def test_refusal_of_a_waiting_request_is_shown_and_binds_nobody(coordinator: Sim
 def test_changing_refusals_do_not_fill_the_log(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
-    audited = AuditRow.objects.count()
+    audited = current_rows().count()
     for number in range(30):
         node_decisions.accept_refusal(
             node=alice.row, value={"digest": request.digest, "code": f"reason_{number}", "message": "no"}
         )
-    assert AuditRow.objects.count() == audited + 20
+    assert current_rows().count() == audited + 20
     # Denials of one node are rationed as well.
     mallory = SimulatedSigner("Mallory")
     for _ in range(3):
@@ -242,7 +242,7 @@ def test_changing_refusals_do_not_fill_the_log(coordinator: SimulatedCoordinator
             refusal_code(coordinator, alice, mallory.decision(request, node_id=alice.node_id))
             == "bad_signature"
         )
-    assert AuditRow.objects.count() == audited + 21
+    assert current_rows().count() == audited + 21
 
 
 def test_refusal_ends_a_ceremony_and_names_the_node(coordinator: SimulatedCoordinator) -> None:

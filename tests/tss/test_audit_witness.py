@@ -7,7 +7,8 @@ from nacl.signing import SigningKey
 
 from quorate.audit import selectors, throttle
 from quorate.audit import services as audit
-from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from quorate.audit.models import AuditCheckpoint, CheckpointWitness
+from quorate.audit.sequencer import current_rows
 from tests.tss.node_api_client import sync
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
 from wire.audit_checkpoint import FORK, SEEN, WENT_BACK, Checkpoint, WitnessStatement, compare_checkpoints
@@ -73,7 +74,7 @@ def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: Simu
     fetch_checkpoint(alice, seen.sequence, witness_statement(alice, seen))
     # Whoever owns the database but not the nodes cuts the log, and goes on with other rows.
     AuditCheckpoint.objects.all().delete()
-    AuditRow.objects.filter(sequence__gt=seen.sequence - 2).delete()
+    current_rows().filter(sequence__gt=seen.sequence - 2).delete()
     audit.checkpoint()
     back, digests = fetch_checkpoint(alice, seen.sequence)
     assert compare_checkpoints(seen, back, digests) == WENT_BACK
@@ -84,7 +85,7 @@ def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: Simu
     assert audit.verify() == seen.sequence
     alarm = witness_statement(alice, fork, verdict=FORK, earlier=seen)
     assert sync(alice, audit={"seen": seen.sequence, "words": [alarm.to_json()]})["errors"] == []
-    row = AuditRow.objects.get(act="audit.alarm")
+    row = current_rows().get(act="audit.alarm")
     assert row.actor == f"node:{alice.node_id}"
     assert FORK in row.detail
 

@@ -12,7 +12,7 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from quorate.audit import throttle
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.quorate.dashboard.conftest import browser_of
 from tests.tss.node_api_client import sync
 from tests.tss.request_helpers import assign_nodes, create_member
@@ -91,9 +91,7 @@ def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> N
     signer, made = keyed.signers[0], now()
     for _ in range(3):
         report_backup(signer, [active_set_hash(keyed.group)], made=made, drilled=made)
-    acts = AuditRow.objects.filter(
-        subject=f"node:{signer.node_id}", act__in=("node.backed_up", "node.drilled")
-    )
+    acts = current_rows().filter(subject=f"node:{signer.node_id}", act__in=("node.backed_up", "node.drilled"))
     assert sorted(acts.values_list("act", flat=True)) == ["node.backed_up", "node.drilled"]
 
 

@@ -7,7 +7,7 @@ from django.db import transaction
 from mpc.certificate import Certificate
 from mpc.succession import check_succession
 from quorate.audit import throttle
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.request_helpers import replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet
@@ -180,7 +180,7 @@ def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: Simulat
         "and the coordinator is restoring the missing records from the nodes"
     )
     assert reason["node_ids"] == [alice.node_id]
-    assert AuditRow.objects.filter(act="share_set.missing").count() == 1
+    assert current_rows().filter(act="share_set.missing").count() == 1
 
 
 def test_d03_it_goes_on_when_the_rows_have_the_set(keyed: SimulatedCoordinator) -> None:
@@ -237,7 +237,7 @@ def test_d03_holder_that_is_being_replaced_cannot_forbid_it(
     reported_epochs.compare_epochs(liar.row, {str(keyed.group.id): 2**32 - 1})
     assert "epoch 4294967295" in reported_epochs.explain_database_behind(keyed.vault.id)
     # The claim is the organisation's business, whoever runs the node.
-    row = AuditRow.objects.get(act="share_set.missing")
+    row = current_rows().get(act="share_set.missing")
     assert row.organisation_id == str(keyed.organisation.id)
     replace_holder(keyed, liar, spare)
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""

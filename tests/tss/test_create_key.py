@@ -7,7 +7,7 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
 from tss.models import State, TssRequest
@@ -45,11 +45,13 @@ def test_vault_group_and_request_are_made_once(coordinator, names):
     for name in names:
         assert f"{name}: bin/signer approve {request.id}" in words
     acts = ("vault.created", "group.created", "request.created")
-    rows = AuditRow.objects.filter(act__in=acts, actor=f"system:{requester.id}")
+    rows = current_rows().filter(act__in=acts, actor=f"system:{requester.id}")
     assert {row.act for row in rows} >= {"vault.created", "group.created"}
-    counted = [model.objects.count() for model in (Vault, Group, TssRequest, AuditRow)]
+    counted = [each.count() for each in (Vault.objects, Group.objects, TssRequest.objects, current_rows())]
     assert create_key(*reversed(names)) == (made, words)
-    assert [model.objects.count() for model in (Vault, Group, TssRequest, AuditRow)] == counted
+    assert [
+        each.count() for each in (Vault.objects, Group.objects, TssRequest.objects, current_rows())
+    ] == counted
 
 
 def test_what_an_interrupted_run_left_is_used(coordinator, names):

@@ -14,7 +14,7 @@ from django.db import transaction
 from mpc.certificate import Certificate
 from quorate.audit import services as audit
 from quorate.audit import throttle
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from signers.coordinator.responses import HistoryDocuments
 from signers.coordinator.transport import TransportError
 from signers.workflow.policy_sync import PolicySync
@@ -284,7 +284,7 @@ def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealN
     alice, mallory, rows = (
         coordinator.nodes["Alice"],
         coordinator.nodes["Mallory"].transport,
-        AuditRow.objects.count(),
+        current_rows().count(),
     )
     lost, first = alice.store.history.get(alice.store.history.digests())
     for code, change in FORGED.items():
@@ -294,7 +294,7 @@ def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealN
     mallory.history([], [lost])
     assert [error["code"] for error in mallory.refused] == ["foreign_node"]
     coordinator.nodes.pop("Mallory").store.close()
-    assert (current_main_group(coordinator).epoch, AuditRow.objects.count()) == (1, rows)
+    assert (current_main_group(coordinator).epoch, current_rows().count()) == (1, rows)
 
     assert upload_history(coordinator, "Alice") == []
     assert (current_main_group(coordinator).epoch, audit.verify()) == (2, None)
@@ -302,10 +302,10 @@ def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealN
     again.refresh_from_db()
     assert again.state == "Unsatisfiable"
     # A site that lacks nothing stays as it is, whatever is shown again.
-    rows = AuditRow.objects.count()
+    rows = current_rows().count()
     assert alice.transport.history([request.digest], [lost, first]) == ()
     assert upload_history(coordinator) == []
-    assert AuditRow.objects.count() == rows
+    assert current_rows().count() == rows
 
 
 def test_d03_decision_that_the_dump_lacks_is_handed_in_again(coordinator: CoordinatorWithRealNodes) -> None:

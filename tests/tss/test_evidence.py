@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.ceremonies import evidence
 from tss.errors import ItemRefused
@@ -107,7 +107,7 @@ def test_what_an_honest_sender_can_have_signed_is_no_evidence(
     for kind, first, second in pairs:
         assert refusal_code(alice, evidence_item(ceremony, kind, first, second)) == "no_evidence"
     # Who makes such things up leaves one row a minute.
-    assert AuditRow.objects.filter(act="denied").count() == 1
+    assert current_rows().filter(act="denied").count() == 1
 
 
 def test_only_participants_report(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:

@@ -7,7 +7,7 @@ from django.db import connection
 from django.db.transaction import atomic
 from django.test.utils import CaptureQueriesContext
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.db import batched_writes
 from quorate.webhooks.models import OutboxEvent
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
@@ -61,7 +61,7 @@ def in_state(site: SimulatedCoordinator, state: str) -> TssRequest:
 
 
 def counts() -> tuple[int, ...]:
-    return *(model.objects.count() for model in (RequestEvent, OutboxEvent, AuditRow)), len(
+    return *(rows.count() for rows in (RequestEvent.objects, OutboxEvent.objects, current_rows())), len(
         job_queue.list_due_jobs()
     )
 
@@ -148,21 +148,20 @@ def test_a_request_is_held_for_no_longer_than_its_step(coordinator: SimulatedCoo
 
 
 def test_audit_rows_of_several_requests_come_after_all_their_rows(coordinator: SimulatedCoordinator) -> None:
-    """Whoever waits for a place in the audit chain may hold one of the rows."""
     first, second = coordinator.request(), coordinator.request(coordinator.new_group())
-    audited = AuditRow.objects.count()
+    audited = current_rows().count()
     with batched_writes():
         transition(request=first, to=State.CANCELLED, actor=SYSTEM)
         with batched_writes():
             transition(request=second, to=State.CANCELLED, actor=SYSTEM)
-        assert AuditRow.objects.count() == audited
-    subjects = list(AuditRow.objects.order_by("sequence").values_list("subject", flat=True))[audited:]
+        assert current_rows().count() == audited
+    subjects = list(current_rows().order_by("sequence").values_list("subject", flat=True))[audited:]
     assert subjects == [f"tss_request:{first.id}", f"tss_request:{second.id}"]
 
 
 def test_audit_rows_of_a_block_that_failed_are_not_written(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
-    audited = AuditRow.objects.count()
+    audited = current_rows().count()
 
     def fail() -> None:
         with batched_writes():
@@ -171,7 +170,7 @@ def test_audit_rows_of_a_block_that_failed_are_not_written(coordinator: Simulate
 
     with pytest.raises(StaleRowError):
         fail()
-    assert AuditRow.objects.count() == audited
+    assert current_rows().count() == audited
 
 
 @pytest.mark.parametrize("state", sorted(State.values))
@@ -203,7 +202,7 @@ def test_a_note_leaves_its_rows_and_the_state_alone(coordinator: SimulatedCoordi
     with pytest.raises(StaleRowError), atomic():
         record_event(request=stale, kind="approved", actor=SYSTEM, detail={})
     kinds = RequestEvent.objects.filter(request=request).order_by("version").values_list("kind", flat=True)
-    acts = AuditRow.objects.filter(subject=f"tss_request:{request.id}").order_by("sequence")
+    acts = current_rows().filter(subject=f"tss_request:{request.id}").order_by("sequence")
     assert list(kinds) == ["created", "approved"]
     assert [each.act for each in acts] == ["tss_request.created", "tss_request.approved"]
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from mpc.ecdsa_messages import SIGNED_SIZE
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,
@@ -135,7 +135,7 @@ def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_
     alice, bob = coordinator.signers[:2]
     assert refusal_code(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
     assert refusal_code(bob, bob.envelope(ceremony, 0, b"hello", sender=1)) == "foreign_sender"
-    row = AuditRow.objects.get(act="denied")
+    row = current_rows().get(act="denied")
     assert (row.actor, row.detail) == (
         f"node:{bob.node_id}",
         '{"reason":"the node submitted a message from participant 1"}',

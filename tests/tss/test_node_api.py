@@ -12,7 +12,7 @@ from django.test import AsyncClient
 
 from config.asgi import application
 from config.celery import app
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.runtime import long_poll, pubsub
 from signers.store.identity import NodeIdentity
 from tests.quorate.accounts.authenticator import Authenticator
@@ -296,7 +296,7 @@ def test_enrolment(coordinator: SimulatedCoordinator) -> None:
     stolen = canonical_bytes({"code": code, "holder_card": eve.card.to_json(), "software": "0.1.0"})
     for _ in range(3):
         assert asyncio.run(post_as_node(eve, ENROL, stolen))[0] == 403
-    denied = AuditRow.objects.get(act="node.enrolment_denied")
+    denied = current_rows().get(act="node.enrolment_denied")
     assert (denied.actor, "used by another node" in denied.detail) == (f"node:{eve.node_id}", True)
 
 

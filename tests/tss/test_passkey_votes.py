@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.tss.node_api_client import non_empty_fields, sync
@@ -152,7 +152,7 @@ def test_p02_a_vote_for_another_request_is_refused_and_raises_an_alarm(
     alice = coordinator.signers[0]
     moved = replace(alice.passkey_vote(request), digest=bytes.fromhex(other.digest))
     assert refusal_code(alice, moved.to_json()) == "digest_mismatch"
-    row = AuditRow.objects.order_by("-sequence")[0]
+    row = current_rows().order_by("-sequence")[0]
     assert row.act == "alarm"
     assert request.id in row.detail
 
@@ -213,7 +213,7 @@ def test_p11_what_is_no_valid_assertion_is_refused_and_audited(
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     assert refusal_code(alice, alice.passkey_vote(request, **changes).to_json()) == code
-    row = AuditRow.objects.order_by("-sequence")[0]
+    row = current_rows().order_by("-sequence")[0]
     assert (row.act, code in row.detail) == ("denied", True)
 
 
@@ -315,7 +315,7 @@ def test_a_card_comes_with_a_sync_call(transactional_db: None) -> None:
     assert non_empty_fields(sync(bob, cards=[bob.card.to_json()])) == {}
     row = Node.objects.get(pk=bob.node_id)
     assert (row.card_version, row.holder_card) == (2, bob.card.to_json())
-    assert AuditRow.objects.filter(act="node.card_changed").count() == 1
+    assert current_rows().filter(act="node.card_changed").count() == 1
     bob.version = 1
     assert sync(bob, cards=[bob.card.to_json()])["errors"][0]["code"] == "wrong_state"
 

@@ -7,7 +7,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.request_helpers import intent, overwrite_policy
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss import tasks
@@ -82,7 +82,7 @@ def test_group_with_an_open_request_waits_for_the_next_period(
     open_request = group_due_for_refresh.request(type="Refresh")
     tasks.sweep()
     assert refreshes() == [open_request]
-    (note,) = AuditRow.objects.filter(act="group.refresh_skipped")
+    (note,) = current_rows().filter(act="group.refresh_skipped")
     assert (note.subject, note.actor) == (f"group:{group_due_for_refresh.group.id}", "system:schedule")
     assert "already has an open request" in note.detail
     assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at > timezone.now()  # type: ignore[operator]
@@ -92,7 +92,7 @@ def test_r12_policy_that_forbids_robots_to_ask(group_due_for_refresh: SimulatedC
     overwrite_policy(group_due_for_refresh, creators={"Refresh": ["admin"]})
     tasks.sweep()
     assert refreshes() == []
-    assert AuditRow.objects.filter(act="group.refresh_skipped").count() == 1
+    assert current_rows().filter(act="group.refresh_skipped").count() == 1
 
 
 def test_retired_group_is_left_alone(group_due_for_refresh: SimulatedCoordinator) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator
 from tss.ceremonies import share_statements
 from tss.errors import ItemRefused
@@ -23,7 +23,7 @@ def test_r28_erased_share_is_recorded_once(keyed: SimulatedCoordinator, supersed
         signer.state(superseded_key_gen, "erased")
     rows = SetStatement.objects.filter(ceremony=superseded_key_gen, state="erased")
     assert {row.node_id for row in rows} == {alice.node_id, bob.node_id}
-    assert AuditRow.objects.filter(act="share_set.erased").count() == 2
+    assert current_rows().filter(act="share_set.erased").count() == 2
 
 
 def test_later_statement_of_a_kind_changes_nothing(

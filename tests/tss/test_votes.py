@@ -8,7 +8,7 @@ from django.utils import timezone
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
@@ -118,9 +118,9 @@ def test_p02_approval_of_another_request_is_refused_with_an_alarm(
     target = keyed.new_group(type="SigningGroup", signers=keyed.others)
     other = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     a = keyed.signers[0]
-    audited = AuditRow.objects.count()
+    audited = current_rows().count()
     assert refusal_code(a, a.decision(request_) | {"digest": other.digest}) == "digest_mismatch"
-    (alarm,) = AuditRow.objects.order_by("sequence")[audited:]
+    (alarm,) = current_rows().order_by("sequence")[audited:]
     assert (alarm.act, alarm.subject) == ("alarm", f"tss_request:{other.id}")
     assert request_.id in alarm.detail
     assert not Approval.objects.filter(request__in=[request_, other]).exists()

@@ -8,7 +8,7 @@ import pytest
 from django.contrib.auth import authenticate
 from django.core.management import CommandError, call_command
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.vaults.client import Client, now_ms
 from tests.vaults.conftest import Tenant
 from tests.wire.builders import card
@@ -108,7 +108,7 @@ def test_access(tenant: Tenant) -> None:
     assert run_command("access", "enable-user", "--username", "ann")["enabled"] is True
     run_command("access", "revoke-key", "--public-key", tenant.client.public_key)
     assert tenant.client.get("/developers/api_key_info").error == (401, 2024, "")
-    acts = AuditRow.objects.order_by("-sequence").values_list("act", flat=True)
+    acts = current_rows().order_by("-sequence").values_list("act", flat=True)
     assert set(acts) >= {
         "member.added",
         "member.role_changed",

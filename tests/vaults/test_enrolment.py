@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tests.wire.builders import card
@@ -38,11 +38,11 @@ def test_a_node_joins_once_and_may_ask_again(tenant: Tenant, code: str) -> None:
     node = join(code)
     assert node.tss_node_id == card("alice").node_id
     assert (node.organisation, node.name, node.kind) == (tenant.organisation, "alice", "API")
-    trace = (AuditRow.objects.count(), OutboxEvent.objects.count())
+    trace = (current_rows().count(), OutboxEvent.objects.count())
     assert join(code) == node
     # The code may be wrapped by an e-mail program, or read aloud by a person.
     assert join(f" {code[:20]}\r\n{code[20:].upper()}") == node
-    assert (AuditRow.objects.count(), OutboxEvent.objects.count()) == trace
+    assert (current_rows().count(), OutboxEvent.objects.count()) == trace
     assert OutboxEvent.objects.filter(data__tss_node_id=node.tss_node_id).count() == 1
     assert_refused(code, ErrorCode.FORBIDDEN, "code", name="mallory")
     assert Node.objects.filter(tss_node_id=card("mallory").node_id).count() == 0

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import ApiReply
 from tests.vaults.conftest import ACTOR, Tenant, enrol
@@ -78,7 +78,7 @@ def test_a_deleted_group_is_gone_from_every_list(tenant: Tenant, vault_id: str) 
     assert tenant.client.post(f"{groups_path(vault_id)}/{deleted}/delete").error == (404, 2028, "")
     event = OutboxEvent.objects.get(type="quorate.group.deleted")
     assert event.data["key_share_holder_group_id"] == deleted
-    assert AuditRow.objects.filter(act="group.deleted", subject=f"group:{deleted}").count() == 1
+    assert current_rows().filter(act="group.deleted", subject=f"group:{deleted}").count() == 1
 
 
 def test_holders_of_groups_that_are_gone_are_not_counted(tenant: Tenant, vault_id: str) -> None:
@@ -205,7 +205,7 @@ def test_a_replaced_holder_is_changed_until_its_place_is_given_away(tenant: Tena
         reply.json["manifest_hash"]
         == tenant.client.get(f"{groups_path(vault_id)}/{group_id}").json["manifest_hash"]
     )
-    row = AuditRow.objects.get(act="group.holder_changed")
+    row = current_rows().get(act="group.holder_changed")
     assert spare.tss_node_id in row.detail
     assert OutboxEvent.objects.filter(type="quorate.group.holder_changed").count() == 1
     # Taken back by naming the holder's own node.
@@ -298,7 +298,7 @@ def test_refresh_schedule(tenant: Tenant, vault_id: str) -> None:
     row = Group.objects.get(pk=group_id)
     assert row.next_refresh_at is not None
     assert row.refresh_every is not None
-    audited = AuditRow.objects.get(act="group.refresh_scheduled")
+    audited = current_rows().get(act="group.refresh_scheduled")
     assert abs(reply.json["next_refresh_timestamp"] - (audited.time + 30 * DAY_MS)) < 60_000
     off = tenant.client.put(path, {"every_days": None})
     assert (off.json["refresh_every_days"], off.json["next_refresh_timestamp"]) == (None, None)

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, Tenant
@@ -111,9 +111,9 @@ def test_a15_who_lost_the_right_to_ask_gets_no_answer_of_before(tenant: Tenant) 
     first = client.send(call)
     services.change_role(actor=ACTOR, member=ann, role="auditor")
     for repeat in (call, client.sign("POST", VAULTS, body=VAULT, idempotency_key="k")):
-        rows = AuditRow.objects.count()
+        rows = current_rows().count()
         assert client.send(repeat).error == (403, 2025, "")
-        assert AuditRow.objects.count() == rows + 1
+        assert current_rows().count() == rows + 1
     services.change_role(actor=ACTOR, member=ann, role="operator")
     assert client.send(call).body == first.body
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.vaults.client import Client, SignedApiRequest, now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, enrol
 from tests.vaults.test_replay import in_parallel
@@ -153,7 +153,7 @@ def repeatable_post(request: pytest.FixtureRequest, tenant: Tenant) -> Repeatabl
 
 def audit_events() -> list[tuple[str, str]]:
     """Return the audit events, without denials."""
-    return list(AuditRow.objects.exclude(act="api.denied").order_by("sequence").values_list("act", "subject"))
+    return list(current_rows().exclude(act="api.denied").order_by("sequence").values_list("act", "subject"))
 
 
 def test_every_post_of_the_url_map_is_here() -> None:

@@ -8,7 +8,7 @@ import pytest
 from django.conf import settings
 
 from bin._bootstrap import ROOT
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.chains.evm_builders import BOOK
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
@@ -61,7 +61,7 @@ def test_rules_are_changed_one_by_one_before_there_is_a_key(tenant: Tenant, poli
     assert reply.json == tenant.client.get(policy_path).json
     # Nothing preceded it: no key was ever under another policy.
     assert reply.json["policy"] == before | changes | {"predecessor": ""}
-    audited = json.loads(AuditRow.objects.get(act="vault.policy_changed").detail)
+    audited = json.loads(current_rows().get(act="vault.policy_changed").detail)
     assert audited == {"policy_hash": reply.json["policy_hash"], "policy": reply.json["policy"]}
 
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 from django.db import connections
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tests.vaults.conftest import ACTOR, Tenant
@@ -36,12 +36,12 @@ def test_repeat_gets_the_stored_answer(tenant: Tenant) -> None:
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=VAULT)
     first = tenant.client.send(call)
     assert first.status == 201
-    trace = (AuditRow.objects.count(), OutboxEvent.objects.count())
+    trace = (current_rows().count(), OutboxEvent.objects.count())
     for _ in range(3):
         again = tenant.client.send(call)
         assert (again.status, again.body) == (201, first.body)
     assert Vault.objects.count() == 1
-    assert (AuditRow.objects.count(), OutboxEvent.objects.count()) == trace
+    assert (current_rows().count(), OutboxEvent.objects.count()) == trace
 
 
 def test_put_repeat_does_not_undo_a_later_change(tenant: Tenant) -> None:
@@ -67,10 +67,10 @@ def test_refused_request_stays_refused(tenant: Tenant) -> None:
     call = client.sign("POST", "/wallets/mpc/vaults", body=VAULT)
     denied = client.send(call)
     assert denied.error == (403, 2025, "")
-    rows = AuditRow.objects.count()
+    rows = current_rows().count()
     ApiKey.objects.filter(pk=key.api_key.pk).update(scopes=list(ALL_SCOPES))
     assert client.send(call).body == denied.body
-    assert AuditRow.objects.count() == rows
+    assert current_rows().count() == rows
     assert client.post("/wallets/mpc/vaults", VAULT).status == 201
 
 

@@ -6,7 +6,7 @@ import pytest
 from coincurve import PrivateKey
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.vaults.client import Client, SignedApiRequest, double_sha256, now_ms, send
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
@@ -213,16 +213,16 @@ def test_revoked_expired_and_foreign_address(tenant: Tenant) -> None:
 
 
 def test_denied_calls_of_known_keys_are_audited(tenant: Tenant) -> None:
-    before = AuditRow.objects.count()
+    before = current_rows().count()
     bad = tenant.client.sign("GET", INFO, query="x=1")
     for _ in range(3):
         send(SignedApiRequest("GET", bad.path, "", b"", bad.headers))
     # Anybody can send bad signatures in the name of a key, so they are rationed.
-    assert AuditRow.objects.count() == before + 1
+    assert current_rows().count() == before + 1
     services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key)
     tenant.client.get(INFO)
     tenant.client.get(INFO)
-    rows = list(AuditRow.objects.order_by("sequence").values_list("act", "subject"))[before:]
+    rows = list(current_rows().order_by("sequence").values_list("act", "subject"))[before:]
     denied = ("api.denied", f"GET /v2{INFO}")
     assert rows[0] == denied
     assert rows[1][0] == "api_key.revoked"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.vaults.client import ApiReply, Client, SignedApiRequest, send
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document
@@ -136,7 +136,7 @@ def test_every_call_needs_its_scope_and_no_other(tenant: Tenant) -> None:
                 continue
             assert send_with_unknown_ids(without, call).error == (403, 2025, ""), call
             refused += 1
-    assert AuditRow.objects.filter(act="api.denied", detail__contains="have the scope").count() == refused
+    assert current_rows().filter(act="api.denied", detail__contains="have the scope").count() == refused
 
 
 @pytest.mark.parametrize("role", ["approver", "auditor"])
@@ -189,11 +189,11 @@ def test_c23_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None
     )
     Node.objects.update(owner=ann)
     assert client_with_scopes(tenant, ALL_SCOPES, ann).post(path, body).error == (403, 2025, "")
-    assert "At least one other person must approve" in AuditRow.objects.latest("sequence").detail
+    assert "At least one other person must approve" in current_rows().latest("sequence").detail
     nobody = {"creators": {"Refresh": ["admin"]}}
     assert tenant.client.put(f"/vaults/{vault_id}/policy", nobody).status == 200
     assert tenant.client.post(path, body).error == (403, 2025, "type")
-    row = AuditRow.objects.latest("sequence")
+    row = current_rows().latest("sequence")
     assert (row.act, row.subject) == ("api.denied", f"POST /v2{path}"[:120])
     assert "a request of type KeyGen may be created by nobody" in row.detail
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from django.urls import URLPattern, URLResolver, get_resolver
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.vaults.conftest import Tenant
@@ -126,13 +126,13 @@ def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other_tenant: T
                 for name, source in zip(names, choice, strict=True):
                     value = mine[name] if source is mine else foreign[name]
                     path = path.replace(f"<id:{name}>", value)
-                rows = AuditRow.objects.count()
+                rows = current_rows().count()
                 body = {"name": "taken over"} if method != "GET" else None
                 reply = tenant.client.send(tenant.client.sign(method, path, body=body))
                 assert reply.error == (404, 2028, ""), (method, path)
-                denial = AuditRow.objects.order_by("-sequence")[0]
+                denial = current_rows().order_by("-sequence")[0]
                 assert (denial.act, denial.subject) == ("api.denied", f"{method} /v2{path}"[:120])
-                seen.append((reply.json["error_message"], AuditRow.objects.count() - rows))
+                seen.append((reply.json["error_message"], current_rows().count() - rows))
                 calls += 1
             assert seen[0] == seen[1], (method, route)
     assert calls > 40

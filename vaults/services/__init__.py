@@ -1,6 +1,6 @@
 """The services that change organisations, members, API keys, nodes, vaults and groups.
 
-Each service takes its actor as an argument, runs in one transaction, writes its audit event last, and raises
+Each service takes its actor as an argument, runs in one transaction with its audit event, and raises
 ServiceError on failure.
 """
 

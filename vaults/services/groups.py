@@ -161,8 +161,7 @@ def count_group(group: Group, by: int = 1) -> None:
 def record_group_change(*, actor: Actor, group: Group, action: str, detail: Mapping[str, Json]) -> None:
     """Emit the webhook event and write the audit event for a change of a group.
 
-    `action` is the last part of both event names. Call this last in the transaction (see
-    `quorate.audit.services.record`).
+    `action` is the last part of both event names.
     """
     _emit_event(group, action, detail)
     actor.record_audit_event(

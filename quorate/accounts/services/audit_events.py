@@ -9,7 +9,7 @@ from quorate.audit import services as audit
 
 
 def record_account_event(user: User, act: str, **detail: Any) -> None:
-    """Append an event about the user's account to the audit log. Call this last in the transaction."""
+    """Append an event about the user's account to the audit log."""
     audit.record(actor=f"user:{user.pk}", act=act, subject=f"user:{user.pk}", detail=detail)
 
 

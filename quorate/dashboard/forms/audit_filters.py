@@ -9,6 +9,7 @@ from django.db.models.functions import Cast, Replace, Substr
 from django.http import QueryDict
 
 from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard.audit_sentences import SENTENCES
 from quorate.dashboard.forms.date_range import DateRangeForm
 from quorate.payments.models import Transfer
@@ -46,7 +47,7 @@ class AuditFilterForm(DateRangeForm):
         """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
         if not self.is_valid():
             return AuditRow.objects.none()
-        rows, values = AuditRow.objects.filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
+        rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
         if values["text"]:
             rows = rows.filter(_mentions(values["text"]))
         if values["person"]:

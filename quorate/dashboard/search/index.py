@@ -1,7 +1,7 @@
 """The search index, which a worker fills after requests are created and signed.
 
 The signing path writes nothing for the index. The worker follows the audit log instead, whose rows are
-numbered in the order of their commits, so it cannot miss a request. The requests that existed before the
+committed in the order of their numbers, so it cannot miss a request. The requests that existed before the
 index are added from the newest to the oldest. Every step is safe to repeat, even concurrently.
 """
 
@@ -9,6 +9,7 @@ from django.db.models import QuerySet
 
 from quorate.audit import selectors as audit
 from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.payment_status import prefetch_transfers
 from quorate.dashboard.search.terms import request_terms
@@ -22,6 +23,7 @@ _EVENTS_PER_STEP, _OLD_REQUESTS_PER_STEP = 500, 100
 
 def index_next_requests() -> bool:
     """Add one batch of new requests and one of old requests to the index. Return whether more are waiting."""
+    append_pending(wait=False)
     progress = SearchProgress.objects.filter(pk=1).first()
     if progress is None:
         progress, _ = SearchProgress.objects.get_or_create(pk=1, defaults={"audit_sequence": audit.head()[0]})

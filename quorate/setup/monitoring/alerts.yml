@@ -109,6 +109,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A node reports that the audit log was altered. Run `quorate manage audit verify`.
+      - alert: QuorateAuditDelayed
+        expr: quorate_audit_pending_oldest_seconds > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Audit events are not being added to the hash chain. Check that a worker runs, and read its log.
       - alert: QuorateAuditNotCountersigned
         expr: >-
           quorate_audit_rows > quorate_audit_countersigned_rows

@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from quorate.accounts.models import LoginTries, OneTimeCodes, Passkey, PendingChallenge, RecoveryCode
 from quorate.accounts.services import lockout, recovery
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser, create_logged_in_user
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 
 def audit_events() -> list[str]:
-    return list(AuditRow.objects.order_by("sequence").values_list("act", flat=True))
+    return list(current_rows().order_by("sequence").values_list("act", flat=True))
 
 
 def log_in_with_password(
@@ -151,7 +151,7 @@ def test_a_password_needs_a_code_that_works_once(alice: BrowserUser) -> None:
     assert log_in_with_password(alice, "000000" if code != "000000" else "000001") == 403
     assert log_in_with_password(alice, code) == 302
     assert log_in_with_password(alice, code) == 403
-    assert PASSWORD not in "".join(AuditRow.objects.values_list("detail", flat=True))
+    assert PASSWORD not in "".join(current_rows().values_list("detail", flat=True))
 
 
 def test_a_code_may_be_typed_as_the_app_shows_it(alice: BrowserUser) -> None:
@@ -362,9 +362,9 @@ def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: Brows
     ],
 )
 def test_p16_a_get_changes_nothing(alice: BrowserUser, path: str) -> None:
-    rows = AuditRow.objects.count()
+    rows = current_rows().count()
     assert alice.client.get(f"/account/{path}").status_code == 405
-    assert AuditRow.objects.count() == rows
+    assert current_rows().count() == rows
     assert alice.client.get("/account/passkeys").status_code == 200
 
 

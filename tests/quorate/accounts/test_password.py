@@ -7,7 +7,7 @@ from django.utils import timezone
 
 from quorate.accounts.models import LoginTries
 from quorate.accounts.services import lockout
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser
 
 pytestmark = pytest.mark.slow
@@ -34,9 +34,9 @@ def test_a_new_password_ends_the_other_sessions(alice: BrowserUser) -> None:
     assert alice.user.check_password(NEW)
     assert alice.client.get("/account/").status_code == 200
     assert other.get("/account/").status_code == 302
-    row = AuditRow.objects.latest("sequence")
+    row = current_rows().latest("sequence")
     assert (row.act, row.subject) == ("password.changed", f"user:{alice.user.pk}")
-    assert not {PASSWORD, NEW} & set("".join(AuditRow.objects.values_list("detail", flat=True)).split('"'))
+    assert not {PASSWORD, NEW} & set("".join(current_rows().values_list("detail", flat=True)).split('"'))
 
 
 def test_what_is_no_good_password_is_refused(alice: BrowserUser) -> None:
@@ -50,7 +50,7 @@ def test_guesses_at_the_present_password_are_counted(alice: BrowserUser) -> None
     for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
         assert change_password(alice, present="wrong") == 403
     assert change_password(alice) == 429
-    acts = AuditRow.objects.order_by("-sequence").values_list("act", flat=True)
+    acts = current_rows().order_by("-sequence").values_list("act", flat=True)
     assert "password.denied" in acts[:3]
     assert alice.user.check_password(PASSWORD)
     LoginTries.objects.update(began_at=timezone.now() - lockout.WINDOW)

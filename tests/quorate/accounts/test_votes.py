@@ -12,7 +12,7 @@ from nacl.signing import VerifyKey
 from config.middleware.response_signing import public_key
 from mpc.encoding import tagged_hash
 from quorate.accounts.models import Passkey
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
 from tests.tss.request_helpers import assign_nodes
@@ -95,7 +95,7 @@ def test_a_rejection_with_its_reason_ends_the_request(
     status, done = vote(alice, request, "reject", "I did not ask for this")
     assert (status, done["state"]) == (200, "Rejected")
     assert reload_request(request).state_reason == "rejected by Holder A: I did not ask for this"
-    assert AuditRow.objects.order_by("-sequence")[0].actor == f"member:{alice.member.id}"
+    assert current_rows().order_by("-sequence")[0].actor == f"member:{alice.member.id}"
 
 
 def test_p01_the_same_vote_again_is_one_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
@@ -122,7 +122,7 @@ def test_p02_a_vote_for_another_request_is_refused(
     }
     status, answer = alice.call(f"/account/requests/{other.id}/vote", body)
     assert (status, "request" in answer["error"]) == (400, True)
-    assert AuditRow.objects.order_by("-sequence")[0].act == "alarm"
+    assert current_rows().order_by("-sequence")[0].act == "alarm"
     assert not Approval.objects.exists()
 
 
@@ -187,7 +187,7 @@ def test_p11_what_is_no_valid_assertion_is_refused(
     status, answer = vote(alice, request, **changes)
     assert (status, bool(answer["error"])) == (400, True)
     assert not Approval.objects.exists()
-    assert AuditRow.objects.order_by("-sequence")[0].act == "denied"
+    assert current_rows().order_by("-sequence")[0].act == "denied"
 
 
 def test_p11_the_passkey_of_somebody_else_is_refused(
@@ -205,7 +205,7 @@ def test_p11_a_falling_counter_raises_an_alarm(alice: BrowserUser, coordinator: 
     request = coordinator.request()
     Passkey.objects.update(counter=1000)
     assert vote(alice, request)[0] == 200
-    assert AuditRow.objects.filter(act="passkey.alarm").count() == 1
+    assert current_rows().filter(act="passkey.alarm").count() == 1
 
 
 def test_p17_an_old_signature_is_asked_for_again(
@@ -328,4 +328,4 @@ def test_r33_a_code_goes_to_the_own_node_once_and_is_kept_nowhere(
     assert confirmation_codes.pop_code(other) is None
     assert confirmation_codes.pop_code(mine) == {"digest": request.digest, "code": secret, "vote": None}
     assert confirmation_codes.pop_code(mine) is None
-    assert not AuditRow.objects.filter(detail__icontains=secret).exists()
+    assert not current_rows().filter(detail__icontains=secret).exists()

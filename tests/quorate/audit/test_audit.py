@@ -7,7 +7,7 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 
 from quorate.audit import services as audit
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
 from tests.vaults.conftest import Tenant
 from vaults.models import SignedRequest, Vault
@@ -17,10 +17,10 @@ pytestmark = pytest.mark.embedded
 
 
 def test_acts_leave_rows(tenant: Tenant) -> None:
-    before = AuditRow.objects.count()
+    before = current_rows().count()
     vault_id = tenant.vault()
     tenant.group(vault_id)
-    rows = list(AuditRow.objects.order_by("sequence"))[before:]
+    rows = list(current_rows().order_by("sequence"))[before:]
     assert [row.act for row in rows] == ["vault.created", "group.created"]
     assert rows[0].subject == f"vault:{vault_id}"
     assert {row.actor for row in rows} == {f"api_key:{tenant.api_key.id}"}
@@ -42,7 +42,7 @@ def test_acts_leave_rows(tenant: Tenant) -> None:
 )
 def test_a_changed_row_is_found(tenant: Tenant, change: dict[str, Any]) -> None:
     tenant.vault()
-    AuditRow.objects.filter(sequence=3).update(**change)
+    current_rows().filter(sequence=3).update(**change)
     assert audit.verify() == 3
     with pytest.raises(CommandError, match="row 3"):
         call_command("audit", "verify")
@@ -50,7 +50,7 @@ def test_a_changed_row_is_found(tenant: Tenant, change: dict[str, Any]) -> None:
 
 def test_a_removed_or_repaired_row_is_found(tenant: Tenant) -> None:
     tenant.vault()
-    row = AuditRow.objects.get(sequence=2)
+    row = current_rows().get(sequence=2)
     row.detail = "{}"
     row.hash = audit.row_hash(row)
     row.save()
@@ -73,9 +73,9 @@ def test_no_audit_row_no_act(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_rolled_back_acts_leave_no_row(tenant: Tenant) -> None:
-    head = audit.head()
+    rows = current_rows().count()
     with transaction.atomic():
         audit.record(actor="a", act="b", subject="c", detail={"n": 1})
         transaction.set_rollback(True)
-    assert audit.head() == head
+    assert current_rows().count() == rows
     assert audit.verify() is None

@@ -11,7 +11,7 @@ from django.utils import timezone
 from config.middleware.response_signing import public_key
 from quorate.audit import services as audit
 from quorate.audit import throttle
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks import services as webhooks
 from tests.tss.node_api_client import SYNC, post_as_node, sync, sync_body
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
@@ -83,9 +83,9 @@ class ServiceRecorder:
         self.acts: dict[str, list[str]] = {}
 
     def do(self, service: Any, *args: Any, **fields: Any) -> Any:
-        before = AuditRow.objects.count()
+        before = current_rows().count()
         result = service(*args, **fields)
-        rows = AuditRow.objects.order_by("sequence")[before:]
+        rows = current_rows().order_by("sequence")[before:]
         self.acts[service.__name__] = [row.act for row in rows]
         assert all(row.actor for row in rows)
         return result
@@ -225,6 +225,6 @@ def test_c23_what_is_handed_in_in_a_nodes_name_is_audited_once_a_minute(
     ).signed_by(bob.sign)
     for _ in range(3):
         sync(alice, audit={"seen": 0, "words": [word.to_json()]})
-    rows = AuditRow.objects.filter(act="node.denied", subject=f"node:{alice.node_id}").order_by("sequence")
+    rows = current_rows().filter(act="node.denied", subject=f"node:{alice.node_id}").order_by("sequence")
     assert [json.loads(row.detail)["what"] for row in rows] == ["call", "audit.words"]
     assert {row.organisation_id for row in rows} == {str(coordinator.organisation.id)}

@@ -8,7 +8,7 @@ from django.db import DatabaseError, connection, transaction
 from django.test import Client
 
 from quorate.audit import services as audit
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import Approval, State
 
@@ -17,14 +17,15 @@ pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 _REFUSE = {
     "postgresql": (
         "CREATE FUNCTION refuse() RETURNS trigger AS $$ BEGIN RAISE 'disk full'; END $$ LANGUAGE plpgsql",
-        "CREATE TRIGGER refuse BEFORE INSERT ON audit_auditrow FOR EACH ROW EXECUTE FUNCTION refuse()",
+        "CREATE TRIGGER refuse BEFORE INSERT ON audit_pendingevent FOR EACH ROW EXECUTE FUNCTION refuse()",
     ),
     "sqlite": (
-        "CREATE TRIGGER refuse BEFORE INSERT ON audit_auditrow BEGIN SELECT RAISE(ABORT, 'disk full'); END",
+        "CREATE TRIGGER refuse BEFORE INSERT ON audit_pendingevent "
+        "BEGIN SELECT RAISE(ABORT, 'disk full'); END",
     ),
 }
 _ALLOW = {
-    "postgresql": ("DROP TRIGGER refuse ON audit_auditrow", "DROP FUNCTION refuse"),
+    "postgresql": ("DROP TRIGGER refuse ON audit_pendingevent", "DROP FUNCTION refuse"),
     "sqlite": ("DROP TRIGGER refuse",),
 }
 
@@ -42,7 +43,7 @@ def unwritable() -> Iterator[None]:
 
 def test_t10_no_request_and_no_approval_without_its_audit_row(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
-    rows = AuditRow.objects.count()
+    rows = current_rows().count()
     alice = coordinator.signers[0]
     with unwritable():
         with pytest.raises((DatabaseError, RuntimeError)), transaction.atomic():
@@ -52,7 +53,7 @@ def test_t10_no_request_and_no_approval_without_its_audit_row(coordinator: Simul
     assert not Approval.objects.exists()
     request.refresh_from_db()
     assert (request.state, request.version) == (State.AWAITING_APPROVAL, 0)
-    assert AuditRow.objects.count() == rows
+    assert current_rows().count() == rows
     alice.decide(request)
     assert Approval.objects.count() == 1
     assert audit.verify() is None
@@ -68,4 +69,4 @@ def test_t10_readiness_is_red_while_the_log_cannot_be_written(coordinator: Simul
     assert answer.json()["checks"]["audit"] == "failed"
     assert "disk full" not in answer.content.decode()
     assert client.get("/readyz").json()["checks"]["audit"] == "ok"
-    assert not AuditRow.objects.filter(sequence=0).exists()
+    assert not current_rows().filter(act="probe").exists()

@@ -8,7 +8,7 @@ from django.test import Client
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
 
 
-@pytest.mark.parametrize(("table", "check"), [("audit_auditrow", "audit"), ("tss_ceremony", "jobs")])
+@pytest.mark.parametrize(("table", "check"), [("audit_pendingevent", "audit"), ("tss_ceremony", "jobs")])
 def test_t10_readiness_does_not_wait_for_a_locked_table(table: str, check: str) -> None:
     settings = connection.get_connection_params()
     address = {name: settings[name] for name in ("dbname", "host", "port", "user", "password")}

@@ -3,7 +3,7 @@
 import pytest
 from django.db import connection
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard import selectors
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_query_cost import analyse
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.django_db
 
 def test_a_requests_rows_are_found_by_index(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
-    row = AuditRow.objects.latest("sequence")
+    row = current_rows().latest("sequence")
     with connection.cursor() as cursor:
         cursor.execute(
             "INSERT INTO audit_auditrow (sequence, time, organisation_id, actor, act, subject, detail, "

@@ -20,6 +20,7 @@ from quorate.audit import services as audit
 from quorate.audit import tasks as audit_tasks
 from quorate.audit.hash_chain import GENESIS, BrokenChainError
 from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from quorate.audit.sequencer import append_pending, current_rows
 from wire.audit_checkpoint import FORK, SEEN, Checkpoint, WitnessStatement
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
@@ -31,6 +32,7 @@ ROWS = 8
 def _rows() -> None:
     for number in range(1, ROWS + 1):
         audit.record(actor="user:1", act="thing.done", subject=f"thing:{number}", detail={"n": number})
+    append_pending()
 
 
 def run_audit_command(*arguments: str) -> str:
@@ -41,35 +43,35 @@ def run_audit_command(*arguments: str) -> str:
 
 def rewrite_from(sequence: int, **change: Any) -> None:
     """Change a row and recompute all later hashes, as somebody with access to the database can."""
-    AuditRow.objects.filter(sequence=sequence).update(**change)
-    before = AuditRow.objects.filter(sequence=sequence - 1).first()
+    current_rows().filter(sequence=sequence).update(**change)
+    before = current_rows().filter(sequence=sequence - 1).first()
     previous = before.hash if before else GENESIS
-    for row in AuditRow.objects.filter(sequence__gte=sequence).order_by("sequence"):
+    for row in current_rows().filter(sequence__gte=sequence).order_by("sequence"):
         row.previous_hash = previous
         row.hash = previous = audit.row_hash(row)
         row.save()
 
 
 def edit() -> None:
-    AuditRow.objects.filter(sequence=4).update(subject="thing:else")
+    current_rows().filter(sequence=4).update(subject="thing:else")
 
 
 def rewrite() -> None:
     """Change a row and its own hash, so that only the link from the next row is broken."""
-    row = AuditRow.objects.get(sequence=4)
+    row = current_rows().get(sequence=4)
     row.subject = "thing:else"
     row.hash = audit.row_hash(row)
     row.save()
 
 
 def delete() -> None:
-    AuditRow.objects.filter(sequence=4).delete()
+    current_rows().filter(sequence=4).delete()
 
 
 def insert() -> None:
-    for row in AuditRow.objects.filter(sequence__gte=4).order_by("-sequence"):
-        AuditRow.objects.filter(pk=row.pk).update(sequence=F("sequence") + 1)
-    third = AuditRow.objects.get(sequence=3)
+    for row in current_rows().filter(sequence__gte=4).order_by("-sequence"):
+        current_rows().filter(pk=row.pk).update(sequence=F("sequence") + 1)
+    third = current_rows().get(sequence=3)
     forged = AuditRow(
         sequence=4,
         time=third.time,
@@ -84,9 +86,9 @@ def insert() -> None:
 
 
 def reorder() -> None:
-    AuditRow.objects.filter(sequence=4).update(sequence=100)
-    AuditRow.objects.filter(sequence=5).update(sequence=4)
-    AuditRow.objects.filter(sequence=100).update(sequence=5)
+    current_rows().filter(sequence=4).update(sequence=100)
+    current_rows().filter(sequence=5).update(sequence=4)
+    current_rows().filter(sequence=100).update(sequence=5)
 
 
 @pytest.mark.parametrize(
@@ -102,7 +104,7 @@ def test_d07_p10_the_first_bad_row_is_named(attack: Callable[[], None], row: int
 
 
 def test_d07_a_row_before_the_first_is_found() -> None:
-    first = AuditRow.objects.get(sequence=1)
+    first = current_rows().get(sequence=1)
     AuditRow.objects.create(**{**row_fields(first), "sequence": 0, "hash": "00" * 32})
     with pytest.raises(CommandError, match="failed verification at row 0:"):
         run_audit_command("verify")
@@ -113,7 +115,7 @@ def row_fields(row: AuditRow) -> dict[str, Any]:
 
 
 def truncate_from(sequence: int) -> None:
-    AuditRow.objects.filter(sequence__gte=sequence).delete()
+    current_rows().filter(sequence__gte=sequence).delete()
 
 
 def test_d07_a_cut_tail_is_found_by_the_stored_checkpoint() -> None:
@@ -167,7 +169,7 @@ def test_d07_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyP
 def test_d07_what_follows_a_broken_row_is_not_signed() -> None:
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:9", detail={})
-    AuditRow.objects.filter(sequence=ROWS + 1).update(act="other")
+    current_rows().filter(sequence=ROWS + 1).update(act="other")
     with pytest.raises(BrokenChainError) as broken:
         audit.checkpoint()
     assert broken.value.sequence == ROWS + 1
@@ -250,7 +252,7 @@ def test_an_export_says_nothing_that_no_hash_covers(tmp_path: Path) -> None:
 
 
 def test_an_empty_log_has_nothing_to_sign() -> None:
-    AuditRow.objects.all().delete()
+    current_rows().delete()
     with pytest.raises(CommandError, match="empty"):
         run_audit_command("checkpoint")
 
@@ -290,7 +292,7 @@ def test_a_node_that_cries_wolf_does_not_fill_the_log(monkeypatch: pytest.Monkey
         for shown in (first, second)
     ]
     assert kept == [True, False]
-    assert AuditRow.objects.filter(act="audit.alarm").count() == 1
+    assert current_rows().filter(act="audit.alarm").count() == 1
     assert audit.store_witness(countersigned(second, "a"))
 
 

@@ -11,7 +11,7 @@ from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard import approver_emails, tasks
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.runtime import task_queue
@@ -185,7 +185,7 @@ def test_the_task_queues_every_email_unless_emails_are_off(
 def test_an_address_is_set_by_command(coordinator: SimulatedCoordinator) -> None:
     call_command("access", "set-email", "--username", "ann", "--email", "ann@example.com")
     assert User.objects.get(username="ann").email == "ann@example.com"
-    row = AuditRow.objects.order_by("-sequence")[0]
+    row = current_rows().order_by("-sequence")[0]
     assert (row.act, "ann@" in row.detail) == ("user.email_set", False)
     with pytest.raises(ServiceError) as caught:
         vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="no address")

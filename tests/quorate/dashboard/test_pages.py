@@ -22,7 +22,7 @@ from django.urls import URLPattern, reverse
 from django.utils.html import strip_tags
 
 from config.middleware.csp import HEADER, POLICY
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import append_pending, current_rows
 from tests.quorate.dashboard.conftest import browser_of
 from tests.services.browser import LEAKED_REPR
 from tests.tss.request_helpers import create_member
@@ -56,6 +56,7 @@ def page_urls(request: TssRequest) -> Iterator[str]:
 
 def database_snapshot() -> str:
     """Return every row, except sessions and content types, which Django recreates on demand."""
+    append_pending()  # A page that shows audit events does this too.
     rows = {
         model._meta.label: list(model._default_manager.order_by("pk").values())
         for model in apps.get_models()
@@ -73,6 +74,7 @@ def test_looking_at_every_page_changes_nothing(
     keyed: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     request = keyed.request(type="Refresh")
+    append_pending()  # A pending event has its own page only until then.
     addresses = [*page_urls(request)]
     # None is forgotten here when one is added.
     framework = {each.name for each in AdminSite.get_urls(admin.site) if isinstance(each, URLPattern)}
@@ -105,7 +107,7 @@ def test_tables_have_names_in_english() -> None:
 
 def test_the_audit_log_says_when_and_who(coordinator: SimulatedCoordinator, root: Browser) -> None:
     holder = coordinator.signers[0]
-    row = AuditRow.objects.filter(actor=f"node:{holder.node_id}").latest("sequence")
+    row = current_rows().filter(actor=f"node:{holder.node_id}").latest("sequence")
     for page in (
         read_page(root, "audit_auditrow_changelist"),
         read_page(root, "audit_auditrow_change", str(row.pk)),

@@ -13,7 +13,7 @@ from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from quickstart import payments
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.dashboard import tasks
 from quorate.dashboard.models import SearchTerm
 from quorate.dashboard.search import index, request_list, terms
@@ -159,7 +159,7 @@ def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one
     monkeypatch.setattr(index, "_OLD_REQUESTS_PER_STEP", 2)
     oldest, corrupt, *newer = sorted(pay(site, 5, description="März").pk for _ in range(4))
     TssRequest.objects.filter(pk=corrupt).update(intent="{")
-    AuditRow.objects.all().delete()
+    current_rows().delete()
     assert index.index_next_requests()
     assert sorted(found(ann, "payroll")) == newer
     assert INCOMPLETE in search(ann, "payroll").text

@@ -13,7 +13,7 @@ from django.db.models import F
 
 from chains.addresses import evm_checksum_address
 from mpc.message_hash import hash_message
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
 from tests.chains.eip712_builders import encode_document, permit
@@ -106,7 +106,7 @@ def test_r12_the_vaults_policy_counts_here_too(rpc_client: VaultRpcClient) -> No
     overwrite_policy(rpc_client.site, creators={"Sign": ["admin"]})
     code, text = rpc_client.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
     assert (code, "type Sign may be created by only these roles: admin" in text) == (4100, True)
-    denied = AuditRow.objects.filter(act="api.denied").latest("pk")
+    denied = current_rows().filter(act="api.denied").latest("pk")
     assert denied.actor == f"rpc_key:{rpc_client.key.key.id}"
     assert denied.subject == f"POST /rpc/{rpc_client.site.vault.id}/1"
 
@@ -130,7 +130,7 @@ def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
         ("deploy script", False),
         ("cast", True),
     ]
-    acts = AuditRow.objects.filter(subject=f"rpc_key:{made['key']}").values_list("act", flat=True)
+    acts = current_rows().filter(subject=f"rpc_key:{made['key']}").values_list("act", flat=True)
     assert [*acts.order_by("sequence")] == ["rpc_key.granted", "rpc_key.revoked"]
     for arguments in (("add", "--vault", made["key"], "--name", "x"), ("revoke", "--key", "x")):
         with pytest.raises(CommandError, match="There is no"):

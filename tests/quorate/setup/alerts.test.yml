@@ -9,6 +9,7 @@ tests:
       - {series: 'quorate_alive{part="sweep"}', values: "1x3 0x9"}
       - {series: quorate_job_oldest_due_seconds, values: "0 0 120x10"}
       - {series: 'quorate_requests_day{state="Failed"}', values: "3x5 4x6"}
+      - {series: quorate_audit_pending_oldest_seconds, values: "1 0 40 2 60+60x5"}
       - {series: quorate_audit_rows, values: "100+1x120"}
       - {series: quorate_audit_countersigned_rows, values: "100+1x20 120x100"}
     alert_rule_test:
@@ -37,6 +38,13 @@ tests:
         exp_alerts:
           - exp_labels: {state: Failed, severity: warning}
             exp_annotations: {summary: A request has ended in the state Failed. The request's page shows why and what to do.}
+      - {alertname: QuorateAuditDelayed, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateAuditDelayed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Audit events are not being added to the hash chain. Check that a worker runs, and read its log.
       - {alertname: QuorateAuditNotCountersigned, eval_time: 20m, exp_alerts: []}
       - alertname: QuorateAuditNotCountersigned
         eval_time: 110m

@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, ShareSet
 from quorate.waas.services import environments
@@ -92,7 +92,7 @@ def test_A01_wallets_of_others_and_of_nobody_are_alike(wallet_env: WalletTestEnv
     unknown = wallet_env.call(f"{NOBODY}/refresh", subject="mallory")
     assert status_and_code(foreign) == status_and_code(unknown) == (404, "wallet_not_found")
     assert foreign.json == unknown.json
-    assert AuditRow.objects.filter(act="wallet.denied", actor="wallet_user:mallory").exists()
+    assert current_rows().filter(act="wallet.denied", actor="wallet_user:mallory").exists()
 
 
 def test_another_environment(wallet_env: WalletTestEnvironment) -> None:

@@ -14,7 +14,7 @@ from nacl.signing import VerifyKey
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from config.middleware.response_signing import public_key
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.runtime import task_queue
 from quorate.webhooks import delivery_worker, retries, services, signing, tasks
 from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
@@ -305,7 +305,7 @@ def test_w10_resend_one_under_the_same_id(
     first, second = receiver.received
     assert first.webhook_id == second.webhook_id
     assert first.headers["BIZ-TIMESTAMP"] < second.headers["BIZ-TIMESTAMP"]
-    row = AuditRow.objects.get(act="webhook_endpoint.resent")
+    row = current_rows().get(act="webhook_endpoint.resent")
     assert str(event.event_id) in row.detail
 
 
@@ -330,7 +330,7 @@ def test_w10_replay_of_an_outage(tenant: Tenant, receiver: Receiver, endpoint: W
     assert tenant.client.post(path, {"since": since, "delivered": True}).json == {"resent": 3}
     deliver(endpoint)
     assert len(receiver.received) == 7
-    assert AuditRow.objects.filter(act="webhook_endpoint.resent").count() == 3
+    assert current_rows().filter(act="webhook_endpoint.resent").count() == 3
 
 
 def test_the_lease_keeps_a_second_worker_away_and_fences_the_first(

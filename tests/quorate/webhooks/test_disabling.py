@@ -8,7 +8,7 @@ import pytest
 from django.conf import settings as django_settings
 from django.utils import timezone
 
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.webhooks import delivery_worker
 from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
@@ -34,7 +34,7 @@ def assert_owners_notified(mails: list[Any], endpoint: WebhookEndpoint, reason: 
     assert str(endpoint.pk) in mails[0].body
     assert reason in mails[0].body
     assert endpoint.url not in mails[0].body
-    row = AuditRow.objects.get(act="webhook_endpoint.disabled")
+    row = current_rows().get(act="webhook_endpoint.disabled")
     assert (row.actor, row.subject) == ("system:webhooks", f"webhook_endpoint:{endpoint.pk}")
     assert reason in row.detail
     assert OutboxEvent.objects.get(type=DISABLED).data["endpoint_id"] == str(endpoint.pk)

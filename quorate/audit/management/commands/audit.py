@@ -11,7 +11,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from quorate.audit import selectors, services
+from quorate.audit import selectors, sequencer, services
 from quorate.audit.hash_chain import AuditEntry, BrokenChainError, verify_chain
 from wire.audit_checkpoint import Checkpoint, parse_checkpoint
 from wire.canonical_json import CanonicalError, parse_json
@@ -73,6 +73,7 @@ class Command(BaseCommand):
         self.stdout.write(json.dumps({"rows": sequence, "head": digest}, indent=2))
 
     def _export(self, options: dict[str, Any]) -> None:
+        sequencer.append_pending()
         try:
             for entry in selectors.iter_entries():
                 self.stdout.write(json.dumps(asdict(entry), ensure_ascii=False, separators=(",", ":")))

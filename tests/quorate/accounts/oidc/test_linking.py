@@ -11,7 +11,7 @@ from django.utils import timezone
 from quorate.accounts import sessions
 from quorate.accounts.models import Passkey, ProviderAccount, RecoveryCode
 from quorate.accounts.services import invitations, lockout, recovery
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.conftest import PASSWORD
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, invite, message_of, send_logout
 from tests.tss.simulation import SYSTEM
@@ -24,9 +24,9 @@ def links():
 
 
 def test_a_verified_address_links_once_and_the_subject_counts_afterwards(provider, visitor):
-    (row,) = AuditRow.objects.filter(act="provider.linked")
+    (row,) = current_rows().filter(act="provider.linked")
     assert json.loads(row.detail) == {"subject": "alice", "issuer": provider.issuer, "proof": "email"}
-    assert AuditRow.objects.filter(act="login.provider").count() == 1
+    assert current_rows().filter(act="login.provider").count() == 1
     provider.token_claims = {"email": create_user("bob").email}
     assert visitor.log_in(provider, "alice") == ""
     assert (visitor.username, links()) == ("alice", {("alice", "alice")})
@@ -58,7 +58,7 @@ def test_an_address_that_is_not_verified_never_links(provider):
         provider.token_claims, provider.userinfo_claims = in_token, in_userinfo
         assert cause in Visitor().log_in(provider, "alice"), (in_token, in_userinfo)
     assert links() == set()
-    assert "has not verified" in AuditRow.objects.filter(act="login.denied").earliest("pk").detail
+    assert "has not verified" in current_rows().filter(act="login.denied").earliest("pk").detail
     provider.token_claims = {"email": "Alice@Example.com", "email_verified": "true"}
     assert Visitor().log_in(provider, "alice") == ""
 

@@ -13,6 +13,7 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 
 from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import append_pending, current_rows
 from quorate.dashboard.audit_events import describe_events
 from quorate.dashboard.audit_sentences import SENTENCES
 from tests.quorate.dashboard.audit_actions import recorded_actions
@@ -52,7 +53,7 @@ def test_events_have_names_links_and_exact_times(coordinator, ada):
     request, member = coordinator.request(), Member.objects.get(name="ada")
     coordinator.signers[0].decide(request)
     rename(Actor.of_member(member), coordinator.vault, "<b>Ops")
-    AuditRow.objects.filter(act="vault.updated").update(time=1_700_000_007_000)
+    current_rows().filter(act="vault.updated").update(time=1_700_000_007_000)
     renamed, approved, *older = sentences(ada, coordinator)
     assert re.fullmatch("ada renamed the vault <b>Ops from “.+” to “<b>Ops”.", renamed)
     assert re.fullmatch("The node “.+” approved “Generate .+” in <b>Ops.", approved)
@@ -106,10 +107,10 @@ def test_the_filters_select_a_person_and_days_also_in_the_export(coordinator, ad
     )
 
     midnight = int(datetime(2026, 3, 2, tzinfo=UTC).timestamp()) * 1000
-    keys = AuditRow.objects.filter(organisation_id=coordinator.organisation.id).order_by("pk").values("pk")
+    keys = current_rows().filter(organisation_id=coordinator.organisation.id).order_by("pk").values("pk")
     day = 24 * 3600 * 1000
     for key, offset in zip(keys, (-1, 0, day - 1, day), strict=False):
-        AuditRow.objects.filter(**key).update(time=midnight + offset)
+        current_rows().filter(**key).update(time=midnight + offset)
     days = {"since": "2026-03-02", "until": "2026-03-02"}
     shown = sentences(ada, coordinator, **days)
     assert shown == sentences(ada, coordinator)[-3:-1]
@@ -154,6 +155,7 @@ def test_an_invalid_filter_is_refused_and_exports_nothing(coordinator, ada):
 
 def test_the_number_of_queries_does_not_grow_with_the_events(keyed, ada):
     def count_queries():
+        append_pending()
         with CaptureQueriesContext(connection) as queries:
             open_log(ada, keyed)
         return len(queries)

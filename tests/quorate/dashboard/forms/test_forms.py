@@ -13,7 +13,7 @@ from django.test import Client as Browser
 from django.urls import reverse
 
 from quorate.accounts.models import RecoveryCode
-from quorate.audit.models import AuditRow
+from quorate.audit.sequencer import current_rows
 from quorate.rpc.models import RpcKey
 from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
@@ -38,9 +38,9 @@ def response_text(answer: Any, status: int = 200) -> str:
 
 def preview_and_submit(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
     """Submit the form twice: the preview creates nothing, and the confirmation creates the request."""
-    before = TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count()
+    before = TssRequest.objects.count(), Group.objects.count(), current_rows().count()
     assert "The request has not been submitted yet" in response_text(submit_form(browser, job, *args, **form))
-    assert before == (TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count())
+    assert before == (TssRequest.objects.count(), Group.objects.count(), current_rows().count())
     assert ">Review</button>" in response_text(submit_form(browser, job, *args, act="change", **form))
     answer = submit_form(browser, job, *args, act="send", **form)
     assert answer.status_code == 302, answer.content.decode()  # type: ignore[attr-defined]
@@ -56,7 +56,7 @@ def test_a_vault_and_its_key_in_one_step(coordinator: SimulatedCoordinator, olga
     assert (request.type, request.vault.name, request.state) == ("KeyGen", "Payroll", "AwaitingApproval")
     olga_id = Member.objects.get(name="olga").id
     assert parse_intent(request.intent).requester.id == str(olga_id)
-    row = AuditRow.objects.get(act="vault.created", subject=f"vault:{request.vault_id}")
+    row = current_rows().get(act="vault.created", subject=f"vault:{request.vault_id}")
     assert row.actor == f"member:{olga_id}"
     # What a service refuses stands beside its field, in words for people.
     answer = response_text(
@@ -255,14 +255,13 @@ def test_the_audit_log_is_read_taken_away_and_checked(
     assert "Holder A" in response_text(ada.get(address))
     assert "Holder A" not in response_text(ada.get(f"{address}?text=member"))
     assert "events are unchanged" in response_text(ada.post(address))
-    row = AuditRow.objects.order_by("sequence").first()
+    row = current_rows().order_by("sequence").first()
     assert row is not None
-    AuditRow.objects.filter(pk=row.pk).update(act="vault.created")
+    current_rows().filter(pk=row.pk).update(act="vault.created")
     assert f"AUDIT LOG VERIFICATION FAILED at row {row.pk}" in response_text(ada.post(address))
     lines = b"".join(ada.get(reverse("desk:log_export", args=[coordinator.organisation.id]) + "?as=json"))  # type: ignore[arg-type]
     assert (
-        len(lines.splitlines())
-        == AuditRow.objects.filter(organisation_id=coordinator.organisation.id).count()
+        len(lines.splitlines()) == current_rows().filter(organisation_id=coordinator.organisation.id).count()
     )
 
 
