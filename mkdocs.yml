@@ -58,6 +58,7 @@ nav:
       - holders/spending-limits.md
       - holders/notifications.md
       - holders/key-storage.md
+      - holders/disk-usage.md
       - holders/rotating-shares.md
       - holders/freeze.md
       - holders/backups.md

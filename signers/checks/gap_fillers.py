@@ -4,9 +4,11 @@ A filler and a cancellation have the same bytes. A node tells them apart only by
 because the coordinator could call any cancellation a filler.
 """
 
+from collections import defaultdict
 from dataclasses import dataclass
 
-from signers.store.requests import RULE
+from signers.store.requests import RULE, RequestRecord
+from signers.store.signed_nonces import AUTOMATIC_FILLER, FILLER, PAYMENT
 from signers.store.store import NodeStore
 from wire.conflict_keys import conflict_keys, evm_payments
 from wire.fee_bump import is_empty_transaction
@@ -32,16 +34,24 @@ def has_only_empty_transactions(intent: Intent) -> bool:
     return intent.sign is not None and empty == len(intent.sign.items)
 
 
+def classify_signed(store: NodeStore, record: RequestRecord, intent: Intent) -> str:
+    """Return whether a request that this node signed is a `PAYMENT`, an `AUTOMATIC_FILLER` or a `FILLER`."""
+    if not has_only_empty_transactions(intent):
+        return PAYMENT
+    by_rule = store.requests.decision_origin(record.digest, store.card().node_id) == RULE
+    return AUTOMATIC_FILLER if by_rule else FILLER
+
+
 def load_nonce_history(store: NodeStore, intent: Intent) -> NonceHistory:
     """Return what this node has already signed for the intent's EVM nonces."""
     if not any(evm_payments(intent)):
         return NonceHistory()
     keys = conflict_keys(intent).keys()
-    paid, filled = set[str](), set[str]()
+    used = defaultdict[str, set[str]](set)
     for record in store.signed_nonces.find_conflicting(keys, intent.digest().hex()):
         other = Intent.parse(record.intent.encode())
-        if not has_only_empty_transactions(other):
-            paid |= keys & conflict_keys(other).keys()
-        elif store.requests.decision_origin(record.digest, store.card().node_id) == RULE:
-            filled |= keys & conflict_keys(other).keys()
-    return NonceHistory(bool(paid), bool(filled - paid))
+        used[classify_signed(store, record, other)] |= keys & conflict_keys(other).keys()
+    # These are read last, so that a request which is being compacted meanwhile is not missed.
+    for use in store.signed_nonces.find_compacted(keys):
+        used[use.kind].add(use.key)
+    return NonceHistory(bool(used[PAYMENT]), bool(used[AUTOMATIC_FILLER] - used[PAYMENT]))

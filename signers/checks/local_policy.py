@@ -11,6 +11,8 @@ The file has these entries (signers/checks/policy.example.toml is a full example
   default is none, and Export and Erase are never allowed.
 * `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
   operator has not pinned (R5, `signers/checks/introduced_nodes.py`). The default is none.
+* `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
+  (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.
 
 A rule has these entries:
@@ -62,6 +64,8 @@ MAY_BE_AUTO = (REFRESH, SIGN)
 ON_NODE_ONLY = (EXPORT, ERASE)
 _PASSKEY_TYPES = tuple(type for type in REQUEST_TYPES if type not in ON_NODE_ONLY)
 MAX_DELAY_S = MAX_LIFETIME_MS // 1000
+# The warning about a double payment shows requests that were approved up to seven days ago.
+MIN_KEEP_DAYS, MAX_KEEP_DAYS = 7, 36_500
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,7 +112,7 @@ class LocalRule(SigningConditions, SpendingLimits):
             and self.accepts_requester(request)
             and self.allows_amounts(request)
             and self.allows_all_fees(request)
-            and self.earliest_time(request) <= request.now
+            and self.allows_now(request)
             and not self.needs_holder(request)
         )
 
@@ -223,6 +227,7 @@ class LocalPolicy(TomlTable):
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
+    keep_requests_days: Annotated[int, integer(low=MIN_KEEP_DAYS, high=MAX_KEEP_DAYS)] = 30
     rules: Annotated[tuple[LocalRule, ...], table_list(LocalRule, "rule")] = ()
 
     @classmethod

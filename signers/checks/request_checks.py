@@ -452,4 +452,5 @@ class RequestChecks:
             load_requester,
             load_nonces,
             lambda: self._store.card().kind == "service",
+            sum_recent_payments=partial(self._store.payments.sum_last_24_hours, intent.vault_id, now, digest),
         )

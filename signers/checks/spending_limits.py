@@ -243,16 +243,27 @@ class SpendingLimits(TomlTable):
         """Return the largest amount of an asset that one request may pay. `most` or `per_day` must be set."""
         return min(most.get(symbol, 0) for most in (self.most, self.per_day) if most is not None)
 
+    def allows_now(self, request: RuleInput) -> bool:
+        """Return whether `per_day` and `hours` allow the request at the current time."""
+        return self._opens_at(request, request.now) == request.now and (
+            self.per_day is None or _has_room_now(self.per_day, request.with_calls(self.calls))
+        )
+
     def earliest_time(self, request: RuleInput) -> int:
         """Return the earliest time, in Unix milliseconds, at which `per_day` and `hours` allow the request.
 
-        The result is not after the current time if they allow it now.
+        The result is not after the current time if they allow it now. Unlike `allows_now`, this reads all
+        payments of the last 24 hours.
         """
         due = (
             request.now
             if self.per_day is None
             else _has_room_at(self.per_day, request.with_calls(self.calls))
         )
+        return self._opens_at(request, due)
+
+    def _opens_at(self, request: RuleInput, due: int) -> int:
+        """Return the first time from `due` on at which `hours` allows the request."""
         if self.hours is None:
             return due
         # A request that this node approved within the hours is signed whenever the other holders approve it.
@@ -295,6 +306,18 @@ class SpendingLimits(TomlTable):
         return self.allows_fee({coin: min(limit.get(coin, 0) for limit in limits) for coin in coins})
 
 
+def _has_room_now(per_day: Amounts, request: RuleInput) -> bool:
+    """Return whether the request fits into `per_day` beside the payments of the last 24 hours."""
+    conflict_keys = {key for payment in request.payments for key in payment.slots}
+    return _fits(per_day, request, request.sum_recent_payments(conflict_keys))
+
+
+def _fits(per_day: Amounts, request: RuleInput, earlier: Iterable[SignedPayment]) -> bool:
+    totals = _total_spent((*earlier, *request.payments), request.book)
+    # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
+    return is_within({symbol: totals.get(symbol, 0) for symbol in request.paid or ()}, per_day)
+
+
 def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     """Return the time at which enough earlier payments are 24 hours old for the request to fit into
     `per_day`.
@@ -302,9 +325,7 @@ def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     signed = request.load_recent_payments()
 
     def has_room(expired_count: int) -> bool:
-        totals = _total_spent((*signed[expired_count:], *request.payments), request.book)
-        # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
-        return is_within({symbol: totals.get(symbol, 0) for symbol in request.paid or ()}, per_day)
+        return _fits(per_day, request, signed[expired_count:])
 
     if not signed or has_room(0):
         return request.now

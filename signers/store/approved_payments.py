@@ -29,12 +29,18 @@ class ApprovedPayments:
             row = {"payment": key, "digest": intent.digest().hex(), "time": now}
             insert(self._database, "approved_payments", row, once=True)
 
+    def delete_expired(self, now: int, limit: int) -> int:
+        """Delete up to `limit` rows that are too old for a warning, and return their number."""
+        sql = """DELETE FROM approved_payments WHERE (payment, digest) IN
+            (SELECT payment, digest FROM approved_payments WHERE time <= ? LIMIT ?)"""
+        return self._database.execute(sql, (now - RECENT_MS, limit))
+
     def find_equal(self, intent: Intent, now: int, limit: int) -> list[RequestRecord]:
         """Return other requests that pay the same amount of the same asset to the same recipient.
 
         Each payment of the intent contributes its `limit` most recently approved requests.
         """
-        source = """requests WHERE digest IN (SELECT digest FROM approved_payments
+        source = """requests WHERE intent <> '' AND digest IN (SELECT digest FROM approved_payments
             WHERE payment = ? AND digest <> ? AND time > ? ORDER BY time DESC LIMIT ?)"""
         parameters = intent.digest().hex(), now - RECENT_MS, limit
         by_digest = {

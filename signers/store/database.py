@@ -31,8 +31,10 @@ _TABLES_WITHOUT_REVISION = frozenset(
         "approved_payments",
         "audit_words",
         "bans",
+        "compacted_nonces",
         "decisions",
         "evidence",
+        "external_id_hashes",
         "incoming",
         "letters",
         "log",
@@ -47,7 +49,9 @@ _TABLES_WITHOUT_REVISION = frozenset(
         "requests",
         "sessions",
         "settings",
+        "signed_requests",
         "slots",
+        "spending_totals",
         "statements",
     }
 )

@@ -81,6 +81,10 @@ class NotificationLog:
         """Store the feedback on the last typed code, for the coordinator to show to the holder."""
         self._database.execute("UPDATE letters SET answer = ?, answered = 0 WHERE digest = ?", (text, digest))
 
+    def forget(self, digest: str) -> None:
+        """Delete the delivery state of a request that can never be approved again."""
+        self._database.execute("DELETE FROM letters WHERE digest = ?", (digest,))
+
     def _ensure_row(self, digest: str) -> None:
         insert(self._database, "letters", vars(NotificationRecord(digest)), once=True)
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from signers.store.database import NodeDatabase
 from signers.store.requests import IS_OPEN, STRENGTH
 from signers.store.rows import upsert
-from wire.approval import DECISIONS
+from wire.approval import APPROVE, DECISIONS
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.passkey_approval import PasskeyApproval
 
@@ -48,9 +48,11 @@ class PasskeyVoteStore:
             parameters=weaker,
         )
 
-    def forget_refused(self, digest: str) -> None:
-        """Delete the refused votes on a closed request, so that they cannot fill the disk."""
-        self._database.execute("DELETE FROM passkey_votes WHERE digest = ? AND code <> ''", (digest,))
+    def forget_unneeded(self, digest: str) -> None:
+        """Delete a closed request's refused votes, and its approvals if its text is no longer stored."""
+        sql = """DELETE FROM passkey_votes WHERE digest = ? AND (code <> '' OR (decision = ?
+            AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = ? AND intent <> '')))"""
+        self._database.execute(sql, (digest, APPROVE, digest))
 
     def accepted(self, digest: str) -> list[PasskeyApproval]:
         """Return the accepted votes on a request."""

@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from signers.coordinator.responses import RequestDocuments
 from signers.store.database import NodeDatabase
-from signers.store.rows import select, upsert
+from signers.store.rows import insert, select, upsert
 from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, NodeApproval
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import Intent
@@ -16,6 +16,14 @@ from wire.vault_policy import policy_hash
 # This node's verdicts on a request: ask the operator, approve by rule, refuse, or only notify the holder
 # (R17).
 ASK, AUTO, REFUSED, NOTICE = "ask", "auto", "refused", "notice"
+# A compacted request has this verdict, until the node refuses the request because it is presented again.
+COMPACTED = "compacted"
+# A compacted request has this attempt number for ever. It is above `MAX_ATTEMPTS`, and no release lowers a
+# stored attempt or deletes its row, so even releases that know nothing of compaction start no further attempt
+# (R20).
+COMPACTED_ATTEMPT = 99
+# This value of `retain_from` keeps a request from ever being compacted.
+NEVER = 2**62
 OPEN = "open"
 # This SQL condition selects the rows whose digest belongs to an open request. With a join, SQLite would scan
 # all rows of the other table.
@@ -39,7 +47,8 @@ class RequestRecord:
     `verdict` is `ASK`, `AUTO`, `NOTICE`, or `REFUSED` with `code` and `message`. `state` is `OPEN`, or the
     state in which the coordinator closed the request. `attempt` is the highest attempt that this node has
     entered. `result` is "" or `SUCCEEDED`. `received_at` is when the request was first presented, in Unix
-    milliseconds.
+    milliseconds. `retain_from` is the time from which the retention period counts: the request's expiry,
+    `NEVER`, or 0 if compaction has yet to read it from the intent.
     """
 
     digest: str
@@ -59,6 +68,12 @@ class RequestRecord:
     attempt: int = 0
     result: str = ""
     received_at: int = 0
+    retain_from: int = 0
+
+    @property
+    def is_compacted(self) -> bool:
+        """Return whether only the id, the digest and the outcome of the request are left."""
+        return self.attempt == COMPACTED_ATTEMPT
 
     def documents(self) -> RequestDocuments:
         """Return the documents that the coordinator presented, without the decisions."""
@@ -159,7 +174,7 @@ class RequestStore:
         """Record the state in which the coordinator closed a request, or delete it if this node had no part
         in it.
 
-        Decisions are never deleted (R13). A request of which the holder was only notified is kept too,
+        A request with a decision is kept (R13). A request of which the holder was only notified is kept too,
         because it says which shares its outcome retires (R26).
         """
         self._database.execute(
@@ -211,6 +226,28 @@ class RequestStore:
         sql = "UPDATE requests SET state = ? WHERE digest = ? AND state <> ?"
         if self._database.execute(sql, (OPEN, digest, OPEN)):
             self._revision = None
+
+    # Compaction
+
+    def due_for_compaction(self, expired_by: int, limit: int) -> list[str]:
+        """Return the digests of closed requests whose `retain_from` is not after `expired_by`."""
+        # SQLite uses a partial index only if the query repeats its condition literally.
+        sql = """SELECT digest FROM requests WHERE state <> 'open' AND verdict <> 'compacted'
+            AND retain_from <= ? ORDER BY retain_from LIMIT ?"""
+        return [digest for (digest,) in self._database.rows(sql, (expired_by, limit))]
+
+    def set_retain_from(self, digest: str, time: int) -> None:
+        self._database.execute("UPDATE requests SET retain_from = ? WHERE digest = ?", (time, digest))
+
+    def compact(self, record: RequestRecord) -> None:
+        """Delete a request's texts and approvals, in the caller's transaction. Vetoes stay (R13)."""
+        emptied = dict.fromkeys((*_TEXTS, "proofs", "vault_id", "group_id", "message"), "")
+        marks = {"verdict": COMPACTED, "attempt": COMPACTED_ATTEMPT, "retain_from": 0}
+        # After an UPDATE, SQLite would leave each shrunken row almost alone on its page.
+        self._database.execute("DELETE FROM requests WHERE digest = ?", (record.digest,))
+        insert(self._database, "requests", {**vars(record), **emptied, **marks})
+        sql = "DELETE FROM decisions WHERE digest = ? AND decision = ?"
+        self._database.execute(sql, (record.digest, APPROVE))
 
     # Decisions
 

@@ -269,6 +269,29 @@ _LOCAL_KEY_INDEXES = (
     "CREATE INDEX local_keys_by_owner ON local_keys (owner, domain, created_at)",
     "CREATE INDEX local_keys_by_source ON local_keys (source, domain)",
 )
+# These serve the compaction of closed requests (`signers/workflow/compaction.py`). `compacted_nonces` takes
+# over from `slots`, and `external_id_hashes` from `external_ids`.
+_COMPACTION = (
+    "ALTER TABLE requests ADD COLUMN retain_from BIGINT NOT NULL DEFAULT 0",
+    """CREATE INDEX requests_to_compact ON requests (retain_from)
+        WHERE state <> 'open' AND verdict <> 'compacted'""",
+    "CREATE INDEX requests_by_id ON requests (request_id)",
+    "CREATE INDEX slots_by_digest ON slots (digest)",
+    "CREATE INDEX letters_by_time ON letters (sent_at)",
+    """CREATE TABLE compacted_nonces (
+        hash BLOB NOT NULL, kind TEXT NOT NULL, request_id TEXT NOT NULL, PRIMARY KEY (hash, kind))""",
+    """CREATE TABLE external_id_hashes (
+        hash BLOB PRIMARY KEY, payments_hash TEXT NOT NULL, request_id TEXT NOT NULL)""",
+    # Earlier releases kept a passkey approval even if they deleted its request. Nothing reads those rows.
+    """DELETE FROM passkey_votes WHERE decision = 'approve'
+        AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = passkey_votes.digest)""",
+)
+# This holds the running total of each vault's payments (`signers/store/spending.py`).
+_SPENDING_TOTALS = (
+    "ALTER TABLE payments ADD COLUMN summed BIGINT NOT NULL DEFAULT 0",
+    "CREATE INDEX payments_not_summed ON payments (vault_id) WHERE summed <> 1",
+    "CREATE TABLE spending_totals (vault_id TEXT PRIMARY KEY, paid TEXT NOT NULL)",
+)
 STEPS = (
     SchemaStep("0.1.0", _INITIAL_SCHEMA, only_adds=True),
     SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
@@ -288,6 +311,8 @@ STEPS = (
     SchemaStep("0.3.0", (_TRANSFER_HASH,), only_adds=True),
     SchemaStep("0.3.0", (_ATTACHMENTS,), only_adds=True),
     SchemaStep("0.3.0", _LOCAL_KEY_INDEXES, only_adds=True),
+    SchemaStep("0.3.0", _COMPACTION, only_adds=True),
+    SchemaStep("0.3.0", _SPENDING_TOTALS, only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from mpc.encoding import tagged_hash
 from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select
 
@@ -35,7 +36,7 @@ class ExternalIdBinding:
 
 
 class SignedRequestStore:
-    """The `signed_requests` and `external_ids` tables."""
+    """The `signed_requests` and `external_id_hashes` tables."""
 
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
@@ -58,6 +59,12 @@ class SignedRequestStore:
                 )
             return insert(self._database, "signed_requests", vars(record), once=True)
 
+    def delete_expired(self, now: int, limit: int) -> int:
+        """Delete up to `limit` results that are no longer needed, and return their number."""
+        sql = """DELETE FROM signed_requests
+            WHERE digest IN (SELECT digest FROM signed_requests WHERE keep_until < ? LIMIT ?)"""
+        return self._database.execute(sql, (now, limit))
+
     def find_repeats(self, record: SignedRequestRecord) -> list[str]:
         """Return the digests of the other intents for the same requester, external id and payments.
 
@@ -72,18 +79,19 @@ class SignedRequestStore:
 
     def binding(self, record: SignedRequestRecord) -> ExternalIdBinding | None:
         """Return the payments to which the record's external id is bound, or None if it is not bound yet."""
-        source = "external_ids WHERE requester = ? AND external_id = ?"
-        return next(
-            iter(select(self._database, ExternalIdBinding, source, record.requester, record.external_id)),
-            None,
-        )
+        # Earlier versions wrote the bindings to `external_ids`, and the first binding counts.
+        sql = """SELECT 0, payments_hash, request_id FROM external_ids WHERE requester = ? AND external_id = ?
+            UNION ALL SELECT 1, payments_hash, request_id FROM external_id_hashes WHERE hash = ? ORDER BY 1"""
+        rows = self._database.rows(sql, (record.requester, record.external_id, _hash_external_id(record)))
+        return ExternalIdBinding(*rows[0][1:]) if rows else None
 
     def bind(self, record: SignedRequestRecord, request_id: str) -> None:
         """Bind the external id for good, unless it is bound already."""
-        row = {
-            "requester": record.requester,
-            "external_id": record.external_id,
-            "payments_hash": record.payments_hash,
-            "request_id": request_id,
-        }
-        insert(self._database, "external_ids", row, once=True)
+        binding = ExternalIdBinding(record.payments_hash, request_id)
+        row = {"hash": _hash_external_id(record), **vars(binding)}
+        insert(self._database, "external_id_hashes", row, once=True)
+
+
+def _hash_external_id(record: SignedRequestRecord) -> bytes:
+    """Return the short key under which an external id is kept. A collision could only refuse a request."""
+    return tagged_hash("quorate/external-id/v1", record.requester.encode(), record.external_id.encode())[:16]

@@ -54,6 +54,9 @@ class RequestPages:
                 "This node does not know this request. If the request is new, reload this page in a moment."
             )
             return self._renderer.message(404, "Request not found", text)
+        if record.is_compacted:
+            text = f"This request has ended, and {request_status.DETAILS_DELETED}."
+            return self._renderer.message(410, "Request has ended", text)
         if (
             method == "GET"
             and action == "address-book"

@@ -11,7 +11,6 @@ from signers.workflow.request_description import (
     REQUESTER_NAMES,
     ShownRequest,
     lookalike_warnings,
-    replacement_warning,
 )
 from wire.intent import Intent
 from wire.summaries.approval_summary import ApprovalSummary, summarize_for_approval
@@ -42,11 +41,11 @@ def _summarize(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> 
     requester = _requester_fact(intent, load_requester(store, intent))
     summary = summarize_for_approval(shown.documents, requester, shown.node_name)
     texts = (fact.text for section in summary.sections for fact in section.facts)
-    replaced = request_status.find_replaced(store, record)
+    replacements = request_status.list_replacement_warnings(store, record, shown)
     own_warnings = (
         *(SummaryWarning(text, severe=True) for text in shown.warnings),
         *(SummaryWarning(each) for text in texts for each in lookalike_warnings(text, "the message")),
-        *(SummaryWarning(replacement_warning(shown, other)) for other in replaced),
+        *map(SummaryWarning, replacements),
     )
     return replace(summary, warnings=(*own_warnings, *summary.warnings))
 

@@ -67,6 +67,8 @@ class RequestDecisions:
 
     def check(self, record: RequestRecord, policy: LocalPolicy) -> CheckedRequest:
         """Run all checks on a stored request again, with the current rules and time. Raises RefusalError."""
+        if record.is_compacted:
+            self._checks.check_not_ended(record.digest)
         if not record.intent:
             raise RefusalError(record.code, record.message)  # Its text was malformed and is not stored.
         self._bind_request_id(record.documents())
@@ -170,7 +172,7 @@ class RequestDecisions:
         called with a request that a rule has just approved. `from_sync` is false for a pushed event.
         """
         stored = self._store.requests.get(documents.digest)
-        if stored is not None and stored.manifest:
+        if stored is not None and (stored.manifest or stored.is_compacted):
             self._reopen(stored)
             return False
         if stored is None and not self.capacity.admit(documents, from_sync=from_sync):
@@ -190,7 +192,9 @@ class RequestDecisions:
             return
         # The coordinator gets back the lost requests that this node can prove
         # (`signers/workflow/restore_upload.py`).
-        may_run_again = record.state in MAY_REOPEN or record.digest in self._store.history.digests()
+        may_run_again = not record.is_compacted and (
+            record.state in MAY_REOPEN or record.digest in self._store.history.digests()
+        )
         with self._store.database.transaction():
             self._store.requests.open_again(record.digest)
             if not may_run_again and record.verdict != NOTICE:
@@ -357,12 +361,13 @@ class RequestDecisions:
     ) -> None:
         """Store a request with this node's verdict on it."""
         existing = self._store.requests.get(digest)
-        to_store, request_id, vault_id, group_id = documents, "", "", ""
+        to_store, request_id, vault_id, group_id, expires = documents, "", "", "", 0
         try:
             with refuse_on_error():
                 intent = Intent.parse(documents.intent.encode())
                 request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
                 Manifest.parse(documents.manifest.encode())
+                expires = intent.expires
         except RefusalError:
             to_store = _NO_DOCUMENTS  # Nobody can approve a malformed request, so its text is not stored.
         # The coordinator sends the signed request once, and verifying it may need the address book.
@@ -383,6 +388,7 @@ class RequestDecisions:
                 code=refusal.code if refusal else "",
                 message=refusal.message if refusal else "",
                 received_at=existing.received_at if existing and existing.manifest else self._store.now(),
+                retain_from=expires,
             )
         )
 

@@ -25,11 +25,12 @@ from signers.store.pending_changes import PendingChange
 from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sessions import RUNNING
-from signers.store.store import NodeStore
+from signers.store.store import NodeStore, clock
 from signers.workflow import anchor_fetch, event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.compaction import CompactionSchedule
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.group_erasure import EraseHandler
@@ -114,6 +115,7 @@ class SignerNode:
             transport=lambda: self.transport,
         )
         self.restore_uploader = RestoreUploader(store)
+        self.compaction = CompactionSchedule(store)
         self.setup_reporter = SetupReporter(store, self.identity.node_id)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: LocalPolicy | None = None
@@ -344,7 +346,9 @@ class SignerNode:
         elif notifying or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
         self.admission.before_sync()
+        sent_at = clock()
         response = self.transport.sync(outbox.body(self.store), wait_ms)
+        self.compaction.confirm_time(sent_at)
         delivered = outbox.mark_delivered(self.store, response)
         self.store.unsent.flush_marks()
         # The rules are read again, because the operator may have tightened them during the long poll.
@@ -391,6 +395,7 @@ class SignerNode:
         while True:
             began = time.monotonic()
             try:
+                self.compaction.run_if_due(self._policy or DENY_ALL)
                 self.restore_uploader.upload_if_due(self.transport)
                 progressed = event_loop.step()
                 self.setup_reporter.send_if_due(self.transport)

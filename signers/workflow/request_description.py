@@ -42,17 +42,17 @@ _COLUMNS = 90
 REQUESTER_NAMES = {"member": "member", "robot": "service account"}
 
 
-def describe_request(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
+def describe_request(request: "ShownRequest", replacements: Iterable[str] = (), requester: str = "") -> str:
     """Return a text that describes what the request would do, for the command line.
 
-    `replaced` holds the requests that this node has signed for the same nonces or coins. `requester` names
-    the API client whose signed request the node has verified.
+    `replacements` holds the warnings about requests that this node has signed for the same nonces or coins.
+    `requester` names the API client whose signed request the node has verified.
     """
     intent, summary = request.intent, request.intent_summary
     lines = [
         *_wrap(f"{intent.type}: {summary.sentence}"),
         *(line for warning in request.warnings for line in _wrap(f"  {warning}")),
-        *(line for other in replaced for line in _wrap(f"  {replacement_warning(request, other)}")),
+        *(line for warning in replacements for line in _wrap(f"  {warning}")),
         *_batch_lines(request),
         *_import_export_lines(request),
         "",

@@ -5,11 +5,11 @@ from dataclasses import replace
 from signers.checks.description_context import load_context, parse_documents
 from signers.checks.requesters import load_requester
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
-from signers.store.requests import ASK, NOTICE, REFUSED, RULE, RequestRecord
+from signers.store.requests import ASK, COMPACTED, NOTICE, REFUSED, RULE, RequestRecord
 from signers.store.store import NodeStore
 from signers.workflow import double_payments, governance_status
 from signers.workflow.approval_notification import build_notification
-from signers.workflow.request_description import ShownRequest, describe_request
+from signers.workflow.request_description import ShownRequest, describe_request, replacement_warning
 from wire.conflict_keys import conflict_keys, is_replaced
 from wire.intent import Intent
 from wire.summaries.descriptor_previews import add_previews
@@ -19,6 +19,7 @@ from wire.summaries.policy_changes import address_book_changes
 from wire.summaries.titles import intent_title
 
 _UNREADABLE = "This request cannot be displayed"
+DETAILS_DELETED = "this node no longer stores its details"
 
 
 def full_description(store: NodeStore, record: RequestRecord) -> str:
@@ -27,7 +28,7 @@ def full_description(store: NodeStore, record: RequestRecord) -> str:
         with refuse_on_error():
             shown = load_shown_request(store, record)
             requester = str(load_requester(store, Intent.parse(record.intent.encode())))
-            description = describe_request(shown, find_replaced(store, record), requester)
+            description = describe_request(shown, list_replacement_warnings(store, record, shown), requester)
     except RefusalError as error:
         reason = f"{record.code}: {record.message}" if record.code else error.message
         return sanitize(f"{_UNREADABLE}: {reason}")
@@ -94,6 +95,8 @@ def waits_for_holder(store: NodeStore, record: RequestRecord) -> bool:
 
 def status_text(store: NodeStore, record: RequestRecord) -> str:
     """Return a short text for the request's status on this node, such as "awaiting your approval"."""
+    if record.verdict == COMPACTED:
+        return f"{record.result or record.state}; {DETAILS_DELETED}"
     if record.result:
         return record.result
     decision = store.requests.own_decision(record.digest, store.card().node_id)
@@ -125,14 +128,22 @@ def status_line(store: NodeStore, record: RequestRecord) -> str:
         return f"{text}: {_UNREADABLE}."
 
 
-def find_replaced(store: NodeStore, record: RequestRecord) -> list[Intent]:
-    """Return the earlier requests that this node has signed for the same nonces or coins."""
-    intent = Intent.parse(record.intent.encode())
-    conflicting = store.signed_nonces.find_conflicting(conflict_keys(intent), record.digest)
+def list_replacement_warnings(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> list[str]:
+    """Return a warning for each earlier request that this node has signed for the same nonces or coins."""
+    keys = conflict_keys(shown.intent)
+    conflicting = store.signed_nonces.find_conflicting(keys, record.digest)
     signed = [
         Intent.parse(other.intent.encode()) for other in conflicting if other.received_at < record.received_at
     ]
-    return [other for other in signed if is_replaced(other, intent)]
+    compacted = sorted({use.request_id for use in store.signed_nonces.find_compacted(keys)})
+    return [
+        *(
+            f"REPLACES request {request_id}, which this node has signed for the same nonce or coins;"
+            f" {DETAILS_DELETED}. Only one of the two can take effect."
+            for request_id in compacted
+        ),
+        *(replacement_warning(shown, other) for other in signed if is_replaced(other, shown.intent)),
+    ]
 
 
 def passkey_status(store: NodeStore, record: RequestRecord) -> str:

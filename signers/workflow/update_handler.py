@@ -198,7 +198,7 @@ class UpdateHandler:
                 self._note_failed_change(closed)
                 self._store.request_ids.close(closed.digest, closed.state)
                 self._store.requests.close(closed.digest, closed.state)
-                self._store.passkeys.forget_refused(closed.digest)
+                self._store.passkeys.forget_unneeded(closed.digest)
                 self._store.introductions.forget(closed.digest)
                 self._signing.forget_prepared(closed.digest)
 

@@ -9,12 +9,13 @@ from signers.store.notification_log import NotificationRecord
 from signers.store.requests import ASK, RequestRecord
 from signers.store.rows import insert
 from signers.store.store import NodeStore
+from signers.workflow.compaction import compact_batch
 from signers.workflow.node import open_store
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.test_event_commits import connection_of
 from tests.signers.test_signing import TEXT, sign, sync_until_ended
 from tests.signers.test_spending_limits import DAILY, pay
-from tests.signers.world import World
+from tests.signers.world import VAULT, World
 from wire.open_request_limits import MAX_OPEN_REQUESTS
 
 PAST = 2000
@@ -24,17 +25,19 @@ RECORD = RequestRecord("", "", "", "", "i" * 100, "", "", "", "", "", ASK, "", "
 def add_closed_requests(store: NodeStore) -> None:
     """Fill the store with closed requests and all the rows that they leave."""
     own, now = store.card().node_id, store.now()
+    payment = store.payments.last_24_hours(VAULT, now, "")[0]
     with store.database.transaction():
         for number in range(PAST):
             digest = f"{number:064x}"
-            store.requests.save(replace(RECORD, digest=digest, state="Succeeded"))
+            store.requests.save(replace(RECORD, digest=digest, state="Succeeded", retain_from=now))
             about = {"digest": digest, "node_id": own}
             said = {**about, "decision": "approve"}
-            paid = {"position": 0, "vault_id": "other", "time": now, "slots": "[]", "paid": "[]"}
+            paid = tuple((asset, 1) for asset, _ in payment.paid)
+            store.payments.add(digest, VAULT, [replace(payment, slots=frozenset([digest]), paid=paid)])
+            store.request_ids.bind(str(number), digest)
             for table, row in {
                 "decisions": {**said, "approval": "", "origin": "rule", "delivered": 1},
                 "passkey_votes": {**said, "vote": "", "code": ""},
-                "payments": {"digest": digest, **paid},
                 "letters": vars(NotificationRecord(digest)),
                 "introductions": {**about, "introducer": own, "word": "", "delivered": 1},
                 "audit_words": {"verdict": "old", "sequence": number, "word": "", "delivered": 1},
@@ -64,6 +67,13 @@ def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
     add_closed_requests(keyed.store("a"))
     # One question that goes through a table takes several steps for each row.
     assert 0 < cost(2) < young + PAST
+
+    store, digest = keyed.store("a"), f"{PAST // 2:064x}"
+    steps.clear()
+    assert store.request_ids.matching(digest) == store.request_ids.matching(str(PAST // 2)) == {digest}
+    assert store.notifications.sent_since(store.now()) == 0
+    assert not compact_batch(store, store.now(), 30)
+    assert len(steps) < PAST
 
 
 def test_r35_nothing_is_written_down_of_what_pays_nothing(keyed: World) -> None:

@@ -107,8 +107,8 @@ def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_i
     # No such request is open.
     assert waiting() == []
     texts = ("request", "vault", "group", *[""] * 6, "ask", "", "")
-    marks = ", ".join("?" * 18)
-    database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1))  # noqa: S608
+    marks = ", ".join("?" * 19)
+    database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1, 0))  # noqa: S608
     assert waiting() == [word]
     unsent.mark_delivered(unsent.of_kind(INTRODUCTION))
     assert waiting() == []
