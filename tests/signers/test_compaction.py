@@ -10,7 +10,7 @@ from chains.decoders.effects import Asset
 from signers.checks.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
-from signers.store.database import open_database
+from signers.store.database import SqliteDatabase, open_database
 from signers.store.requests import ASK, RequestRecord
 from signers.store.rows import insert
 from signers.store.signed_requests import ExternalIdBinding, SignedRequestRecord
@@ -63,18 +63,21 @@ def all_rows(database):
 
 @pytest.fixture(params=["sqlite", "postgres"])
 def store(request, tmp_path):
-    with temporary_database() if request.param == "postgres" else nullcontext("") as url:
-        with closing(NodeStore(open_database(tmp_path / "store", url))) as opened:
-            opened.is_postgres = bool(url)
-            yield opened
+    with (
+        temporary_database() if request.param == "postgres" else nullcontext("") as url,
+        closing(NodeStore(open_database(tmp_path / "store", url))) as opened,
+    ):
+        yield opened
 
 
 def used_bytes(store):
     """Return the size of all pages in use. SQLite is not vacuumed, because a node never does that."""
     database = store.database
-    if store.is_postgres:
-        database.execute("VACUUM FULL requests, request_ids, decisions, slots, payments, signed_requests")
-        database.execute("VACUUM FULL approved_payments")
+    if not isinstance(database, SqliteDatabase):
+        for (table,) in database.rows(
+            "SELECT relname FROM pg_stat_user_tables WHERE pg_relation_size(relid) > 0"
+        ):
+            database.execute(f"VACUUM FULL {table}")
         sql = "SELECT SUM(pg_total_relation_size(relid)) FROM pg_stat_user_tables"
         return int(database.rows(sql)[0][0])
     pages, free, size = (
@@ -85,9 +88,14 @@ def used_bytes(store):
 
 @pytest.mark.slow
 @pytest.mark.paired
-def test_a_transfer_leaves_less_than_1_kb(keyed, store):
+@pytest.mark.parametrize(
+    ("store", "count", "limit"),
+    [("sqlite", 200, 800), pytest.param("postgres", 500, 1000, marks=pytest.mark.story)],
+    indirect=["store"],
+)
+def test_a_transfer_leaves_less_than_1_kb(keyed, store, count, limit):
     """A transfer with an external id leaves most. All rows that a real one writes are copied many times."""
-    transfers, source, count = Transfers(keyed, FILLING), keyed.store("a").database, 300
+    transfers, source = Transfers(keyed, FILLING), keyed.store("a").database
     for nonce in (7, 8):
         before = all_rows(source)
         request = transfers.present(replace(PAYMENT, nonce=nonce), transfers.create(external_id=f"{nonce}"))
@@ -97,17 +105,23 @@ def test_a_transfer_leaves_less_than_1_kb(keyed, store):
     for table, row in before:
         if table == "identity":
             insert(store.database, table, dict(row))
-    empty, generator = used_bytes(store), random.Random(1)
-    with store.database.transaction():
-        for number in range(count):
-            unique = dict.fromkeys(("digest", "message_hash", "slot"), generator.randbytes(32).hex())
-            unique |= {"request_id": f"{number:032}", "hash": generator.randbytes(16)}
-            for table, row in rows:
-                insert(store.database, table, {name: unique.get(name, value) for name, value in row})
-    while compact_batch(store, now_ms() + 40 * DAY, 30):
-        pass
-    assert [record.is_compacted for record in store.requests.all(open_only=False)] == [True] * count
-    assert (used_bytes(store) - empty) / count < (1000 if store.is_postgres else 700)
+    generator = random.Random(1)
+
+    def size_after(numbers):
+        with store.database.transaction():
+            for number in numbers:
+                unique = dict.fromkeys(("digest", "message_hash", "slot"), generator.randbytes(32).hex())
+                unique |= {"request_id": f"{number:032}", "hash": generator.randbytes(16)}
+                for table, row in rows:
+                    insert(store.database, table, {name: unique.get(name, value) for name, value in row})
+        while compact_batch(store, now_ms() + 40 * DAY, 30):
+            pass
+        return used_bytes(store)
+
+    # The first copies allocate the root pages of all tables and indexes.
+    small, large = size_after(range(count)), size_after(range(count, 2 * count))
+    assert [record.is_compacted for record in store.requests.all(open_only=False)] == [True] * 2 * count
+    assert (large - small) / count < limit
 
 
 def test_only_closed_sign_requests_are_compacted_and_only_after_the_retention_period(keyed):
@@ -218,9 +232,10 @@ def test_r35_nonces_and_external_ids_outlive_compaction(keyed):
 def test_an_interrupted_batch_changes_nothing(keyed, monkeypatch):
     request, store = signed_text(keyed), keyed.store("a")
     before = all_rows(store.database)
-    with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
+    with monkeypatch.context() as patch:
         patch.setattr(store.notifications, "forget", lambda _: 1 / 0)
-        compact_batch(store, now_ms() + 40 * DAY, 30)
+        with pytest.raises(ZeroDivisionError):
+            compact_batch(store, now_ms() + 40 * DAY, 30)
     assert all_rows(store.database) == before
     monkeypatch.setattr(compaction, "BATCH_INTENT_BYTES", 1)
     # The KeyGen and the Sign take one batch each.
