@@ -47,6 +47,7 @@ nav:
       - operators/network.md
       - operators/high-availability.md
       - operators/monitoring.md
+      - operators/retention.md
       - operators/failures.md
       - operators/upgrading.md
       - operators/troubleshooting.md

@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from django.conf import settings
 from django.db import connection, transaction
 from django.db.models import DateTimeField, Model
 
@@ -20,7 +19,6 @@ from quorate.webhooks.models import OutboxEvent
 from tss.models import (
     Approval,
     Ceremony,
-    Message,
     Participant,
     RequestEvent,
     SigningResult,
@@ -120,13 +118,12 @@ def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> See
 def seed_signs(*, like: TssRequest, requests: int) -> None:
     """Add copies of the Sign `like`, which succeeded at its first attempt, as history of the same group.
 
-    Each copy has voters, approvals, a timeline, a ceremony and signatures. Copies within the retention period
-    also have messages. There are no outbox rows, audit events or rosters: Postgres would store the 6 kB of
-    rosters in a TOAST table, and copying them is the slowest part. Raises ValueError like `seed`.
+    Each copy has voters, approvals, a timeline, a ceremony and signatures. There are no messages, outbox
+    rows, audit events or rosters: Postgres would store the 6 kB of rosters in a TOAST table, and copying them
+    is the slowest part. Raises ValueError like `seed`.
     """
     ceremony = like.ceremonies.get()
-    kept = requests * settings.QUORATE["MAILBOX_RETENTION_S"] // _YEAR_S
-    models = (TssRequest, Voter, Approval, RequestEvent, SigningResult, Ceremony, Participant, Message)
+    models = (TssRequest, Voter, Approval, RequestEvent, SigningResult, Ceremony, Participant)
     with _bulk_load(like, requests, models):
         described = f"CASE WHEN mod(n, 11) = 0 THEN {_DESCRIPTION} ELSE '' END"
         _copy_request(like, description=described, manifest="''", source_manifest="''")
@@ -134,8 +131,6 @@ def seed_signs(*, like: TssRequest, requests: int) -> None:
             _copy(list(rows), request_id="request")
         _copy([ceremony], session_id="session", request_id="request")
         _copy(list(ceremony.members.all()), ceremony_id="session")
-        lately = f"(SELECT * FROM copies WHERE n < {kept}) AS copies"  # noqa: S608
-        _copy(list(ceremony.messages.all()), lately, ceremony_id="session")
 
 
 def _copy_request(like: TssRequest, **changes: str) -> None:

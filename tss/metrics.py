@@ -195,9 +195,11 @@ def _measure_phases() -> dict[str, list[float]]:
         moments = [
             ("", row.request.created_at),
             ("approval", approved.get(row.request_id, row.started_at)),
+            ("queue", row.started_at),
         ]
-        moments += [("queue", row.started_at), *rounds[row.session_id]]
-        moments.append(("certificate", row.finished_at or row.progress_at))
+        # The later phases are unknown once the messages have been deleted.
+        if round_ends := rounds[row.session_id]:
+            moments += [*round_ends, ("certificate", row.finished_at or row.progress_at)]
         for (_, before), (phase, after) in pairwise(moments):
             durations[phase].append(max(0.0, (after - before).total_seconds()))
     return durations

@@ -1,50 +1,80 @@
-"""Data retention: deletion of expired rows, in small transactions."""
+"""Retention of ceremony messages, API responses and webhook events (docs/operators/retention.md)."""
 
-from datetime import timedelta
-from typing import Any
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import datetime, timedelta
 
 from django.conf import settings
-from django.db.models import Max, QuerySet
+from django.db.models import Exists, OuterRef
 from django.utils import timezone
 
-from quorate.webhooks.models import OutboxEvent
-from tss.models import CeremonyState, Message
+from mpc.signing import EXPORT
+from quorate.runtime import pruning
+from quorate.webhooks.retention import prune_events
+from tss.models import Ceremony, CeremonyState, Evidence, Message
 from vaults.models import SignedRequest
 
-_BATCH = 500
+# Messages that are kept are examined again after at most this long, so that a changed setting reaches them.
+_MAX_POSTPONEMENT = timedelta(days=1)
 
 
-def prune() -> dict[str, int]:
-    """Delete expired API responses, mailbox messages and webhook events, and return the number of each."""
-    now = timezone.now()
-    retention = timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
-    event_retention = timedelta(seconds=settings.QUORATE["WEBHOOK_RETENTION_S"])
-    return {
-        "signed_requests": _delete_in_batches(SignedRequest.objects.filter(keep_until__lt=now)),
-        # A stalled ceremony needs its messages until it is completed or abandoned (R26).
-        "messages": _delete_in_batches(
-            Message.objects.filter(ceremony__finished_at__lt=now - retention).exclude(
-                ceremony__state=CeremonyState.STALLED
-            )
-        ),
-        # Deleting an event also deletes its deliveries and their logs.
-        "events": _delete_in_batches(
-            OutboxEvent.objects.filter(created_at__lt=now - event_retention, sequence__lt=_newest_sequence())
-        ),
-    }
+def prune(now: datetime | None = None) -> dict[str, int]:
+    """Delete the API responses, messages and webhook events that have expired, and return the row counts.
 
-
-def _newest_sequence() -> int:
-    """Return the sequence number of the newest webhook event, which is never deleted.
-
-    It lets the coordinator tell a client's valid cursor from a cursor of another installation.
+    The run has a time limit, so a large backlog takes several runs.
     """
-    newest: int | None = OutboxEvent.objects.aggregate(newest=Max("sequence"))["newest"]
-    return newest or 0
+    now = now or timezone.now()
+    responses = SignedRequest.objects.filter(keep_until__lt=now)
+    return pruning.run_in_turns(
+        {
+            "signed_requests": pruning.delete_in_batches(responses, order_by="keep_until"),
+            "messages": _prune_messages(now),
+            "events": prune_events(now),
+        }
+    )
 
 
-def _delete_in_batches(rows: "QuerySet[Any]") -> int:
-    deleted = 0
-    while ids := list(rows.values_list("pk", flat=True)[:_BATCH]):
-        deleted += rows.model._default_manager.filter(pk__in=ids).delete()[0]
-    return deleted
+def _prune_messages(now: datetime) -> Iterator[int]:
+    """Examine the messages whose grace period is over, and delete or postpone each ceremony's mailbox.
+
+    Either way the messages leave the range of the index that is read, so later batches do not pass them
+    again. A mailbox is deleted as a whole, so nobody reads a part of an export package.
+    """
+    retention = timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
+    grace = min(retention, timedelta(seconds=settings.QUORATE["MAILBOX_GRACE_S"]))
+    due = Message.objects.filter(grace_from__lt=now - grace).order_by("grace_from")
+    while session_ids := set(due.values_list("ceremony", flat=True)[: pruning.BATCH_SIZE]):
+        expired: list[str] = []
+        postponed: defaultdict[datetime, list[str]] = defaultdict(list)
+        for session_id, expiry in _load_expiries(session_ids, grace, retention).items():
+            if expiry is None:
+                postponed[now].append(session_id)
+            elif expiry < now:
+                expired.append(session_id)
+            else:
+                postponed[min(expiry, now + _MAX_POSTPONEMENT) - grace].append(session_id)
+        for grace_from, kept in postponed.items():
+            Message.objects.filter(ceremony__in=kept).update(grace_from=grace_from)
+        yield Message.objects.filter(ceremony__in=expired).delete()[0]
+
+
+def _load_expiries(
+    session_ids: set[str], grace: timedelta, retention: timedelta
+) -> dict[str, datetime | None]:
+    """Return when the messages of each ceremony expire, or None if the ceremony still needs them."""
+    ceremonies = (
+        Ceremony.objects.filter(pk__in=session_ids)
+        .annotate(has_evidence=Exists(Evidence.objects.filter(ceremony=OuterRef("pk"))))
+        .values_list("pk", "state", "finished_at", "changes_shares", "protocol", "has_evidence")
+    )
+    expiries: dict[str, datetime | None] = dict.fromkeys(session_ids)
+    for session_id, state, finished_at, changes_shares, protocol, has_evidence in ceremonies:
+        # A stalled ceremony needs its messages until it is completed or abandoned (R26).
+        if finished_at is None or state in (CeremonyState.OPEN, CeremonyState.STALLED):
+            continue
+        # After a change of shares, a node that was offline may still fetch the last round, or report a
+        # message that proves an equivocation only together with the mailbox (`tss.ceremonies.evidence`). The
+        # messages of an Export are its result.
+        is_needed = state == CeremonyState.FAILED or has_evidence or changes_shares or protocol == EXPORT
+        expiries[session_id] = finished_at + (retention if is_needed else grace)
+    return expiries

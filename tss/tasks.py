@@ -1,5 +1,7 @@
 """Celery tasks for requests and ceremonies. Each task may safely run twice or be lost."""
 
+import threading
+
 from celery import shared_task
 
 from quorate.runtime import heartbeats
@@ -7,6 +9,8 @@ from tss import job_queue, retention, services
 from tss.ceremonies import driver
 from tss.services import scheduled_refresh
 from tss.sync import lost_wakeups
+
+_pruning = threading.Lock()
 
 
 @shared_task(name=job_queue.DO_JOB)
@@ -39,4 +43,9 @@ def repeat_wakeups() -> None:
 @shared_task(name="tss.tasks.prune")
 def prune() -> None:
     """Delete the rows whose retention period has ended."""
-    retention.prune()
+    # After an outage many of these tasks are queued, and they must not occupy all of the worker's threads.
+    if _pruning.acquire(blocking=False):
+        try:
+            retention.prune()
+        finally:
+            _pruning.release()

@@ -88,13 +88,26 @@ class SignedRequest(models.Model):
 
     `once_key` is the hash of the signature or of the Idempotency-Key. For an Idempotency-Key, `fingerprint`
     is a hash of the request, so that the key cannot be reused for a different request.
+
+    A request with an Idempotency-Key has two rows. The row that is kept longer holds the response's `body`,
+    and the other row refers to it with `body_in`.
     """
 
-    api_key = models.ForeignKey(ApiKey, on_delete=models.CASCADE, related_name="+")
+    api_key = models.ForeignKey(ApiKey, on_delete=models.CASCADE, related_name="+", db_index=False)
     once_key = models.CharField(max_length=64)
     fingerprint = models.CharField(max_length=64, blank=True)
     status = models.PositiveSmallIntegerField()
     body = models.BinaryField()
+    # The referring row expires first, so deleting a row needs no check and no index.
+    body_in = models.ForeignKey(
+        "self",
+        null=True,
+        blank=True,
+        on_delete=models.DO_NOTHING,
+        related_name="+",
+        db_constraint=False,
+        db_index=False,
+    )
     created_at = models.DateTimeField(default=timezone.now)
     keep_until = models.DateTimeField(db_index=True)
 

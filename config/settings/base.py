@@ -149,8 +149,9 @@ REDIS_TRANSPORT_OPTIONS = socket_options(3.0) | {"health_check_interval": 5, "vi
 CELERY_BEAT_SCHEDULE = {
     "sweep": {"task": "tss.tasks.sweep", "schedule": 2.0},
     "wakeups": {"task": "tss.tasks.repeat_wakeups", "schedule": 2.0},
-    "prune": {"task": "tss.tasks.prune", "schedule": 600.0},
     "audit": {"task": "audit.tasks.append", "schedule": 2.0},
+    "prune": {"task": "tss.tasks.prune", "schedule": 10.0},
+    "prune_console": {"task": "dashboard.tasks.prune", "schedule": 600.0},
     "checkpoint": {"task": "audit.tasks.checkpoint", "schedule": 60.0},
     "prune_audit": {"task": "audit.tasks.prune", "schedule": 3600.0},
     "webhooks": {"task": "webhooks.tasks.sweep", "schedule": 2.0},
@@ -212,7 +213,10 @@ QUORATE: dict[str, Any] = {
     "NODE_ONLINE_S": 60,
     # A node is shown in red if it has not passed a restore test of its backup for this long.
     "DRILL_OVERDUE_S": 90 * 24 * 3600,
-    # The messages of a ceremony are deleted this long after it has ended.
+    # The messages of a signing ceremony are deleted this long after it has succeeded.
+    "MAILBOX_GRACE_S": 600,
+    # The messages of other ceremonies, and the records of wallet ceremonies, are deleted this long after the
+    # end (docs/operators/retention.md).
     "MAILBOX_RETENTION_S": 7 * 24 * 3600,
     # The timeout for one complete webhook POST.
     "WEBHOOK_TIMEOUT_S": 15,

@@ -59,8 +59,8 @@ class CeremonyProgress:
     """The progress of one ceremony. All times are in milliseconds since its start.
 
     `ends` holds the arrival time of the last message of each complete round. `span` is the time until the
-    end, or until now. `messages_deleted` is true if the ceremony ended so long ago that its messages were
-    deleted.
+    end, or until now. `messages_deleted` is true if the ceremony's messages were deleted after it ended
+    (`tss.retention`).
     """
 
     ceremony: Ceremony

@@ -45,6 +45,7 @@ class Letter(Leased):
             models.Index(
                 fields=["due_at"], condition=Q(sent_at__isnull=True), name="unsent_letter_by_due_time"
             ),
+            models.Index(fields=["sent_at"], condition=Q(sent_at__isnull=False), name="letter_by_sent_time"),
         ]
 
     def __str__(self) -> str:

@@ -1,11 +1,11 @@
-"""Celery tasks for e-mails and the search index. Each task is safe to run twice or to be lost."""
+"""Celery tasks for e-mails, the search index and pruning. Each task is safe to run twice or to be lost."""
 
 from collections.abc import Callable
 
 from celery import shared_task
 from django.conf import settings
 
-from quorate.dashboard import approver_emails, invitation_emails
+from quorate.dashboard import approver_emails, invitation_emails, retention
 from quorate.dashboard.search import index
 from quorate.runtime import task_queue
 from quorate.runtime.keyed_pool import KeyedPool
@@ -59,3 +59,9 @@ def index_requests() -> None:
     """Add a batch of requests to the search index, and enqueue the next batch behind the other tasks."""
     if index.index_next_requests():
         task_queue.enqueue_unless_full(INDEX_TASK)
+
+
+@shared_task(name="dashboard.tasks.prune")
+def prune() -> None:
+    """Delete expired login sessions and the records of old e-mails."""
+    retention.prune()

@@ -236,6 +236,12 @@ class Ceremony(models.Model):
                 condition=Q(state__in=["waiting", "open"]),
                 name="wallet_ceremony_until",
             ),
+            # These ceremonies are deleted after their retention period.
+            models.Index(
+                fields=["ended_at"],
+                condition=Q(ended_at__isnull=False, new_set__isnull=True),
+                name="ended_wallet_ceremony",
+            ),
         ]
 
     @property

@@ -6,7 +6,14 @@ from django.http import HttpRequest
 
 from quorate.audit.read_only_admin import ReadOnlyAdmin
 from quorate.webhooks import services
-from quorate.webhooks.models import Attempt, Delivery, NodePresence, OutboxEvent, WebhookEndpoint
+from quorate.webhooks.models import (
+    Attempt,
+    Delivery,
+    EventTemplate,
+    NodePresence,
+    OutboxEvent,
+    WebhookEndpoint,
+)
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 
@@ -18,6 +25,12 @@ class OutboxEventAdmin(ReadOnlyAdmin):
     list_filter = ("type",)
     readonly_fields = ("event_id", "created_at")
     ordering = ("-sequence",)
+    show_full_result_count = False
+
+
+@admin.register(EventTemplate)
+class EventTemplateAdmin(ReadOnlyAdmin):
+    list_display = ("key", "day")
     show_full_result_count = False
 
 

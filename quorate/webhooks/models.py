@@ -5,8 +5,11 @@ An event and its deliveries are written in the same transaction as the change th
 plain id, because the apps that write to the outbox depend on it and not the other way round.
 """
 
+import json
 import uuid
-from typing import ClassVar
+from collections.abc import Collection
+from functools import lru_cache
+from typing import Any, ClassVar, Self
 
 from django.db import models
 from django.db.models import Q
@@ -15,11 +18,35 @@ from django.utils import timezone
 from quorate.runtime.models import Leased
 
 
+class EventTemplate(models.Model):
+    """The data that several events of one day have in common (`quorate.webhooks.event_templates`).
+
+    `key` is not unique, so that concurrent transactions never wait for each other to store a template. Rows
+    with the same key are equal.
+    """
+
+    key = models.UUIDField(db_index=True)
+    day = models.DateField(db_index=True)
+    data = models.JSONField()
+
+    def __str__(self) -> str:
+        return str(self.key)
+
+
+@lru_cache(maxsize=1024)
+def _load_template(key: uuid.UUID) -> str:
+    """Return a template as JSON text, so that the events that use it share no mutable objects."""
+    return json.dumps(EventTemplate.objects.filter(key=key)[:1].get().data)
+
+
 class OutboxEvent(models.Model):
     """An event to deliver. `sequence` orders the events, and `event_id` is the same in every attempt.
 
     `resource_version` is the version of the object that the event is about, and increases with each change.
     It is null if the object has no version, in which case the webhook payload uses `sequence` instead.
+
+    If `template_key` is set, the column `data` holds only the event's own fields, and SQL sees only those. A
+    loaded instance always has the complete data.
     """
 
     sequence = models.BigAutoField(primary_key=True)
@@ -27,11 +54,20 @@ class OutboxEvent(models.Model):
     organisation_id = models.UUIDField(db_index=True)
     type = models.CharField(max_length=80)
     data = models.JSONField()
+    template_key = models.UUIDField(null=True, blank=True)
     resource_version = models.PositiveBigIntegerField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False, db_index=True)
 
     def __str__(self) -> str:
         return f"{self.sequence} {self.type}"
+
+    @classmethod
+    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any]) -> Self:
+        """Build an event from its row, and complete its data from its template."""
+        event = super().from_db(db, field_names, values)
+        if "data" in field_names and event.template_key is not None:
+            event.data = json.loads(_load_template(event.template_key)) | event.data
+        return event
 
 
 class EndpointStatus(models.TextChoices):
@@ -87,7 +123,9 @@ class Delivery(models.Model):
     time of the event.
     """
 
-    endpoint = models.ForeignKey(WebhookEndpoint, on_delete=models.CASCADE, related_name="deliveries")
+    endpoint = models.ForeignKey(
+        WebhookEndpoint, on_delete=models.CASCADE, related_name="deliveries", db_index=False
+    )
     event = models.ForeignKey(OutboxEvent, on_delete=models.CASCADE, related_name="deliveries")
     type = models.CharField(max_length=80)
     status = models.CharField(max_length=8, choices=DeliveryStatus.choices, default=DeliveryStatus.RETRYING)
@@ -125,7 +163,7 @@ class Delivery(models.Model):
 class Attempt(models.Model):
     """One delivery attempt with the endpoint's response, truncated and with secrets masked (W12)."""
 
-    delivery = models.ForeignKey(Delivery, on_delete=models.CASCADE, related_name="log")
+    delivery = models.ForeignKey(Delivery, on_delete=models.CASCADE, related_name="log", db_index=False)
     request_headers = models.JSONField()
     success = models.BooleanField()
     response_status_code = models.PositiveSmallIntegerField(null=True, blank=True)

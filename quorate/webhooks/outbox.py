@@ -1,18 +1,23 @@
 """The transactional outbox, which stores each event with a delivery for every subscribed endpoint."""
 
+import uuid
 from collections.abc import Iterable
 from typing import Any
 
-from quorate.db import CompiledQuery, WriteQueue, WriteSteps, insert_sql
+from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
 from quorate.runtime import db_clock, pubsub, task_queue
+from quorate.webhooks import event_templates
 from quorate.webhooks.catalogue import EVENT_TYPES
-from quorate.webhooks.models import Delivery, EndpointStatus, OutboxEvent, WebhookEndpoint
+from quorate.webhooks.models import Delivery, EndpointStatus, EventTemplate, OutboxEvent, WebhookEndpoint
 
 DELIVER = "webhooks.tasks.deliver"
 _ACTIVE = CompiledQuery(
     lambda organisation: WebhookEndpoint.objects.filter(
         organisation_id=organisation, status=EndpointStatus.ACTIVE
     )
+)
+_STORED_TEMPLATES = CompiledQuery(
+    lambda keys: EventTemplate.objects.filter(key__in=keys).values_list("key", flat=True)
 )
 
 
@@ -38,14 +43,37 @@ def _insert_events(events: list[OutboxEvent]) -> WriteSteps:
     """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
     active = (_ACTIVE.bind(organisation=organisation) for organisation in organisations)
-    inserted, *endpoint_lists = yield [insert_sql(events, "RETURNING sequence"), *active]
-    endpoints = dict(zip(organisations, endpoint_lists, strict=True))
+    insert, templates = _build_insert(events)
+    lookups = [_STORED_TEMPLATES.bind(keys=list(templates))] if templates else []
+    inserted, *results = yield [insert, *active, *lookups]
+    stored = results.pop() if lookups else []
+    # The database is asked every time. A cache would be wrong after a restore from an older dump.
+    if missing := [template for key, template in templates.items() if key not in stored]:
+        yield [insert_sql(missing)]
+    endpoints = dict(zip(organisations, results, strict=True))
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
         create_deliveries(
             event, [endpoint for endpoint in interested if event.type in endpoint.subscribed_events]
         )
+
+
+def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, EventTemplate]]:
+    """Return the INSERT that stores only the events' own fields, and the templates that it refers to."""
+    templates: dict[uuid.UUID, EventTemplate] = {}
+    complete = [event.data for event in events]
+    for event in events:
+        event.data, shared = event_templates.split_data(event.data)
+        if shared is not None:
+            day = event_templates.day_of(event.created_at)
+            event.template_key = key = event_templates.compute_key(str(event.organisation_id), day, shared)
+            templates[key] = EventTemplate(key=key, day=day, data=shared)
+    insert = insert_sql(events, "RETURNING sequence")
+    # The callers of `emit` still hold these instances.
+    for event, data in zip(events, complete, strict=True):
+        event.data = data
+    return insert, templates
 
 
 _EVENTS = WriteQueue(_insert_events, order=2, atomic=True)

@@ -38,8 +38,8 @@ def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
     signs = list(TssRequest.objects.filter(type="Sign", target_group=site.group).order_by("pk"))
     assert [(like.created_at - each.created_at).days for each in signs] == list(range(365, -1, -1))
     assert related_rows(signs[0]) == related_rows(signs[-2]) == related_rows(like)
-    # Those of six days; the seventh is at the limit.
-    assert Message.objects.count() - messages == 6 * like.ceremonies.get().messages.count() > 0
+    # A coordinator keeps the messages of a successful signature only for minutes.
+    assert Message.objects.count() == messages
     assert (job_queue.count_open_jobs(), retention.prune()["messages"]) == (0, 0)
     assert names_of_indexes() == indexes
     assert site.sign(site.started(**sign_params())).state == "Succeeded"

@@ -153,7 +153,7 @@ SITE = {
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
     "vaults": "rowcount signedrequest",
-    "webhooks": "nodepresence",
+    "webhooks": "eventtemplate nodepresence",
 }
 
 

@@ -101,6 +101,7 @@ def test_t03_prune_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
     coordinator.play(ceremony, rounds=1)
     coordinator.signers[0].abort(ceremony, 1, code="operator", message="stopped")
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=30))
+    Message.objects.update(grace_from=timezone.now() - timedelta(days=30))
     assert Message.objects.exists()
     run_twice(tasks.prune)
     assert not Message.objects.exists()

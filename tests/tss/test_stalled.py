@@ -276,7 +276,7 @@ def test_bad_activation_cannot_be_retried(coordinator: SimulatedCoordinator, cer
 def test_mailbox_of_a_stalled_ceremony_is_kept(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     stall(ceremony)
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=30))
-    retention.prune()
+    retention.prune(timezone.now() + timedelta(days=30))
     assert Message.objects.filter(ceremony=ceremony).count() == 11
 
 

@@ -17,9 +17,10 @@ from wire.vault_policy import VaultPolicy
 LARGE = AddressBook(many_recipients(101))
 
 
-def test_a_rollback_refuses_to_delete_an_address_book_that_is_in_force(db):
+@pytest.mark.parametrize("name", ["0003_policy_attachment", "0004_response_body_once"])
+def test_a_rollback_refuses_to_delete_an_address_book_that_is_in_force(db, name):
     # A rollback reverses the last operation first.
-    check = import_module("vaults.migrations.0003_policy_attachment").Migration.operations[-1].reverse_code
+    check = import_module(f"vaults.migrations.{name}").Migration.operations[-1].reverse_code
     organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
     vault = vaults.create_vault(
         actor=SYSTEM, organisation=organisation, name="Payroll", type="Org-Controlled"

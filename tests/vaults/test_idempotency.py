@@ -4,8 +4,10 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from importlib import import_module
 
 import pytest
+from django.apps import apps
 
 from quorate.audit.sequencer import current_rows
 from quorate.webhooks.models import OutboxEvent
@@ -134,3 +136,18 @@ def test_keys_are_forgotten_after_a_day(tenant: Tenant) -> None:
     SignedRequest.objects.update(keep_until=row.created_at - timedelta(seconds=1))
     prune()
     assert not SignedRequest.objects.exists()
+
+
+@pytest.mark.parametrize("kept_s", [1, 86_400])
+def test_a_response_is_stored_once_in_the_row_that_is_kept_longest(tenant, settings, kept_s):
+    settings.QUORATE = settings.QUORATE | {"IDEMPOTENCY_S": kept_s}
+    call = tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k")
+    first = tenant.client.send(call)
+    rows = SignedRequest.objects.order_by("keep_until")
+    assert [bytes(row.body) for row in rows.all()] == [b"", first.body]
+    retry = tenant.client.sign("POST", VAULTS, body=VAULT, nonce=now_ms() + 1, idempotency_key="k")
+    assert [(each.status, each.body) for each in map(tenant.client.send, (call, retry))] == [
+        (201, first.body)
+    ] * 2
+    import_module("vaults.migrations.0004_response_body_once").copy_bodies(apps, None)
+    assert [bytes(row.body) for row in rows.all()] == [first.body] * 3

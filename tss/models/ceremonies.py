@@ -117,6 +117,8 @@ class Message(models.Model):
     recipient = models.PositiveSmallIntegerField()
     envelope = models.BinaryField()
     received_at = models.DateTimeField(default=timezone.now)
+    # `tss.retention` examines the message MAILBOX_GRACE_S after this time, and deletes it or moves the time.
+    grace_from = models.DateTimeField(default=timezone.now, db_index=True)
 
     class Meta:
         constraints: ClassVar = [

@@ -7,7 +7,7 @@ signature check and never replaces it: a captured request with a different heade
 """
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -140,9 +140,7 @@ def _try_run_once(
         ):
             if stored_response is None:
                 response = handler()
-                columns = {"status": response.status, "body": response.body}
-                for row in rows:
-                    execute_deferred(update_sql(SignedRequest, {"id": row}, columns))
+                _store_response(dict(zip(rows, claims, strict=True)), response)
         return stored_response or response
     except _DuplicateRequest:
         raise
@@ -174,9 +172,18 @@ def _insert_claims(
         yield row_ids
 
 
+def _store_response(claims: Mapping[int, _RequestClaim], response: SerializedResponse) -> None:
+    """Write the response to the claims' rows, given by id. Only the row kept longest gets the body."""
+    longest = max(claims, key=lambda row: claims[row].keep_until)
+    for row in claims:
+        body = {"body": response.body} if row == longest else {"body_in": longest}
+        execute_deferred(update_sql(SignedRequest, {"id": row}, {"status": response.status, **body}))
+
+
 def _load_stored_response(claim: _RequestClaim) -> SerializedResponse | None:
     """Return the response stored for the claim, or None. Raises ServiceError 12009 if the request differs."""
-    row = SignedRequest.objects.filter(api_key=claim.api_key, once_key=claim.once_key).first()
+    rows = SignedRequest.objects.select_related("body_in")
+    row = rows.filter(api_key=claim.api_key, once_key=claim.once_key).first()
     if row is None:
         return None
     if row.fingerprint != claim.fingerprint:
@@ -185,4 +192,4 @@ def _load_stored_response(claim: _RequestClaim) -> SerializedResponse | None:
             f"This {IDEMPOTENCY_HEADER} was already used for a different request. Use a new value.",
             IDEMPOTENCY_HEADER,
         )
-    return SerializedResponse(row.status, bytes(row.body))
+    return SerializedResponse(row.status, bytes((row.body_in or row).body))

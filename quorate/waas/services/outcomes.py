@@ -15,7 +15,7 @@ from mpc.errors import MPCError
 from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
 from quorate.relay.errors import RelayError
-from quorate.runtime import db_clock, pubsub
+from quorate.runtime import db_clock, pruning, pubsub
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet
 from wire.room_session import is_bound_to_room
 from wire.wallet_order import DOMAIN, RoomInvitation, WalletOrder
@@ -112,7 +112,8 @@ def parse_order(ceremony: Ceremony) -> WalletOrder:
 def delete_old_ceremonies() -> None:
     """Delete ceremonies that ended long ago, except those that created a share set."""
     cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
-    Ceremony.objects.filter(ended_at__lt=cutoff, new_set=None).delete()
+    expired = Ceremony.objects.filter(ended_at__lt=cutoff, new_set=None)
+    pruning.run_in_turns({"ceremonies": pruning.delete_in_batches(expired, order_by="ended_at")})
 
 
 def ceremony_key(ceremony: Ceremony) -> str:

@@ -5,6 +5,7 @@ from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
+from uuid import uuid4
 
 import jwt
 import pytest
@@ -130,6 +131,19 @@ def test_what_nobody_finishes_or_takes_into_use_is_given_up(wallet_env: WalletTe
         f"{wallet_id}/keyShares/backup/locations", {"shareSetId": second["shareSetId"], "locations": []}
     )
     assert status_and_code(late) == (422, "wallet_not_active")
+
+
+def test_old_ceremonies_are_deleted_unless_they_created_a_share_set(wallet_env):
+    wallet_env.wallet()
+    copy = Ceremony.objects.get()
+    key_gen_id = copy.pk
+    Ceremony.objects.update(ended_at=timezone.now() - timedelta(days=8))
+    for days in (8, 6):
+        copy.pk, copy.room_id, copy.new_set, copy.once = uuid4(), uuid4(), None, None
+        copy.ended_at = timezone.now() - timedelta(days=days)
+        copy.save()
+    outcomes.delete_old_ceremonies()
+    assert {each.pk for each in Ceremony.objects.all()} == {key_gen_id, copy.pk}
 
 
 @pytest.mark.parametrize("change", [{"chain": "EVM"}, {"addressType": "native_segwit"}])

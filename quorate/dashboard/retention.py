@@ -1,0 +1,25 @@
+"""Retention of the web console's login sessions and of its records of sent e-mails."""
+
+from datetime import timedelta
+
+from django.contrib.sessions.models import Session
+from django.utils import timezone
+
+from quorate.dashboard.models import Letter
+from quorate.runtime import pruning
+
+# The record prevents a second e-mail, so it must outlive its request, which is open for at most seven days.
+_EMAIL_RETENTION = timedelta(days=30)
+
+
+def prune() -> dict[str, int]:
+    """Delete expired sessions and the records of old e-mails to approvers, and return the number of each."""
+    now = timezone.now()
+    sessions = Session.objects.filter(expire_date__lt=now)
+    emails = Letter.objects.filter(sent_at__lt=now - _EMAIL_RETENTION)
+    return pruning.run_in_turns(
+        {
+            "sessions": pruning.delete_in_batches(sessions, order_by="expire_date"),
+            "emails": pruning.delete_in_batches(emails, order_by="sent_at"),
+        }
+    )

@@ -1,0 +1,39 @@
+"""Deletion of expired rows in small batches, within a time limit (docs/operators/retention.md)."""
+
+import time
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from django.db.models import QuerySet
+
+BATCH_SIZE = 500
+# A run starts no further batch after this many seconds. The next run continues with what is left.
+RUN_S = 5.0
+
+
+def run_in_turns(pruners: Mapping[str, Iterator[int]]) -> dict[str, int]:
+    """Run the pruners until they are done or the time is up, and return how many rows each has deleted.
+
+    Each step of a pruner deletes one batch and yields the number of rows. The pruners take turns, so that a
+    backlog in one table does not delay the others.
+    """
+    deleted, unfinished = dict.fromkeys(pruners, 0), deque(pruners)
+    end = time.monotonic() + RUN_S
+    while unfinished and time.monotonic() < end:
+        name = unfinished.popleft()
+        if (count := next(pruners[name], None)) is not None:
+            deleted[name] += count
+            unfinished.append(name)
+    return deleted
+
+
+def delete_in_batches(expired: "QuerySet[Any]", *, order_by: str) -> Iterator[int]:
+    """Delete the rows and their dependent rows, one transaction for each batch, and yield the counts.
+
+    `order_by` names the indexed column that `expired` compares with a cutoff. The order makes the database
+    walk that index and stop after one batch, so the cost does not depend on the rows that stay.
+    """
+    while ids := list(expired.order_by(order_by).values_list("pk", flat=True)[:BATCH_SIZE]):
+        # Django loads the rows of a table that other tables refer to. Their primary keys are enough.
+        yield expired.model._default_manager.filter(pk__in=ids).only("pk").delete()[0]
