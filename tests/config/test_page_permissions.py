@@ -149,7 +149,7 @@ ORGANISATION = {
     "webhooks": "attempt delivery outboxevent webhookendpoint",
 }
 SITE = {
-    "audit": "auditcheckpoint checkpointwitness",
+    "audit": "auditcheckpoint checkpointwitness pendingevent",
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
     "vaults": "rowcount signedrequest",
