@@ -5,6 +5,8 @@ from typing import ClassVar
 from django.db import models
 from django.utils import timezone
 
+from quorate.audit.fields import HexField
+
 
 class PendingEvent(models.Model):
     """An audit event that is not in the hash chain yet. Its fields are those of `AuditRow`.
@@ -38,8 +40,8 @@ class AuditRow(models.Model):
     act = models.CharField(max_length=64)
     subject = models.CharField(max_length=120)
     detail = models.TextField()  # Canonical JSON without secrets.
-    previous_hash = models.CharField(max_length=64)
-    hash = models.CharField(max_length=64)
+    previous_hash = HexField(max_length=64)
+    hash = HexField(max_length=64)
 
     class Meta:
         # Postgres stores a repeated key only once, so a second column would make these indexes much larger.

@@ -1,10 +1,26 @@
-"""Adds the table of pending audit events, and replaces five large indexes of the log with two small ones."""
+"""Adds the table of pending audit events, and makes the log's hashes and indexes smaller."""
 
+from functools import partial
 from typing import Any
 
 from django.db import migrations, models
 
+from quorate.audit.fields import HexField
 from quorate.audit.sequencer import append_batch
+
+_HASHES = ("previous_hash", "hash")
+# A hash that is not 64 hex digits was tampered with. It becomes empty, and `audit verify` names its row.
+_TO_BYTES = (
+    "ALTER {0} TYPE bytea USING "
+    "decode(CASE WHEN length({0}) = 64 AND {0} !~ '[^0-9a-f]' THEN {0} ELSE '' END, 'hex')"
+)
+_TO_TEXT = "ALTER {0} TYPE varchar(64) USING encode({0}, 'hex')"
+
+
+def convert_hashes(change: str, apps: Any, schema_editor: Any) -> None:
+    """Change the type of both hash columns in one statement, so that Postgres rewrites the table once."""
+    if schema_editor.connection.vendor == "postgresql":
+        schema_editor.execute(f"ALTER TABLE audit_auditrow {', '.join(map(change.format, _HASHES))}")
 
 
 def append_pending_events(apps: Any, schema_editor: Any) -> None:
@@ -23,6 +39,15 @@ class Migration(migrations.Migration):
             model_name="auditrow", name="organisation_id", field=models.CharField(blank=True, max_length=36)
         ),
         migrations.RemoveIndex(model_name="auditrow", name="audit_by_subject"),
+        migrations.SeparateDatabaseAndState(
+            database_operations=[
+                migrations.RunPython(partial(convert_hashes, _TO_BYTES), partial(convert_hashes, _TO_TEXT))
+            ],
+            state_operations=[
+                migrations.AlterField(model_name="auditrow", name=name, field=HexField(max_length=64))
+                for name in _HASHES
+            ],
+        ),
         migrations.AddIndex(
             model_name="auditrow", index=models.Index(fields=["subject"], name="audit_by_subject")
         ),

@@ -18,7 +18,7 @@ def test_a_requests_rows_are_found_by_index(coordinator: SimulatedCoordinator) -
         cursor.execute(
             "INSERT INTO audit_auditrow (sequence, time, organisation_id, actor, act, subject, detail, "
             "previous_hash, hash) SELECT 1000 + n, time, organisation_id, actor, act, 'thing:' || n, detail, "
-            "previous_hash, md5(n::text) FROM audit_auditrow, generate_series(1, 3000) AS n "
+            "previous_hash, hash FROM audit_auditrow, generate_series(1, 3000) AS n "
             "WHERE sequence = %s",
             [row.sequence],
         )

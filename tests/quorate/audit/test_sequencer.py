@@ -1,6 +1,7 @@
 """Actions store audit events without a lock, and the sequencer appends each event to the chain once."""
 
 import json
+from contextlib import contextmanager
 from importlib import import_module
 from io import StringIO
 
@@ -147,7 +148,7 @@ def test_a_read_only_database_can_be_verified():
 @on_both_databases
 def test_an_invalid_last_hash_is_reported_and_does_not_stop_the_log():
     record(*"ab")
-    sequencer.current_rows().filter(sequence=2).update(hash="not hex")
+    sequencer.current_rows().filter(sequence=2).update(hash="abcd")
     record("c")
     assert (services.verify(), chained()) == (2, "abc")
 
@@ -163,16 +164,40 @@ def test_the_metric_shows_the_age_of_the_oldest_pending_event(monkeypatch):
     assert delay() == 0
 
 
-def test_a_rollback_of_the_migration_keeps_pending_events():
-    record("a")
-    tasks.append()
-    record(*"bcd")
+@contextmanager
+def rolled_back_migration():
     name = "0004_pending_events"
     before = MigrationLoader(None).project_state(("audit", name), at_end=False)
     migration = import_module(f"quorate.audit.migrations.{name}").Migration(name, "audit")
     with connection.schema_editor() as editor:
         migration.unapply(before.clone(), editor)
-    assert chained() == "abcd"
+    with connection.cursor() as cursor:
+        yield cursor
     with connection.schema_editor() as editor:
         migration.apply(before, editor)
-    assert services.verify() is None
+
+
+def test_the_migration_keeps_pending_events_and_hashes_in_both_directions():
+    record("a")
+    first_hash = sequencer.current_rows().get().hash
+    record(*"bcd")
+    with rolled_back_migration() as cursor:
+        cursor.execute("SELECT subject, previous_hash FROM audit_auditrow ORDER BY sequence")
+        rows = dict(cursor.fetchall())
+    assert ("".join(rows), rows["b"], services.verify()) == ("abcd", first_hash, None)
+    assert AuditRow.objects.get(hash=first_hash).subject == "a"
+
+
+def test_an_altered_hash_does_not_stop_the_migration_and_is_still_found():
+    record(*"abc")
+    with rolled_back_migration() as cursor:
+        cursor.execute("UPDATE audit_auditrow SET hash = repeat('x', 64) WHERE sequence = 2")
+    assert services.verify() == 2
+
+
+def test_postgres_stores_a_hash_in_32_bytes():
+    record("a")
+    tasks.append()
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT octet_length(previous_hash), octet_length(hash) FROM audit_auditrow")
+        assert cursor.fetchall() == [(32, 32)]
