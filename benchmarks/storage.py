@@ -3,8 +3,8 @@
     .venv/bin/python -m benchmarks.storage OLD NEW [--runs 3] [--signatures 200] [--scheme ed25519]
 
 The key is 2-of-3, and every node approves automatically. In each turn, a checkout makes the signatures. Then
-its own pruning tasks run with a clock that is past every retention period, and so does a node on a copy of
-its store. The result of the turn is the growth since the previous turn, divided by the number of signatures:
+its own pruning tasks run with a clock that is past every retention period, and so does a node's compaction on
+a copy of its store. The result is the growth since the previous turn, divided by the number of signatures:
 
 * Postgres after VACUUM FULL, which also rebuilds the indexes. This is the size of the live data.
 * Postgres after a plain VACUUM, which comes first. This includes free space that later rows will reuse.
@@ -24,7 +24,7 @@ from typing import Any
 from benchmarks.checkouts import Checkout, describe, in_turns, running
 
 _PROGRAM = '''
-import shutil, sqlite3, time
+import shutil, sqlite3
 from contextlib import closing
 
 LATER = """
@@ -33,9 +33,17 @@ ahead, real_ns = datetime.timedelta(days=400), time.time_ns
 time.time_ns = lambda: real_ns() + int(ahead.total_seconds()) * 10**9
 time.time = lambda: time.time_ns() / 10**9
 """
-RUN_NODE = LATER + """
-import runpy
-runpy.run_module("signers", run_name="__main__")
+# A running node compacts only by a clock that the coordinator accepts, so this calls its batches directly.
+COMPACT = LATER + """
+import importlib.util, pathlib, sys
+if importlib.util.find_spec("signers.workflow") and importlib.util.find_spec("signers.workflow.compaction"):
+    from signers.checks.local_policy import LocalPolicy
+    from signers.workflow.compaction import compact_batch
+    from signers.workflow.node import open_store
+    store = open_store(pathlib.Path(sys.argv[1]))
+    while compact_batch(store, store.now(), LocalPolicy().keep_requests_days):
+        pass
+    store.close()
 """
 PRUNE = LATER + """
 from django.utils import timezone
@@ -60,8 +68,6 @@ SELECT (page_count - freelist_count) * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size
 """
 BUSIEST = "SELECT node_id FROM tss_participant GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT 1"
-# A node has finished compacting its store when the size has not changed for this long.
-SETTLED_S = 3
 
 def sign(scheme, wanted):
     made = 0
@@ -80,21 +86,11 @@ def compacted_node_size():
     with open_store(node.folder) as original, open_store(copy) as copied:
         original.backup(copied)
     (copy / "node.sqlite3").chmod(0o600)
-    # The coordinator refuses this node's requests because of their time, so the copy changes nothing there.
-    options = ("--state", str(copy), "--key-file", str(node.key_file), "run", "--coordinator", stack.site_url)
-    child = stack.processes.start(f"copy-{time.monotonic_ns()}", (sys.executable, "-c", RUN_NODE, *options))
-    stack.wait_for(child.log_tail, "the copy of the node")
-    sizes = []
-    while len(sizes) < 2 or sizes[-1] != sizes[-2]:
-        time.sleep(SETTLED_S if sizes else 0)
-        with open_store(copy) as store:
-            sizes += store.execute(NODE_SIZE).fetchone()
-    if not child.running:
-        raise SystemExit(f"The copy of the node has exited: {child.log_tail()}")
-    child.process.kill()
-    child.process.wait()
+    stack.python("-c", COMPACT, str(copy))
+    with open_store(copy) as store:
+        (size,) = store.execute(NODE_SIZE).fetchone()
     shutil.rmtree(copy)
-    return sizes[-1]
+    return size
 
 def vacuum(command):
     tables = stack.sql("SELECT relid::regclass::text FROM pg_stat_user_tables")
