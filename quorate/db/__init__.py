@@ -5,7 +5,7 @@ package.
 """
 
 from quorate.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, execute_deferred, preload
-from quorate.db.raw_sql import RawSql
+from quorate.db.raw_sql import BinarySql, RawSql
 from quorate.db.write_batch import (
     WriteQueue,
     WriteSteps,
@@ -16,6 +16,7 @@ from quorate.db.write_batch import (
 )
 
 __all__ = [
+    "BinarySql",
     "BoundQuery",
     "CompiledQuery",
     "RawSql",

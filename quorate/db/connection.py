@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import cache, cached_property
-from itertools import count
+from itertools import count, groupby
 from types import NoneType, SimpleNamespace
 from typing import Any
 from uuid import UUID
@@ -31,7 +31,7 @@ from psycopg.types.json import Jsonb
 from psycopg.types.numeric import Int2, Int4, Int8
 
 from quorate.db.failover import FailoverConnection
-from quorate.db.raw_sql import SEPARATOR, RawSql
+from quorate.db.raw_sql import SEPARATOR, BinarySql, RawSql
 
 _SEPARATOR = SEPARATOR.encode()
 _PREPARABLE = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH")
@@ -78,7 +78,28 @@ class BatchingConnection(FailoverConnection):
         self._wants_transaction = not value
 
     def run_batch(self, statements: Sequence[RawSql]) -> list[list[Any]]:
-        """Run the statements in one round trip and return the rows of each statement.
+        """Run the statements in order and return the rows of each statement.
+
+        Each `BinarySql` takes a round trip, and the statements between them share one.
+        """
+        rows: list[list[Any]] = []
+        for is_binary, group in groupby(statements, lambda each: isinstance(each, BinarySql)):
+            part = list(group)
+            rows += map(self._run_binary, part) if is_binary else self._run_as_text(part)
+        return rows
+
+    def _run_binary(self, statement: RawSql) -> list[Any]:
+        """Run one statement with psycopg's server-side binding, and return its rows."""
+        with psycopg.Cursor(self) as cursor:
+            # Nothing is prepared, because a pooler may be in between.
+            with self.round_trip() as pending:
+                if pending:
+                    cursor.execute(_SEPARATOR.join(pending), prepare=False)
+            cursor.execute(statement.sql.encode(), statement.parameters, prepare=False)
+            return cursor.fetchall() if cursor.description else []
+
+    def _run_as_text(self, statements: Sequence[RawSql]) -> list[list[Any]]:
+        """Run the statements as one query text, and return the rows of each statement.
 
         This bypasses psycopg's cursor, which would look up the adapter of every type again.
         """

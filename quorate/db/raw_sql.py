@@ -2,10 +2,11 @@
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from typing import Any, NamedTuple
 
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import DEFAULT_DB_ALIAS, connections, transaction
 
 # Joins the statements of a batch, also in Django's query log.
 SEPARATOR = ";\n"
@@ -18,10 +19,18 @@ class RawSql(NamedTuple):
     parameters: Sequence[Any] = ()
 
 
+class BinarySql(RawSql):
+    """A statement whose parameters are sent apart from its text, in binary. It takes its own round trip.
+
+    Use it for large bytes. In the text they would be hex digits, which Postgres must scan and decode.
+    """
+
+
 def send(statements: Sequence[RawSql]) -> list[list[Any]]:
     """Run the statements in order in one round trip, and return the rows of each statement.
 
-    Django sees the batch as one query: its execute wrappers, its query log and its exceptions all apply.
+    A `BinarySql` splits the batch into several round trips of one transaction. Django sees the batch as one
+    query: its execute wrappers, its query log and its exceptions all apply.
     """
     database: Any = connections[DEFAULT_DB_ALIAS]
     sql = SEPARATOR.join([each.sql for each in statements])
@@ -40,7 +49,9 @@ def send(statements: Sequence[RawSql]) -> list[list[Any]]:
         with database.wrap_database_errors:
             return database.connection.run_batch(statements)
 
-    results: list[list[Any]] = _run_like_a_cursor(database, execute, sql, parameters)
+    is_split = any(isinstance(each, BinarySql) for each in statements)
+    with transaction.atomic(savepoint=False) if is_split else nullcontext():
+        results: list[list[Any]] = _run_like_a_cursor(database, execute, sql, parameters)
     return results
 
 

@@ -182,6 +182,21 @@ def test_10_two_messages_for_one_slot_in_one_call(
     assert reload_request(ceremony.request).failed_node_ids == [bob.node_id]
 
 
+def test_10_a_large_message_also_fills_its_slot_once_and_only_while_the_ceremony_is_open(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
+    """Large messages reach Postgres in binary, in a round trip of their own."""
+    alice, bob = coordinator.signers[:2]
+    body = bytes(range(256)) * (rounds._MIN_BINARY_BODY // 256)
+    for signer in (*coordinator.signers, alice):
+        signer.send(ceremony, 0, body)
+    stored = [Envelope.parse(bytes(row.envelope)).body for row in Message.objects.all()]
+    assert stored == [body] * len(coordinator.signers)
+    assert Ceremony.objects.get().round == 1
+    assert refusal_code(bob, bob.envelope(ceremony, 0, body[::-1])) == "equivocation"
+    assert refusal_code(alice, alice.envelope(ceremony, 1, body)) == "closed"
+
+
 def test_11_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     for signer in reversed(coordinator.signers):
         assert Ceremony.objects.get().round == 0

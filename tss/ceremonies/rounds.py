@@ -8,7 +8,7 @@ from django.db import connection
 
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, RoundDelivery
-from quorate.db import CompiledQuery, RawSql, execute_batch, insert_if_sql
+from quorate.db import BinarySql, CompiledQuery, RawSql, execute_batch, insert_if_sql
 from quorate.runtime import db_clock
 from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.sync import notify_nodes, push_events
@@ -32,6 +32,8 @@ WHERE session_id = %s AND round = %s AND state IN (%s, %s) AND %s <= (
 )
 RETURNING session_id
 """
+# From this size on, sending a message to Postgres in binary saves more than its extra round trips cost.
+_MIN_BINARY_BODY = 128 << 10
 _LOCK_CEREMONIES = (
     "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
 )
@@ -151,9 +153,10 @@ def build_message_row(ceremony: Ceremony, envelope: Envelope) -> Message:
 def _build_insert_sql(mailbox: Mailbox, envelope: Envelope) -> RawSql:
     """Return an INSERT that stores the envelope if its slot is free and the ceremony accepts messages."""
     is_accepting = RawSql(_IS_ACCEPTING, [mailbox.ceremony.pk, *ACCEPTING_STATES])
-    return insert_if_sql(
+    insert = insert_if_sql(
         build_message_row(mailbox.ceremony, envelope), is_accepting, "ON CONFLICT DO NOTHING RETURNING id"
     )
+    return BinarySql(*insert) if len(envelope.body) >= _MIN_BINARY_BODY else insert
 
 
 def _push_round(mailbox: Mailbox, round: int, *, oversized: bool) -> None:

@@ -8,7 +8,7 @@ import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
-from quorate.db import RawSql, execute_batch, execute_deferred, insert_sql
+from quorate.db import BinarySql, RawSql, execute_batch, execute_deferred, insert_sql
 from quorate.db.connection import BatchingConnection
 from tests.services import provide_pgbouncer
 from vaults.models import Organisation
@@ -95,7 +95,7 @@ def test_a_statement_is_prepared_again_after_its_batch_failed() -> None:
 @postgres
 def test_nothing_is_prepared_behind_pgbouncer() -> None:
     """In transaction mode the next statement may run in another server session."""
-    batch = RawSql("SELECT upper(%s)", ["four"]), RawSql("RESET jit"), RawSql("SELECT 7 %% 5")
+    batch = RawSql("SELECT upper(%s)", ["four"]), RawSql("RESET jit"), BinarySql("SELECT 7 %% %s", [5])
     with provide_pgbouncer(os.environ["DATABASE_URL"]) as pooler:
         url = os.environ["DATABASE_URL"]
         with BatchingConnection.connect(url, port=pooler.port, autocommit=True) as pooled:
@@ -138,6 +138,33 @@ def test_a_batch_is_atomic_outside_a_transaction() -> None:
     first, duplicate = (insert_sql([Organisation(pk=key, name=name)]) for name in ("first", "duplicate"))
     with pytest.raises(IntegrityError):
         execute_batch(first, duplicate)
+    assert names() == []
+
+
+@postgres
+def test_the_bytes_of_a_binary_statement_are_not_in_its_text() -> None:
+    data = bytes(range(256)) * 4
+    query = "SELECT %s, current_query() LIKE '%%fdfe' || 'ff%%'"
+    for value in (data, psycopg.Binary(data)):
+        assert execute_batch(RawSql(query, [value])) == [[(data, True)]]
+        assert execute_batch(BinarySql(query, [value])) == [[(data, False)]]
+
+
+def test_a_binary_statement_runs_in_its_place_and_after_deferred_writes() -> None:
+    count = RawSql("SELECT COUNT(*) FROM vaults_organisation")
+    first, second = (BinarySql(*insert_sql([Organisation(name=name)])) for name in ("first", "second"))
+    with atomic():
+        add("deferred")
+        batch = BinarySql(*count), count, first, second, count
+        assert execute_batch(*batch) == [[(1,)], [(1,)], [], [], [(3,)]]
+    assert names() == ["deferred", "first", "second"]
+
+
+@pytest.mark.parametrize("kinds", [(RawSql, BinarySql), (BinarySql, RawSql), (BinarySql, BinarySql)])
+def test_a_batch_with_a_binary_statement_is_atomic(kinds: tuple[type[RawSql], ...]) -> None:
+    insert = insert_sql([Organisation(name="twice")])
+    with pytest.raises(IntegrityError):
+        execute_batch(*(kind(*insert) for kind in kinds))
     assert names() == []
 
 
