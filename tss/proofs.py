@@ -4,13 +4,13 @@ A node does not trust any of this because it comes from the coordinator. It veri
 pinned trust anchor (R3, R12).
 """
 
-import base64
 import uuid
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+import msgspec
 from django.db.models import prefetch_related_objects
 
 from quorate.db import BoundQuery, CompiledQuery
@@ -144,14 +144,16 @@ def load_certificate_chain(tips: Collection[str], verified: Collection[str] = ()
 
 
 def to_base64(data: bytes) -> str:
-    return base64.b64encode(data).decode()
+    """Encode standard Base64. For the megabytes of an ECDSA batch, msgspec is much faster than `base64`."""
+    text: str = msgspec.to_builtins(data)
+    return text
 
 
 def from_base64(text: str) -> bytes:
     """Decode strict Base64. Raises ItemRefused."""
     try:
-        return base64.b64decode(text, validate=True)
-    except ValueError:
+        return msgspec.convert(text, bytes)
+    except (msgspec.ValidationError, UnicodeEncodeError):
         raise ItemRefused("malformed", "the value is not valid Base64") from None
 
 

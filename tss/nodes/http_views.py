@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from http import HTTPStatus
 from typing import Any, TypeAlias
 
+import msgspec
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
@@ -39,7 +40,10 @@ def _make_view(handler: Callable[[NodeRequest], Awaitable[dict[str, Any] | None]
             body = await handler(parse_node_request(request))
         except ServiceError as error:
             return build_error_response(error)
-        return HttpResponse(status=HTTPStatus.NO_CONTENT) if body is None else JsonResponse(body)
+        if body is None:
+            return HttpResponse(status=HTTPStatus.NO_CONTENT)
+        # A response can have megabytes of Base64, for which Python's encoder takes eight times as long.
+        return HttpResponse(msgspec.json.encode(body), content_type="application/json")
 
     return view
 

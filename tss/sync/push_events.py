@@ -4,9 +4,10 @@ An event has the format of a sync response and contains only what is new. Delive
 lost if the node is not listening, and a sync request returns the same data from the database.
 """
 
-import json
 from collections.abc import Iterable, Mapping
 from typing import Any
+
+import msgspec
 
 from quorate.db import BoundQuery
 from tss import proofs
@@ -92,4 +93,4 @@ def can_be_delayed(event: str) -> bool:
 
 
 def _encode_event(**fields: Any) -> str:
-    return json.dumps(fields, separators=(",", ":"))
+    return msgspec.json.encode(fields).decode()
