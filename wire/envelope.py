@@ -61,8 +61,8 @@ class Envelope:
         header = _encode_header(
             self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient
         )
-        body = Writer().variable(self.body, MAX_BODY, "body")
-        return header + body.fixed(self.signature, SIGNATURE_SIZE, "signature").done()
+        writer = Writer().fixed(header, len(header)).variable(self.body, MAX_BODY, "body")
+        return writer.fixed(self.signature, SIGNATURE_SIZE, "signature").done()
 
     def verify(self, verify_key: bytes) -> bool:
         return verify_signature(verify_key, self.signed_bytes(), self.signature)

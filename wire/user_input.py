@@ -24,9 +24,11 @@ def read_text(data: bytes) -> str:
     """
     _refuse_utf16(data)
     try:
-        return data.decode("utf-8").removeprefix(BYTE_ORDER_MARK).replace("\r\n", "\n").replace("\r", "\n")
+        text = data.decode("utf-8").removeprefix(BYTE_ORDER_MARK)
     except UnicodeDecodeError:
         raise UserInputError("is not valid UTF-8 and may use an older encoding: save it as UTF-8") from None
+    # Large JSON bodies come through here too, and a search for one character is far faster than for two.
+    return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
 
 def read_lines(data: bytes) -> list[bytes]:

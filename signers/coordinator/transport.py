@@ -264,7 +264,7 @@ class HttpTransport:
 
     def _sign_request(self, path: str, body: dict[str, Json]) -> tuple[bytes, dict[str, str]]:
         """Return the encoded body of a request and the headers with its signature."""
-        content = canonical_bytes(body)
+        content = _encode_body(body)
         return content, sign_request(
             self._sign,
             node_id=self._node_id,
@@ -326,6 +326,20 @@ def classify_network_error(error: Exception) -> tuple[bool, str]:
             return False, "the response timed out"
         case _:
             return False, f"the connection was interrupted: {error}"
+
+
+def _encode_body(body: dict[str, Json]) -> bytes:
+    """Return the JSON text of a request body. Its field `messages`, if present, must be a list of Base64.
+
+    Base64 needs no escaping, so the messages are copied into the text as they are. Python's encoder would
+    take several times as long, because it inspects each character of their megabytes.
+    """
+    messages = body.get("messages")
+    if not messages:
+        return canonical_bytes(body)
+    others = canonical_bytes({name: value for name, value in body.items() if name != "messages"})
+    rest = b"}" if others == b"{}" else b"," + others.removeprefix(b"{")
+    return b"".join((b'{"messages":["', '","'.join(messages).encode(), b'"]', rest))
 
 
 def _read_limited(parts: Iterator[bytes]) -> bytes:

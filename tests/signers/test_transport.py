@@ -21,11 +21,13 @@ from signers.coordinator.transport import (
     HttpTransport,
     JsonClient,
     TransportError,
+    _encode_body,
     check_url,
 )
 from signers.errors import NodeError
 from signers.store.identity import NodeIdentity
 from signers.threads import start_thread
+from wire.canonical_json import parse_json
 from wire.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
 
 EMPTY: dict[str, Any] = {
@@ -97,6 +99,13 @@ def reply(value: Any, status: int = 200) -> Handler:
 @pytest.fixture
 def identity() -> NodeIdentity:
     return NodeIdentity.generate()
+
+
+@pytest.mark.parametrize("others", [{}, {"decisions": [{"reason": 'a "quoted" ä'}], "early": [[]]}])
+@pytest.mark.parametrize("messages", [[], ["+/8="], ["YQ==", "", "YWJj"]])
+def test_messages_and_the_other_fields_arrive_as_one_json_object(messages, others) -> None:
+    body = {"messages": messages, **others}
+    assert parse_json(_encode_body(body)) == body
 
 
 def test_calls_are_signed_over_their_exact_body(identity: NodeIdentity) -> None:
