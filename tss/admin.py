@@ -15,6 +15,8 @@ from tss.models import (
     Introduction,
     Message,
     NodeBacklog,
+    NodeEpoch,
+    NodeReport,
     NodeSetup,
     Participant,
     PolicyStatement,
@@ -130,6 +132,18 @@ class NodeSetupAdmin(ReadOnlyAdmin):
 class NodeBacklogAdmin(ReadOnlyAdmin):
     organisation_path = "node__organisation"
     list_display = ("node", "reported_at")
+
+
+@admin.register(NodeReport)
+class NodeReportAdmin(ReadOnlyAdmin):
+    organisation_path = "node__organisation"
+    list_display = ("node", "epochs_digest", "backups_position")
+
+
+@admin.register(NodeEpoch)
+class NodeEpochAdmin(ReadOnlyAdmin):
+    organisation_path = "group__vault__organisation"
+    list_display = ("group", "node", "epoch", "check_at")
 
 
 @admin.register(Freeze)

@@ -1,10 +1,11 @@
 """Vault freezes (`wire.freeze`): looking them up, delivering them to nodes, and lifting them."""
 
 import uuid
+from collections.abc import Collection
 from datetime import datetime
 from typing import Any
 
-from django.db.models import QuerySet
+from django.db.models import OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
 from quorate.db import BoundQuery, CompiledQuery
@@ -12,15 +13,24 @@ from quorate.webhooks import outbox
 from tss.models import Freeze, ShareSet
 from tss.proofs import load_certificate_chain, to_base64
 from vaults.errors import wrong_state
-from vaults.models import Group, Node, Vault
+from vaults.models import Group, Holder, Node, Vault
 
 _VAULT_FREEZES = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
 )
+
+
+def _select_node_freezes(node: Any) -> "QuerySet[Freeze, tuple[int, datetime]]":
+    """Select the id and time of the active freezes of the node's vaults."""
+    # The subquery makes the database start from the few freezes. With a join it may start from all the node's
+    # groups.
+    place = Holder.objects.filter(group__vault=OuterRef("vault"), node=node).values("pk")[:1]
+    rows = Freeze.objects.alias(place=Subquery(place)).filter(lifted_at=None, place__isnull=False)
+    return rows.values_list("pk", "time")
+
+
 # This query runs in every sync request.
-_NODE_FREEZES = CompiledQuery(
-    lambda node: Freeze.objects.filter(lifted_at=None, vault__groups__holders__node=node).distinct()
-)
+_NODE_FREEZES = CompiledQuery(_select_node_freezes)
 
 
 def lift_freezes(vault: Vault, requested_at: datetime) -> None:
@@ -59,13 +69,13 @@ def check_not_frozen(vault: Vault) -> None:
 
 
 def node_freezes_query(node: Node) -> BoundQuery:
-    """Return the query that `list_freezes_for_node` runs, for `preload`."""
+    """Return the query for the id and time of the active freezes of the node's vaults."""
     return _NODE_FREEZES.bind(node=node.pk)
 
 
-def list_freezes_for_node(node: Node) -> list[dict[str, Any]]:
-    """Return the active freezes of the node's vaults, each with proof that its signer is a holder."""
-    rows = _NODE_FREEZES(node=node.pk)
+def serialize_freezes(freeze_ids: Collection[int]) -> list[dict[str, Any]]:
+    """Return these freezes for a node, each with proof that its signer is a holder."""
+    rows = Freeze.objects.filter(pk__in=freeze_ids).order_by("pk")
     return [
         {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
     ]

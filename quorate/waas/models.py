@@ -162,7 +162,11 @@ class ShareSet(models.Model):
             ),
         ]
         indexes: ClassVar = [
-            models.Index(fields=["until"], condition=Q(state="pending"), name="pending_wallet_set_until")
+            models.Index(fields=["until"], condition=Q(state="pending"), name="pending_wallet_set_until"),
+            # Every sync request of a wallet signer looks for the activations that it has not seen.
+            models.Index(
+                fields=["activated_at"], condition=~Q(activation_token=""), name="unseen_wallet_activation"
+            ),
         ]
 
     @property

@@ -87,10 +87,8 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     handlers.update_last_seen(node, software)
-    signer_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
-    signer_sets.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(
-        activation_token=""
-    )
+    unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
+    unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")
     errors = []
     for position, item in enumerate(reports):
         try:

@@ -75,7 +75,7 @@ def check_share_receivers(
     if intent.type in (KEY_GEN_FROM_KEY_GROUP, RESHARE):
         roster.check_overlap(intent, manifest, _main_holders(store, peers.data_key, intent))
     if intent.source is not None:
-        own_groups = {share.group_id for share in store.shares.final() if share.vault_id == intent.vault_id}
+        own_groups = {share.group_id for share in store.shares.final_of_vault(intent.vault_id)}
         roster.check_shared_nodes(intent, policy, manifest, source, peers.own.node_id, own_groups)
     peers.remember_cards(manifest)
 

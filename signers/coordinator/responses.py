@@ -18,11 +18,13 @@ from wire.holder_card import HolderCard
 from wire.intent import intent_digest
 from wire.introduction import SignedIntroduction
 from wire.manifest import MAX_PARTICIPANTS
+from wire.node_api_limits import MAX_EPOCHS
 from wire.node_request_signature import MAX_PEERS
 from wire.passkey_approval import PasskeyApproval
 from wire.policy_statement import MAX_GROUPS, SignedPolicyStatement
-from wire.record import Codec, Hash, HexHash, Record, integer, list_of, text, texts
+from wire.record import Codec, Hash, HexHash, Record, integer, list_of, nested, text, texts
 from wire.signed_request import SignedRequestChain
+from wire.state_changes import BackupPosition
 from wire.vault_policy import VaultPolicy
 
 R = TypeVar("R", bound=Record)
@@ -294,6 +296,22 @@ class ShownErasure(ResponseRecord):
         return replace(self.documents.as_history(), certificate=self.proof)
 
 
+def _parse_group_ids(fields: FieldReader, name: str) -> tuple[str, ...]:
+    values = fields.texts(name, max_length=MAX_EPOCHS)
+    return tuple(FieldReader({name: value}, fields.path(name)).identifier(name) for value in values)
+
+
+@dataclass(frozen=True)
+class ChangesReceipt(ResponseRecord):
+    """The state of the coordinator's copy of this node's epochs and backups (`wire/state_changes.py`).
+
+    `epochs_wanted` has the ids of groups whose epoch it lacks. `backups` is the position that it has stored.
+    """
+
+    epochs_wanted: Annotated[tuple[str, ...], Codec(_parse_group_ids)]
+    backups: BackupPosition
+
+
 @dataclass(frozen=True)
 class NodeSyncResponse(ResponseRecord):
     """The response to one sync request."""
@@ -323,6 +341,8 @@ class NodeSyncResponse(ResponseRecord):
     errors: Annotated[tuple[ItemError, ...], list_of(ItemError, _MAX_ITEMS)] = ()
     # This is the next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None
+    # A coordinator before 0.3.0 does not send this field, and accepts only full reports.
+    changes: Annotated[ChangesReceipt | None, nested(ChangesReceipt, sparse=True)] = None
 
 
 @dataclass(frozen=True)

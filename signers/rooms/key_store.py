@@ -152,7 +152,8 @@ class RoomKeyStore:
 
     def unfinished(self) -> list[RoomKey]:
         """Return the keys whose ceremony was interrupted or is waiting for other parties."""
-        return self._select("room <> ?", "")
+        # Unlike `<>`, this comparison can use an index.
+        return self._select("room > ?", "")
 
     def update(self, key: RoomKey, **changes: object) -> RoomKey:
         """Update the given fields and return the key.

@@ -11,6 +11,7 @@ from typing import Any
 
 from mpc.certificate import Certificate
 from signers.errors import NodeError, RefusalError
+from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase, Row
 from signers.store.encryption import DataKey
 from signers.store.freezes import Freezes
@@ -66,6 +67,7 @@ class AnchorStore:
 
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
+        self._additions = ChangeJournal(database, "anchors")
         # These are the ids of the vaults that this process has updated since
         # `signers/workflow/policy_sync.py` last read them.
         self.changed: set[str] = set()
@@ -92,6 +94,16 @@ class AnchorStore:
         rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
         return [_record_from_row(row) for row in rows]
 
+    def vault_ids(self, limit: int = 2**31) -> list[str]:
+        """Return the ids of up to `limit` vaults that have an anchor, the last pinned first."""
+        sql = "SELECT vault_id FROM anchors ORDER BY pinned_at DESC LIMIT ?"
+        return [vault_id for (vault_id,) in self._database.rows(sql, (limit,))]
+
+    def vaults_with_key(self, root_key: bytes) -> list[str]:
+        """Return the ids of the vaults whose anchor mentions this root key. The MACs are not verified."""
+        sql = "SELECT vault_id FROM anchors WHERE anchor LIKE ? ORDER BY vault_id"
+        return [vault_id for (vault_id,) in self._database.rows(sql, (f"%{root_key.hex()}%",))]
+
     def unauthenticated(self, vault_id: str) -> TrustAnchor | None:
         """Return the anchor of a vault without verifying its MAC. Use it for display only."""
         rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
@@ -109,7 +121,7 @@ class AnchorStore:
                 f"this node already has a trust anchor for vault {anchor.vault_id}, and only approved"
                 " requests can change it",
             )
-        self._write(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
+        self._add(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
 
     def apply_final_certificate(
         self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int
@@ -122,7 +134,7 @@ class AnchorStore:
         """
         vault_id = intent.vault_id
         if intent.source is None and self.get(vault_id, data_key) is None:
-            self._write(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
+            self._add(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
         self.trust(certificate, vault_id, data_key, group_id=intent.target.group_id)
         self.retire(vault_id, intent.retires)
         for replacement in intent.replaces:
@@ -172,6 +184,11 @@ class AnchorStore:
         if record is None:
             raise NodeError("no_anchor", f"this node has no trust anchor for vault {intent.vault_id}")
         self._write(replace(record, anchor=replace(record.anchor, **changes)), data_key)
+
+    def _add(self, record: AnchorRecord, data_key: DataKey) -> None:
+        with self._database.transaction():
+            self._write(record, data_key)
+            self._additions.add(record.anchor.vault_id)
 
     def _write(self, record: AnchorRecord, data_key: DataKey) -> None:
         anchor = record.anchor
@@ -347,8 +364,7 @@ class AnchorStore:
 
     def revision(self) -> str:
         """Return a value that changes whenever an anchor is pinned."""
-        count, latest = self._database.rows("SELECT COUNT(*), MAX(pinned_at) FROM anchors")[0]
-        return f"{count}/{latest}"
+        return self._additions.revision()
 
 
 def holders_of(certificate: Certificate) -> dict[str, bytes]:

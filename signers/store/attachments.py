@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable
 
-from signers.store.cache import RevisionCache
+from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
 from wire.address_book import list_descriptor_hashes
 from wire.attachments import AttachmentLoader, attachment_hash
@@ -23,7 +23,7 @@ class AttachmentStore:
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         self.loader = AttachmentLoader(self.get)
-        self._revision_cache = RevisionCache[str](database)
+        self._additions = ChangeJournal(database, "attachments")
 
     def parse_policy(self, text: str) -> VaultPolicy:
         """Parse a vault policy whose attachments are in this store. Raises CanonicalError or WireError."""
@@ -37,11 +37,14 @@ class AttachmentStore:
         return bool(self._database.rows("SELECT 1 FROM attachments WHERE hash = ?", (hash.hex(),)))
 
     def add(self, text: str) -> None:
-        self._database.execute(
-            """INSERT INTO attachments (hash, approved, size, content) VALUES (?, 0, ?, ?)
-            ON CONFLICT DO NOTHING""",
-            (attachment_hash(text).hex(), len(text.encode()), text),
-        )
+        key = attachment_hash(text).hex()
+        with self._database.transaction():
+            if self._database.execute(
+                """INSERT INTO attachments (hash, approved, size, content) VALUES (?, 0, ?, ?)
+                ON CONFLICT DO NOTHING""",
+                (key, len(text.encode()), text),
+            ):
+                self._additions.add(key)
 
     def with_descriptors(self, books: Iterable[bytes]) -> list[bytes]:
         """Return the hashes of address books, each followed by those of its descriptors if it is stored."""
@@ -62,11 +65,7 @@ class AttachmentStore:
 
     def revision(self) -> str:
         """Return a value that changes whenever an attachment is added, by any process of the node."""
-        # Every sync gets here, so it must not cost more with hundreds of descriptors.
-        return self._revision_cache.get(None, self._list_hashes)
-
-    def _list_hashes(self) -> str:
-        return " ".join(key for (key,) in self._database.rows("SELECT hash FROM attachments ORDER BY hash"))
+        return self._additions.revision()
 
     def has_room(self) -> bool:
         """Return whether another attachment that is not approved may be stored."""

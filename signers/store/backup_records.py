@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from signers.store.store import NodeStore, clock
 from wire.canonical_json import Json
@@ -30,13 +31,55 @@ def load_backup_status(store: NodeStore) -> dict[str, Json]:
 
 
 def _load_event(store: NodeStore, event: str) -> Json:
-    recorded = json.loads(store.setting(f"last_{event}") or "null")
-    if recorded and len(recorded["sets"]) == MAX_BACKED_UP:
-        more = json.loads(store.setting(f"last_{event}_more") or "null")
-        # The times differ if an earlier release has made a backup since.
-        if more and more["time"] == recorded["time"]:
-            recorded["sets"] = rotating_window(recorded["sets"] + more["sets"], MAX_BACKED_UP, clock())
-    return recorded
+    time = load_event_time(store, event)
+    if time is None:
+        return None
+    return {
+        "time": time,
+        "sets": list[Json](rotating_window(_load_sets(store, event), MAX_BACKED_UP, clock())),
+    }
+
+
+def _load_sets(store: NodeStore, event: str) -> list[str]:
+    first, more = (json.loads(store.setting(f"last_{event}{part}") or "null") for part in ("", "_more"))
+    if not first:
+        return []
+    # The times differ if an earlier release has made a backup since.
+    return [*first["sets"], *(more["sets"] if more and more["time"] == first["time"] else ())]
+
+
+@dataclass(frozen=True)
+class BackupPage:
+    """A part of the report of the last backup and restore test, and the position that follows it.
+
+    `events` has the format of `load_backup_status`.
+    """
+
+    events: dict[str, Json]
+    position: str
+    is_last: bool
+
+
+def load_backup_page(store: NodeStore, position: str) -> BackupPage:
+    """Return the page that follows `position`. It has null for both events if nothing is left to report.
+
+    A position has the times of both events and, until the report is complete, "+" and the number of sets so
+    far. Any other text starts the report again.
+    """
+    times = {event: load_event_time(store, event) for event in (BACKUP, DRILL)}
+    end = "-".join(str(time or "") for time in times.values()).rstrip("-")
+    events: dict[str, Json] = dict.fromkeys(times)
+    if position == end:
+        return BackupPage(events, end, is_last=True)
+    prefix, _, count = position.partition("+")
+    start = int(count) if prefix == end and count.isdecimal() else 0
+    stop, is_last = start + MAX_BACKED_UP, True
+    for event, time in times.items():
+        if time is not None:
+            sets = _load_sets(store, event)
+            events[event] = {"time": time, "sets": list[Json](sets[start:stop])}
+            is_last = is_last and len(sets) <= stop
+    return BackupPage(events, end if is_last else f"{end}+{stop}", is_last)
 
 
 def load_event_time(store: NodeStore, event: str) -> int | None:

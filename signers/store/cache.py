@@ -33,6 +33,7 @@ class RevisionCache(Generic[T]):
         # The value is not cached if `compute`, or another process at the same time, has written to the store.
         if self._database.revision() == revision:
             if len(self._values) >= self._limit:
-                self._values.clear()
+                # Only the oldest value goes, because the newer ones belong to requests that are still open.
+                del self._values[next(iter(self._values))]
             self._values[key] = value
         return value

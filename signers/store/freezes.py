@@ -1,5 +1,6 @@
 """The vault freezes (`wire/freeze.py`) that this node has received."""
 
+from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
 from signers.store.rows import upsert
 from wire.canonical_json import canonical_bytes, parse_json
@@ -14,6 +15,7 @@ class Freezes:
 
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
+        self._changes = ChangeJournal(database, "freezes")
 
     def add(self, freeze: SignedFreeze) -> bool:
         """Store a freeze and return True, if it is newer than this holder's last freeze of the vault."""
@@ -24,9 +26,13 @@ class Freezes:
             "word": canonical_bytes(freeze.to_json()).decode(),
             "lifted": 0,
         }
-        return upsert(
-            self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time"
-        )
+        with self._database.transaction():
+            is_new = upsert(
+                self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time"
+            )
+            if is_new:
+                self._changes.add(freeze.vault_id)
+        return is_new
 
     def active(self, vault_id: str) -> list[SignedFreeze]:
         """Return the freezes of the vault that have not been lifted, oldest first."""
@@ -40,10 +46,11 @@ class Freezes:
         """Lift the freezes that are older than `requested_at`, the not-before time of a verified
         PolicyChange.
         """
-        sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND time < ?"
-        self._database.execute(sql, (vault_id, requested_at))
+        sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND time < ? AND lifted = 0"
+        with self._database.transaction():
+            if self._database.execute(sql, (vault_id, requested_at)):
+                self._changes.add(vault_id)
 
     def revision(self) -> str:
         """Return a value that changes whenever a freeze is added or lifted."""
-        count, latest, lifted = self._database.rows("SELECT COUNT(*), MAX(time), SUM(lifted) FROM freezes")[0]
-        return f"{count}/{latest}/{lifted}"
+        return self._changes.revision()

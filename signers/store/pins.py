@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from signers.errors import RefusalError
+from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
 from signers.store.encryption import DataKey
 from signers.store.rows import columns, insert, select, upsert
@@ -68,6 +69,7 @@ class PinStore:
 
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
+        self._changes = ChangeJournal(database, "pins")
 
     def add(self, pin: Pin, data_key: DataKey) -> None:
         """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal."""
@@ -75,6 +77,7 @@ class PinStore:
         with self._database.transaction():
             upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
             self._database.execute(sql, (_UNPINNED, pin.node_id))
+            self._changes.add(pin.node_id)
 
     def remove(self, node_id: str) -> None:
         """Remove a pin. Requests that would give the node a share are then refused, even if others introduce
@@ -83,6 +86,7 @@ class PinStore:
         with self._database.transaction():
             self._database.execute("DELETE FROM pins WHERE node_id = ?", (node_id,))
             insert(self._database, "revoked", {"vault_id": _UNPINNED, "node_id": node_id}, once=True)
+            self._changes.add(node_id)
 
     def removed(self) -> frozenset[str]:
         """Return the ids of the nodes that the operator has unpinned."""
@@ -110,6 +114,4 @@ class PinStore:
 
     def revision(self) -> str:
         """Return a value that changes whenever a pin is added or removed."""
-        removed = "SELECT COUNT(*) FROM revoked WHERE vault_id = ?"
-        sql = f"SELECT COUNT(*), MAX(pinned_at), ({removed}) FROM pins"  # noqa: S608
-        return "/".join(map(str, self._database.rows(sql, (_UNPINNED,))[0]))
+        return self._changes.revision()

@@ -292,6 +292,18 @@ _SPENDING_TOTALS = (
     "CREATE INDEX payments_not_summed ON payments (vault_id) WHERE summed <> 1",
     "CREATE TABLE spending_totals (vault_id TEXT PRIMARY KEY, paid TEXT NOT NULL)",
 )
+# These keep the cost of a request independent of the number of vaults and wallets.
+_BY_VAULT = (
+    "CREATE INDEX share_sets_by_vault ON share_sets (vault_id, state)",
+    "CREATE INDEX share_sets_by_group ON share_sets (group_id)",
+    "CREATE INDEX share_sets_by_erasure ON share_sets (state, erase_at)",
+    "CREATE INDEX certificates_by_vault ON certificates (vault_id)",
+    "CREATE INDEX history_by_vault ON history (vault_id, request_id)",
+    "CREATE INDEX anchors_by_age ON anchors (pinned_at)",
+    "CREATE INDEX local_keys_by_party ON local_keys (party_id, domain)",
+    "CREATE INDEX local_keys_by_room ON local_keys (room, domain)",
+    "CREATE INDEX wallet_tokens_by_expiry ON wallet_tokens (expires)",
+)
 STEPS = (
     SchemaStep("0.1.0", _INITIAL_SCHEMA, only_adds=True),
     SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
@@ -313,6 +325,7 @@ STEPS = (
     SchemaStep("0.3.0", _LOCAL_KEY_INDEXES, only_adds=True),
     SchemaStep("0.3.0", _COMPACTION, only_adds=True),
     SchemaStep("0.3.0", _SPENDING_TOTALS, only_adds=True),
+    SchemaStep("0.3.0", _BY_VAULT, only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

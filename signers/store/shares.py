@@ -1,9 +1,11 @@
 """The node's encrypted key shares, their erasure, and the quarantine of outdated shares (R25, R26, R30)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from mpc.session import SessionContext
+from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
 from signers.store.encryption import AssociatedData
 from signers.store.rows import insert, select, upsert
@@ -73,11 +75,22 @@ class ShareStore:
 
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
+        # This has the ids of the groups whose entry in `epochs` may have changed.
+        self.epoch_changes = ChangeJournal(database, "share_sets")
 
     def add(self, record: ShareRecord) -> None:
         """Store a new share set. The database assigns its `number`."""
         values = {name: value for name, value in vars(record).items() if name != "number"}
-        insert(self._database, "share_sets", values)
+        with self._changing_epoch(record.session_id):
+            insert(self._database, "share_sets", values)
+
+    @contextmanager
+    def _changing_epoch(self, session_id: str) -> Iterator[None]:
+        """Run the block in a transaction that also adds the group of the session's set to `epoch_changes`."""
+        with self._database.transaction():
+            yield
+            if record := self.of_session(session_id):
+                self.epoch_changes.add(record.group_id)
 
     def add_pending_pairs(self, session_id: str, sealed: bytes) -> None:
         """Store the encrypted input for computing a share's pairwise ECDSA secrets (`mpc/pairs.py`)."""
@@ -130,6 +143,10 @@ class ShareStore:
         """Return one group's certified sets whose share is not erased yet, including retired sets."""
         return self._where("state = ? AND group_id = ?", FINAL, group_id)
 
+    def final_of_vault(self, vault_id: str) -> list[ShareRecord]:
+        """Return one vault's certified sets whose share is not erased yet, including retired sets."""
+        return self._where("state = ? AND vault_id = ?", FINAL, vault_id)
+
     def epochs(self) -> dict[str, int]:
         """Return the epoch of each group's newest certified set that is not retired, sorted by group id."""
         rows = self._database.rows(
@@ -139,10 +156,19 @@ class ShareStore:
         )
         return {str(group_id): int(epoch) for group_id, epoch in rows}
 
-    def active(self) -> list[ShareRecord]:
-        """Return the newest certified set of each group, unless that set is retired (R3)."""
+    def epoch_of(self, group_id: str) -> int:
+        """Return the group's entry in `epochs`, or 0 if it has none."""
+        return max(
+            (record.epoch for record in self.final_of_group(group_id) if not record.erase_at), default=0
+        )
+
+    def active(self, vault_id: str = "") -> list[ShareRecord]:
+        """Return the newest certified set of each group, unless that set is retired (R3).
+
+        `vault_id` limits the result to one vault.
+        """
         newest: dict[tuple[str, str], ShareRecord] = {}
-        for record in self.final():
+        for record in self.final_of_vault(vault_id) if vault_id else self.final():
             current = newest.get((record.vault_id, record.group_id))
             if current is None or (record.epoch, record.attempt) > (current.epoch, current.attempt):
                 newest[record.vault_id, record.group_id] = record
@@ -161,10 +187,11 @@ class ShareStore:
         )
 
     def set_final(self, session_id: str, certificate: bytes) -> None:
-        self._database.execute(
-            "UPDATE share_sets SET state = ?, certificate = ? WHERE session_id = ?",
-            (FINAL, certificate, session_id),
-        )
+        with self._changing_epoch(session_id):
+            self._database.execute(
+                "UPDATE share_sets SET state = ?, certificate = ? WHERE session_id = ?",
+                (FINAL, certificate, session_id),
+            )
 
     # Erasure
 
@@ -173,10 +200,11 @@ class ShareStore:
         its time.
         """
         for share_set in sets:
-            self._database.execute(
-                "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0",
-                (erase_at, share_set.session_id),
-            )
+            with self._changing_epoch(share_set.session_id):
+                self._database.execute(
+                    "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0",
+                    (erase_at, share_set.session_id),
+                )
 
     def cap_grace_period(self, latest: int) -> None:
         """Reschedule every erasure that is due after `latest` for that time, in Unix milliseconds."""
@@ -194,16 +222,18 @@ class ShareStore:
         still has them. Postgres keeps them in the dead row until a vacuum, and in its WAL until that is
         recycled. So its disk must be encrypted, and its backups must expire (docs/reference/security.md).
         """
-        self._database.execute(
-            "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", (ERASED, b"", session_id)
-        )
-        self._database.execute("DELETE FROM share_pairs WHERE session_id = ?", (session_id,))
+        with self._changing_epoch(session_id):
+            self._database.execute(
+                "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", (ERASED, b"", session_id)
+            )
+            self._database.execute("DELETE FROM share_pairs WHERE session_id = ?", (session_id,))
 
     # Quarantine
 
     def quarantine(self, vault_id: str) -> Quarantine | None:
         """Return the oldest quarantine of the vault, or None if the node is not quarantined in it."""
-        return next((record for record in self.quarantines() if record.vault_id == vault_id), None)
+        source = "quarantine WHERE vault_id = ? ORDER BY since"
+        return next(iter(select(self._database, Quarantine, source, vault_id)), None)
 
     def quarantines(self) -> list[Quarantine]:
         return select(self._database, Quarantine, "quarantine ORDER BY since, vault_id")

@@ -322,7 +322,7 @@ class RequestDecisions:
             event_notices.notify_takeover(self._store, record)
 
     def _holds_share_of(self, vault_id: str) -> bool:
-        return any(share.vault_id == vault_id for share in self._store.shares.active())
+        return bool(self._store.shares.active(vault_id))
 
     def _approve(self, checked: CheckedRequest, origin: str) -> NodeApproval:
         """Sign and store this node's approval with its `origin`. If the node has already decided, return that

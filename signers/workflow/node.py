@@ -42,6 +42,7 @@ from signers.workflow.policy_sync import PolicySync
 from signers.workflow.restore_upload import RestoreUploader
 from signers.workflow.setup_reporter import SetupReporter
 from signers.workflow.signing_sessions import SigningSessions
+from signers.workflow.state_reporter import StateReporter
 from signers.workflow.update_handler import UpdateHandler
 from wire.approval import NodeApproval
 from wire.freeze import MAX_REASON, SignedFreeze
@@ -114,6 +115,7 @@ class SignerNode:
             attachment_fetcher=self.attachment_fetcher,
             transport=lambda: self.transport,
         )
+        self.state_reporter = StateReporter(store)
         self.restore_uploader = RestoreUploader(store)
         self.compaction = CompactionSchedule(store)
         self.setup_reporter = SetupReporter(store, self.identity.node_id)
@@ -307,7 +309,7 @@ class SignerNode:
         Raises TransportError.
         """
         outbox = SyncOutbox.for_operator(self.store)
-        response = self.transport.sync(outbox.body(self.store), 0)
+        response = self.state_reporter.sync_for_command(self.transport, outbox)
         outbox.mark_delivered(self.store, response)
         self.store.unsent.flush_marks()
         refused = [error for error in response.errors if error.item.startswith(("decisions[", "cards["))]
@@ -318,7 +320,7 @@ class SignerNode:
         """Fetch and check the requests that this node has not seen, and do nothing else. Raises
         TransportError.
         """
-        response = self.transport.sync(SyncOutbox().body(self.store), 0)
+        response = self.state_reporter.sync_for_command(self.transport, SyncOutbox())
         policy = self._current_policy()
         self.updates.fetch_attachments([response])
         for presented in response.requests:
@@ -347,9 +349,9 @@ class SignerNode:
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
         self.admission.before_sync()
         sent_at = clock()
-        response = self.transport.sync(outbox.body(self.store), wait_ms)
+        response = self.state_reporter.sync(self.transport, outbox, wait_ms)
         self.compaction.confirm_time(sent_at)
-        delivered = outbox.mark_delivered(self.store, response)
+        delivered = outbox.mark_delivered(self.store, response) or self.state_reporter.has_more
         self.store.unsent.flush_marks()
         # The rules are read again, because the operator may have tightened them during the long poll.
         progressed = (

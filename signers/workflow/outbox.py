@@ -124,8 +124,11 @@ class SyncOutbox:
     def _list_json(self, name: str) -> list[Json]:
         return [_item_json(item) for item in self.lists.get(name, ())]
 
-    def body(self, store: NodeStore) -> dict[str, Json]:
-        """Return the JSON body of a sync request: the items, and what the node already knows."""
+    def body(self, store: NodeStore, changes: Mapping[str, Json] | None = None) -> dict[str, Json]:
+        """Return the JSON body of a sync request: the items, and what the node already knows.
+
+        `changes` has the fields that replace the full report of the node's epochs and backups.
+        """
         newest = store.audit_statements.newest()
         return {
             "software": __version__,
@@ -134,11 +137,9 @@ class SyncOutbox:
             "sessions": {record.session_id: record.round for record in store.sessions.not_closed()}
             | (self.signing.rounds() if self.signing else {}),
             **{name: self._list_json(name) for name in (*_URGENT, "refusals", "statements", "evidence")},
-            # The coordinator uses the epochs to detect a node that is behind (R30).
-            "epochs": dict(rotating_window(list(store.shares.epochs().items()), MAX_EPOCHS, clock())),
+            **(changes or _report_in_full(store)),
             "audit": {"seen": newest.checkpoint.sequence if newest else 0, "words": self._list_json("words")},
             "cards": [card.to_json() for card in self.cards],
-            "backups": backup_records.load_backup_status(store),
             # These are the votes of this holder's passkeys that the node already has.
             "passkeys": {
                 stored.vote.digest.hex(): stored.vote.decision
@@ -171,6 +172,14 @@ class SyncOutbox:
         if self.cards and "cards[0]" not in failed:
             store.set_setting(CARD_DELIVERED, str(self.cards[0].version))
         return bool(self.lists or self.cards) and not failed
+
+
+def _report_in_full(store: NodeStore) -> dict[str, Json]:
+    return {
+        # The coordinator uses the epochs to detect a node that is behind (R30).
+        "epochs": dict(rotating_window(list(store.shares.epochs().items()), MAX_EPOCHS, clock())),
+        "backups": backup_records.load_backup_status(store),
+    }
 
 
 def _item_json(item: OutboxItem) -> Json:

@@ -9,6 +9,7 @@ import logging
 import time
 from collections.abc import Iterable
 from contextlib import suppress
+from itertools import islice
 
 from signers.checks import RequestChecks, policy_enforcement
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
@@ -75,7 +76,7 @@ class PolicySync:
         """
         self._queue_due_vaults(announced)
         applied = False
-        for vault_id in list(self._due)[:_VAULTS_PER_TURN]:
+        for vault_id in list(islice(self._due, _VAULTS_PER_TURN)):
             if time.monotonic() < self._paused_until:
                 break
             del self._due[vault_id]
@@ -100,8 +101,8 @@ class PolicySync:
         store, announced = self._store, set(announced)
         candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
         if not self._started:
-            candidates |= {record.anchor.vault_id for record in store.anchors.all()}
-        for vault_id in sorted(candidates - self._due.keys()):
+            candidates |= set(store.anchors.vault_ids())
+        for vault_id in sorted(each for each in candidates if each not in self._due):
             has_held_share = any(share.certificate for share in store.shares.of_vault(vault_id))
             if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
                 self._due[vault_id] = None

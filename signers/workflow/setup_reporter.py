@@ -25,7 +25,8 @@ class SetupReporter:
     def __init__(self, store: NodeStore, node_id: str) -> None:
         self._store = store
         self._node_id = node_id
-        self._sent: SetupReport | None = None
+        # These are the revisions of the tables from which the last report was built.
+        self._sources: object = None
         self._next_check_at = self._repeat_at = float("-inf")
 
     def send_if_due(self, transport: CoordinatorTransport) -> None:
@@ -34,11 +35,13 @@ class SetupReporter:
             self.send_if_changed(transport)
 
     def send_if_changed(self, transport: CoordinatorTransport) -> None:
-        """Send the report if it differs from the last one that was sent, or if that one is old."""
-        now, report = time.monotonic(), self._build_report()
+        """Send the report if its sources have changed since the last one was sent, or if that one is old."""
+        now, store = time.monotonic(), self._store
         self._next_check_at = now + _CHECK_S
-        if report == self._sent and now < self._repeat_at:
+        sources = store.anchors.revision(), store.pins.revision(), bool(store.setting(CHANNEL_SETTING))
+        if sources == self._sources and now < self._repeat_at:
             return
+        report = self._build_report()
         try:
             transport.report_setup(report)
         except TransportError as error:
@@ -46,14 +49,14 @@ class SetupReporter:
             self._next_check_at = now + (_REPEAT_S if error.status == 404 else _RETRY_S)
             log.debug("event=setup_not_reported code=%s detail=%s", error.code, sanitize(error.message))
             return
-        self._sent, self._repeat_at = report, now + _REPEAT_S
+        self._sources, self._repeat_at = sources, now + _REPEAT_S
 
     def _build_report(self) -> SetupReport:
         store = self._store
         trusted_ids = [
-            *(record.anchor.vault_id for record in store.anchors.all()),
+            *reversed(store.anchors.vault_ids(MAX_TRUSTED)),
             *(pin.node_id for pin in store.pins.all()),
         ]
-        # Pins are ordered by age, so the newest pins remain if there are too many.
+        # Anchors and pins are ordered by age, so the newest remain if there are too many.
         tags = sorted({trust_tag(self._node_id, trusted_id) for trusted_id in trusted_ids[-MAX_TRUSTED:]})
         return SetupReport(__version__, tuple(tags), bool(store.setting(CHANNEL_SETTING)))

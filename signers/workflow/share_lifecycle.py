@@ -281,8 +281,8 @@ class ShareLifecycle:
 
         Return None if no anchor has these keys. `verifiers` caches one verifier for each vault id.
         """
-        for unverified in self._store.anchors.all():
-            record = self._store.anchors.get(unverified.anchor.vault_id, self._data_key)
+        for candidate_id in self._store.anchors.vaults_with_key(certificate.statement.curves[0].root_key):
+            record = self._store.anchors.get(candidate_id, self._data_key)
             if record is not None and record.anchor.root_keys == expected_keys(certificate.statement):
                 vault_id = record.anchor.vault_id
                 if vault_id not in verifiers:
@@ -307,7 +307,7 @@ class ShareLifecycle:
         retires.
         """
         context = certificate.statement.context
-        own_sets = [share for share in self._store.shares.active() if share.vault_id == vault_id]
+        own_sets = self._store.shares.active(vault_id)
         older = [share for share in own_sets if share.role == context.role and share.epoch < context.epoch]
         intent = self._accepted_intent(certificate)
         with self._store.database.transaction():

@@ -47,7 +47,7 @@ from wire.node_api_limits import MAX_CEREMONIES
 
 log = logging.getLogger("quorate.node")
 
-_MAX_OPEN_SHARES, _MAX_ENDED = 16, 4 * MAX_CEREMONIES
+_MAX_OPEN_SHARES, _MAX_ENDED = 64, 4 * MAX_CEREMONIES
 # These limit how many requests may have early sessions, and for how long. A coordinator starts such a session
 # much sooner.
 _MAX_EARLY, _EARLY_MS = 128, 60_000
@@ -325,7 +325,7 @@ class SigningSessions:
                     "no_share", "this node was chosen as a signer, but has no share of the source share set"
                 )
             if len(self._shares) >= _MAX_OPEN_SHARES:
-                self._shares.clear()
+                del self._shares[next(iter(self._shares))]
             share = open_share(record, self._identity.node_id, self._data_key)
             opened = share, self.pairwise_setup.open(record)
             self._shares[record.session_id] = opened

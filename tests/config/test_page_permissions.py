@@ -137,8 +137,8 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "audit": "auditrow",
     "dashboard": "letter",
-    "tss": "approval ceremony erasure evidence freeze introduction message nodebacklog nodesetup"
-    " participant"
+    "tss": "approval ceremony erasure evidence freeze introduction message nodebacklog nodeepoch"
+    " nodereport nodesetup participant"
     " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " signingresult tssrequest voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"

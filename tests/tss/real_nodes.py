@@ -72,12 +72,7 @@ class InProcessTransport:
     def sync(self, body: dict[str, Json], wait_ms: int) -> NodeSyncResponse:
         call = self._call(SYNC_PATH, {**body, "wait_ms": wait_ms})
         done = handlers.handle_sync(call)
-        answer = {
-            **done.response.to_json(),
-            "audit": done.audit,
-            "errors": done.errors,
-            "server_time": call.time,
-        }
+        answer = {**done.to_json(), "server_time": call.time}
         encoded = json.dumps(answer).encode()
         self.carried += len(call.body) + len(encoded)
         self.answer = NodeSyncResponse.from_json(parse_json(encoded, max_bytes=MAX_RESPONSE_BYTES))

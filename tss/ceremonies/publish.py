@@ -18,7 +18,7 @@ from tss.errors import StaleRowError
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
 from tss.requests import preconditions
 from tss.requests.expiry import recheck_requests
-from tss.sync import policy_updates
+from tss.sync import epoch_copies, policy_updates
 from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey
@@ -84,6 +84,8 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
         _replace_holders(group, request)
     _update_group(group, request)
     share_set.save(force_insert=True)
+    holders = parse_manifest(share_set.manifest).node_ids
+    epoch_copies.check_group(group.pk, holders, informed=holders)
     _store_keys(group, request, _get_root_keys(certificate))
     webhook_events.emit_group_updated(group)
     if parse_intent(request.intent).source is None:
@@ -165,6 +167,8 @@ def _supersede_active_set(group: Group, *, by: Ceremony) -> None:
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
         webhook_events.emit_set_superseded(share_set)
+        informed = set(by.members.values_list("node", flat=True))
+        epoch_copies.check_group(group.pk, parse_manifest(share_set.manifest).node_ids, informed=informed)
     # Only one of two sets dealt from the same base can become final (R26), so these ceremonies never will.
     stalled = Ceremony.objects.filter(request__in=group.tss_requests.all(), state=CeremonyState.STALLED)
     stalled.exclude(pk=by.pk).update(state=CeremonyState.FAILED)

@@ -9,7 +9,16 @@ from tss.models.ceremonies import (
     Participant,
     SigningResult,
 )
-from tss.models.node_state import Freeze, NodeBacklog, NodeSetup, PolicyStatement, ProvedSet, ReportedSet
+from tss.models.node_state import (
+    Freeze,
+    NodeBacklog,
+    NodeEpoch,
+    NodeReport,
+    NodeSetup,
+    PolicyStatement,
+    ProvedSet,
+    ReportedSet,
+)
 from tss.models.requests import COMPATIBLE_TYPES, OPEN_STATES, RequestEvent, RequestType, State, TssRequest
 from tss.models.share_sets import Erasure, SetStatement, ShareBackup, ShareSet
 from tss.models.votes import Approval, Decision, Introduction, Proofs, Refusal, SignedBy, Voter
@@ -28,6 +37,8 @@ __all__ = [
     "Introduction",
     "Message",
     "NodeBacklog",
+    "NodeEpoch",
+    "NodeReport",
     "NodeSetup",
     "Participant",
     "PolicyStatement",

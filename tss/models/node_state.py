@@ -9,6 +9,7 @@ from django.utils import timezone
 from tss.models.share_sets import ShareSet
 from vaults.models import Group, Node, Vault
 from wire.setup_report import trust_tag
+from wire.state_changes import MAX_POSITION
 
 
 class ReportedSet(models.Model):
@@ -31,6 +32,49 @@ class ReportedSet(models.Model):
 
     def __str__(self) -> str:
         return f"epoch {self.epoch} by {self.node_id}"
+
+
+class NodeReport(models.Model):
+    """How far the coordinator has a node's epochs and backups (`wire.state_changes`).
+
+    `epochs_digest` is the node's hex digest of the epochs that its `NodeEpoch` rows copy. `backups_position`
+    is the node's own note of how far it has reported its backups. From `backups_retry_at` on, the node is
+    asked for them again, because the database could not use all of them.
+    """
+
+    node = models.OneToOneField(Node, primary_key=True, on_delete=models.CASCADE, related_name="+")
+    epochs_digest = models.CharField(max_length=64, blank=True)
+    backups_position = models.CharField(max_length=MAX_POSITION, blank=True)
+    backups_retry_at = models.DateTimeField(null=True, blank=True)
+
+    def __str__(self) -> str:
+        return f"report of {self.node_id}"
+
+
+class NodeEpoch(models.Model):
+    """The reported epoch of a node's newest share set of a group (`tss.sync.epoch_copies`).
+
+    `epoch` is 0 if the node has no share, and null until it has been asked. `check_at` is when the epoch is
+    next compared with the group's share sets, and is null while nothing is left to do.
+    """
+
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+", db_index=False)
+    group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="+")
+    epoch = models.PositiveBigIntegerField(null=True, blank=True)
+    check_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["node", "group"], name="one_epoch_per_group")
+        ]
+        indexes: ClassVar = [
+            models.Index(
+                fields=["node", "check_at", "id"], condition=Q(check_at__isnull=False), name="epoch_to_check"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"epoch {self.epoch} on {self.node_id}"
 
 
 class ProvedSet(models.Model):

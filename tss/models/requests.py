@@ -147,6 +147,12 @@ class TssRequest(models.Model):
                 condition=Q(state="AwaitingApproval"),
                 name="awaiting_request_by_age",
             ),
+            # A full node skips the backlog of the vaults that have used up their reserve.
+            models.Index(
+                fields=["vault"],
+                condition=Q(state="AwaitingApproval", type="Sign"),
+                name="awaiting_sign_by_vault",
+            ),
             # This index finds a vault's governance changes among all its Sign requests.
             models.Index(
                 fields=["vault", "updated_at"],

@@ -58,6 +58,8 @@ class ShareBackup(models.Model):
         constraints: ClassVar = [
             models.UniqueConstraint(fields=["share_set", "node"], name="one_share_backup_per_holder")
         ]
+        # The last restore test of a node is looked up for each of its shares.
+        indexes: ClassVar = [models.Index(fields=["node", "drilled_at"], name="share_backup_by_restore_test")]
 
     def __str__(self) -> str:
         return f"backup of {self.node_id}"

@@ -15,11 +15,11 @@ from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Count, F, Max, OuterRef, Q, QuerySet, Subquery
+from django.db.models import Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery
 from django.utils import timezone
 
 from quorate.audit import throttle
-from tss.models import ShareBackup, ShareSet
+from tss.models import NodeReport, ShareBackup, ShareSet
 from tss.representation import milliseconds
 from tss.responses import GroupBackups, HolderBackup, VaultBackups
 from vaults.actors import Actor
@@ -29,6 +29,10 @@ from wire.fields import FieldReader
 from wire.manifest import MAX_PARTICIPANTS, Manifest
 from wire.node_api_limits import MAX_BACKED_UP
 from wire.node_request_signature import MAX_SKEW_MS
+from wire.state_changes import StateChanges
+
+# A set may be published or restored just after a node has reported its backup, so the node is asked again.
+_RETRY_INTERVAL = timedelta(minutes=1)
 
 
 @dataclass(frozen=True)
@@ -56,33 +60,74 @@ class BackupReport:
 
 
 def record_backup_report(*, node: Node, report: BackupReport) -> None:
+    """Store a full report. The node repeats it in every sync request, so it is read only occasionally."""
+    if (report.backup or report.drill) and throttle.should_record((node.pk, "backups", report)):
+        _record_events(node, report)
+
+
+def record_backup_page(*, node: Node, stored: NodeReport, changes: StateChanges, page: BackupReport) -> str:
+    """Store one page of a node's report, and return the position from which the node must continue.
+
+    `stored` is the node's row as this request has read it.
+    """
+    row = NodeReport.objects.filter(node=node)
+    if stored.backups_retry_at and stored.backups_retry_at <= timezone.now():
+        row.update(backups_position="", backups_retry_at=None)
+        stored.backups_position = ""
+    if changes.backups_to == changes.backups_from and not (page.backup or page.drill):
+        return stored.backups_position
+    with transaction.atomic():
+        NodeReport.objects.select_for_update().get_or_create(node=node)
+        _record_events(node, page)
+        if not all(_is_usable(event) for event in (page.backup, page.drill) if event):
+            row.filter(backups_retry_at=None).update(backups_retry_at=timezone.now() + _RETRY_INTERVAL)
+        # The position does not move past pages that a restored database has lost.
+        row.filter(backups_position=changes.backups_from).update(backups_position=changes.backups_to)
+        return row.get().backups_position
+
+
+def _is_usable(event: BackupEvent) -> bool:
+    """Return whether the event's time has come, and the database has all its share sets."""
+    stored = ShareSet.objects.filter(certificate_hash__in=event.sets)
+    return not _is_in_future(event) and stored.count() == len(set(event.sets))
+
+
+def _is_in_future(event: BackupEvent) -> bool:
+    return event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS)
+
+
+def _record_events(node: Node, report: BackupReport) -> None:
     """Store the backups and restore tests in the report that are new, and write audit events for them."""
-    if not (report.backup or report.drill) or not throttle.should_record((node.pk, "backups", report)):
-        return
     with transaction.atomic():
         for event, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
             if event is not None and (sets := _find_updated_sets(node, event, column)):
-                for share_set in sets:
-                    # A successful restore test implies that a backup exists.
-                    first = {"made_at": event.time, column: event.time}
-                    ShareBackup.objects.update_or_create(
-                        share_set=share_set, node=node, defaults={column: event.time}, create_defaults=first
-                    )
+                # A successful restore test implies that a backup exists.
+                times = {"made_at": event.time, column: event.time}
+                ShareBackup.objects.bulk_create(
+                    [ShareBackup(share_set_id=set_id, node=node, **times) for set_id in sets],
+                    update_conflicts=True,
+                    unique_fields=["share_set", "node"],
+                    update_fields=[column],
+                )
                 Actor.of_node(node).record_audit_event(
                     "node.backed_up" if event is report.backup else "node.drilled",
                     f"node:{node.pk}",
-                    {"sets": [each.certificate_hash for each in sets]},
+                    {"sets": list(sets.values())},
                     node.organisation_id,
                 )
 
 
-def _find_updated_sets(node: Node, event: BackupEvent, column: str) -> list[ShareSet]:
-    """Return the node's share sets for which the event is newer than the time stored in `column`."""
-    if event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
-        return []  # A fast clock must not make a backup look fresh for years.
-    up_to_date = ShareBackup.objects.filter(node=node, **{f"{column}__gte": event.time}).values("share_set")
-    held = ShareSet.objects.filter(certificate_hash__in=event.sets, group__holders__node=node)
-    return list(held.exclude(pk__in=up_to_date).distinct().order_by("pk"))
+def _find_updated_sets(node: Node, event: BackupEvent, column: str) -> dict[int, str]:
+    """Return the certificate hash, by id, of the node's sets for which the event is newer than `column`."""
+    if _is_in_future(event):
+        return {}  # A fast clock must not make a backup look fresh for years.
+    up_to_date = ShareBackup.objects.filter(
+        share_set=OuterRef("pk"), node=node, **{f"{column}__gte": event.time}
+    )
+    held = ShareSet.objects.filter(
+        ~Exists(up_to_date), certificate_hash__in=event.sets, group__holders__node=node
+    )
+    return dict(held.order_by("pk").values_list("pk", "certificate_hash"))
 
 
 def _parse_backup_event(fields: FieldReader, name: str) -> BackupEvent | None:

@@ -4,9 +4,9 @@ A node that was offline catches up with it. A node restored from an old backup l
 a former holder learns which set retired its share (R26).
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, ShareSet, State
@@ -20,16 +20,26 @@ from wire.node_api_limits import MAX_EPOCHS
 _MAX_SETS = 16
 
 
-def find_missing_certificates(node: Node, epochs: Mapping[str, int]) -> tuple[bytes, ...]:
-    """Return the certificates that the node lacks according to `epochs`, with the chains that lead to them.
+def find_missing_sets(node: Node, epochs: Mapping[str, int], *, partial: bool = False) -> list[ShareSet]:
+    """Return the share sets that the node lacks according to `epochs`, newest first.
 
-    `epochs` maps group ids to the epoch of the newest certified set in the node's store. The chain is needed
-    because a node that missed several sets cannot verify the newest alone.
+    `epochs` maps group ids to the epoch of the newest certified set in the node's store, or to 0. An omitted
+    group counts as 0, unless the report is `partial` or has the maximum number of groups.
     """
-    missing_sets = {
-        each.pk: each for each in (*_find_newer_sets(node, epochs), *_find_successor_sets(node, epochs))
-    }
-    newest = sorted(missing_sets.values(), key=lambda share_set: share_set.pk, reverse=True)[:_MAX_SETS]
+    held = {group_id: epoch for group_id, epoch in epochs.items() if epoch}
+    active = ShareSet.objects.filter(active=True, group__share_sets__ceremony__members__node=node)
+    if partial or len(epochs) >= MAX_EPOCHS:
+        active = active.filter(group__in=[key for text in epochs if (key := parse_id(text)) is not None])
+    missing = {*_find_newer_sets(node, held, active), *_find_successor_sets(node, held)}
+    return sorted(missing, key=lambda share_set: share_set.pk, reverse=True)
+
+
+def load_missing_certificates(missing: Sequence[ShareSet], epochs: Mapping[str, int]) -> tuple[bytes, ...]:
+    """Return the certificates of the first `missing` sets, with the chains from the node's own `epochs`.
+
+    The chain is needed because a node that missed several sets cannot verify the newest alone.
+    """
+    newest = missing[:_MAX_SETS]
     held = Q(pk=None)
     for group_id, epoch in epochs.items() if newest else ():
         held |= Q(group=parse_id(group_id), epoch=epoch)
@@ -38,16 +48,14 @@ def find_missing_certificates(node: Node, epochs: Mapping[str, int]) -> tuple[by
     return load_certificate_chain([each.certificate_hash for each in newest], held_hashes)[:MAX_CERTIFICATES]
 
 
-def _find_newer_sets(node: Node, epochs: Mapping[str, int]) -> Iterator[ShareSet]:
-    """Yield the active share sets of the node's groups that are newer than the epochs it reported."""
-    active = ShareSet.objects.filter(active=True, group__share_sets__ceremony__members__node=node)
+def _find_newer_sets(node: Node, epochs: Mapping[str, int], active: QuerySet[ShareSet]) -> Iterator[ShareSet]:
+    """Yield those of the `active` share sets that are newer than the epochs that the node reported."""
     for share_set in active.select_related("group").distinct():
         reported_epoch = epochs.get(str(share_set.group_id))
         if reported_epoch is None:
             # A node that only dealt, or has erased its last share, needs no certificate.
             holds = node.tss_node_id in parse_manifest(share_set.manifest).node_ids
-            # A node that reports the maximum number of groups may hold sets that it did not report.
-            reported_epoch = 0 if holds and len(epochs) < MAX_EPOCHS else share_set.epoch
+            reported_epoch = 0 if holds else share_set.epoch
         if reported_epoch < share_set.epoch:
             yield share_set
 

@@ -4,10 +4,11 @@ A node stops reporting a group once it has verified the Erase. A node that was o
 restored from an older backup therefore receives the Erase with its next sync request.
 """
 
-from collections.abc import Mapping
+import uuid
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from quorate.audit import throttle
@@ -20,7 +21,8 @@ from vaults.selectors import parse_id
 from wire.node_api_limits import MAX_EPOCHS
 from wire.share_set_statement import ERASED
 
-# This query runs in every sync request. The table has one row for each Erase, so the query is cheap.
+# This query runs in every sync request with a full report. The table has one row for each Erase, so the query
+# is cheap.
 _CURRENT = CompiledQuery(
     lambda node, groups, now: (
         Erasure.objects.filter(valid_until__gt=now)
@@ -39,15 +41,20 @@ def current_erasures_query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
     return _CURRENT.bind(node=node.pk, groups=groups, now=timezone.now())
 
 
+def find_current_erasures(group_ids: Collection[str]) -> QuerySet[Erasure]:
+    """Select the Erase requests of these groups that nodes still accept, oldest first."""
+    return Erasure.objects.filter(group__in=group_ids, valid_until__gt=timezone.now()).order_by("pk")
+
+
 def list_erasures_for_node(
-    node: Node, epochs: Mapping[str, int], current: BoundQuery
+    node: Node, epochs: Mapping[str, int], current: Iterable[tuple[uuid.UUID, int]]
 ) -> list[dict[str, Any]]:
     """Return the newest Erase of each group whose shares the node still uses, each at most once a minute.
 
-    `current` is the result of `current_erasures_query`.
+    `current` has the group id and the id of each current Erase, oldest first.
     """
     erasures: list[dict[str, Any]] = []
-    for group_id, erasure_id in dict(current()).items():
+    for group_id, erasure_id in dict(current).items():
         # A node that reports the maximum number of groups may hold shares of groups that it did not report.
         may_hold = str(group_id) in epochs or len(epochs) >= MAX_EPOCHS
         if not (may_hold and supports_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from typing import Any
 
 from django.conf import settings
 from django.db.models import Q
@@ -25,7 +26,7 @@ from tss.nodes import audit_witness, backup_status, cards, sync_response
 from tss.proofs import from_base64, to_base64
 from tss.representation import milliseconds
 from tss.selectors import find_first_share_set
-from tss.sync import reported_epochs
+from tss.sync import epoch_copies, reported_epochs
 from tss.voting import node_decisions
 from vaults import selectors
 from vaults import services as vaults
@@ -39,11 +40,13 @@ from wire.freeze import SignedFreeze
 from wire.holder_card import HolderCard
 from wire.node_api_limits import MAX_SYNC_ITEMS, MAX_WAIT_MS
 from wire.node_request_signature import MAX_PEERS, verify_request
+from wire.software_version import parse_version
 
 # Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
 _AUDITED_ITEMS = ("statements", "audit.words")
 _DENIALS = ("bad_signature", "foreign_node", "foreign_key")
 _LAST_SEEN_INTERVAL = timedelta(seconds=5)
+_CHANGES_SINCE = (0, 3, 0)
 _Errors = list[dict[str, str]]
 # `_Items` has the items of a node's request by kind, and `_Submission` pairs them with the submitting node.
 _Items = Mapping[str, Sequence[Json]]
@@ -66,7 +69,10 @@ class NodeRequest:
 
 @dataclass
 class SyncResult:
-    """The result of a sync request after its items are stored, with the updates found for the node so far."""
+    """The result of a sync request after its items are stored, with the updates found for the node so far.
+
+    `backups_position` is how far the node has reported its backups, or None if it cannot report changes.
+    """
 
     node: Node
     cursor: sync_response.SyncCursor
@@ -74,6 +80,14 @@ class SyncResult:
     errors: list[dict[str, str]]
     audit: dict[str, Json] | None
     response: sync_response.SyncResponse
+    backups_position: str | None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the body of the response, without `server_time`."""
+        body = {**self.response.to_json(), "errors": self.errors, "audit": self.audit}
+        if self.backups_position is not None:
+            body["changes"] = {"epochs_wanted": self.response.epochs_wanted, "backups": self.backups_position}
+        return body
 
 
 def handle_enrol(request: NodeRequest) -> dict[str, Json]:
@@ -204,8 +218,13 @@ def handle_sync(request: NodeRequest) -> SyncResult:
     except WireError as error:
         raise _malformed(error) from None
     with log_context.bind_ids(node_id=node.tss_node_id):
-        backup_status.record_backup_report(node=node, report=report)
-        return _store_and_read(node, cursor, audit_cursor, software, wait_ms, items)
+        update_last_seen(node, software)
+        errors = _store_items(node, items) + _store_witness_statements(node, audit_cursor)
+        _record_item_denials(node, errors)
+        position = _store_state(node, cursor, report)
+        audit_checkpoint = audit_witness.get_next_checkpoint(node, audit_cursor)
+        response = sync_response.build_sync_response(node, cursor)
+        return SyncResult(node, cursor, wait_ms, errors, audit_checkpoint, response, position)
 
 
 def authenticate_stream(request: NodeRequest) -> None:
@@ -298,35 +317,32 @@ def _parse_early_messages(fields: FieldReader, decisions: int) -> list[str]:
     ]
 
 
-def _store_and_read(
-    node: Node,
-    cursor: sync_response.SyncCursor,
-    audit_cursor: audit_witness.AuditCursor,
-    software: str,
-    wait_ms: int,
-    items: dict[str, Sequence[Json]],
-) -> SyncResult:
-    """Store the items of a sync request, check the node's reported epochs, and read its updates."""
-    update_last_seen(node, software)
-    errors = _store_items(node, items)
-    errors += _process_items(
+def _store_witness_statements(node: Node, cursor: audit_witness.AuditCursor) -> _Errors:
+    return _process_items(
         "audit.words",
-        audit_cursor.statements,
+        cursor.statements,
         lambda item: audit_witness.accept_witness_statement(node=node, value=item),
     )
-    _record_item_denials(node, errors)
+
+
+def _store_state(
+    node: Node, cursor: sync_response.SyncCursor, backups: backup_status.BackupReport
+) -> str | None:
+    """Store the epochs and backups of a sync request, and return `SyncResult.backups_position`."""
+    if cursor.changes is not None:
+        report = epoch_copies.load_report(node)
+        epoch_copies.apply_changes(report, cursor.changes, cursor.epochs)
+        return backup_status.record_backup_page(
+            node=node, stored=report, changes=cursor.changes, page=backups
+        )
+    backup_status.record_backup_report(node=node, report=backups)
     # Unchanged epochs are still compared occasionally, because the database may have been restored from a
     # dump.
     if throttle.should_record((node.pk, "epochs"), frozenset(cursor.epochs.items())):
         reported_epochs.compare_epochs(node, cursor.epochs)
-    return SyncResult(
-        node,
-        cursor,
-        wait_ms,
-        errors,
-        audit_witness.get_next_checkpoint(node, audit_cursor),
-        sync_response.build_sync_response(node, cursor),
-    )
+    if parse_version(node.software) < _CHANGES_SINCE:
+        return None
+    return epoch_copies.load_report(node).backups_position
 
 
 def _store_items(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[str, str]]:

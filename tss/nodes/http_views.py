@@ -67,19 +67,14 @@ async def _handle_sync(request: NodeRequest) -> dict[str, Any]:
     # The subscription starts before the rows are read, so that no wake-up is missed.
     async with pubsub.subscribe(request.node_id) as subscription:
         stored = await run_in_thread(lambda: handlers.handle_sync(request))
-        response = await long_poll.run_long_poll(
+        stored.response = await long_poll.run_long_poll(
             stored.response,
             lambda: sync_response.build_sync_response(stored.node, stored.cursor, again=True),
             caller=request.node_id,
             subscription=subscription,
             wait_ms=stored.wait_ms,
         )
-    return {
-        **response.to_json(),
-        "errors": stored.errors,
-        "audit": stored.audit,
-        "server_time": time.time_ns() // 1_000_000,
-    }
+    return {**stored.to_json(), "server_time": time.time_ns() // 1_000_000}
 
 
 # A node submits its items and fetches its updates here, and long-polls for them if it sets `wait_ms`.

@@ -32,14 +32,15 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.nodes import catch_up, confirmation_codes, erase_delivery
+from tss.nodes import confirmation_codes, erase_delivery, share_updates
 from tss.proofs import to_base64
-from tss.sync import node_capacity, policy_updates, proof_cache, push_events
+from tss.sync import epoch_copies, node_capacity, policy_updates, proof_cache, push_events
 from vaults.models import Node
 from wire.envelope import ABORT, ROUND_MESSAGE
 from wire.fields import FieldReader, WireError
 from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN_REQUESTS
 from wire.software_version import parse_version
+from wire.state_changes import StateChanges
 
 _MAX_EPOCH = 2**32 - 1
 _MAX_REQUESTS = 20
@@ -99,17 +100,19 @@ class SyncCursor:
 
     `known` has the hex digests of the requests that it knows. `sessions` maps hex session ids to the round
     that it waits for. `epochs` maps group ids to the epoch of the newest certified set in its store.
-    `passkeys` maps hex digests to the passkey decision that it has already received.
+    `passkeys` maps hex digests to the passkey decision that it has already received. With `changes`, `epochs`
+    has only the groups that have changed or were asked for.
     """
 
     known: frozenset[str]
     sessions: dict[str, int]
     epochs: dict[str, int]
     passkeys: dict[str, str] = field(default_factory=dict)
+    changes: StateChanges | None = None
 
     @classmethod
     def parse(cls, fields: FieldReader) -> "SyncCursor":
-        """Parse `known`, `sessions`, `epochs` and `passkeys` from a sync request. Raises WireError."""
+        """Parse the fields of the same names from a sync request. Raises WireError."""
         known = fields.texts("known", max_length=MAX_KNOWN_REQUESTS)
         for position, digest in enumerate(known):
             _check_hash(digest, f"{fields.path('known')}[{position}]")
@@ -121,6 +124,7 @@ class SyncCursor:
             sessions,
             _parse_number_map(fields, "epochs", limit=MAX_EPOCHS, high=_MAX_EPOCH),
             _parse_decision_map(fields, "passkeys"),
+            StateChanges.from_fields(fields.object("changes")) if fields.has("changes") else None,
         )
 
 
@@ -140,6 +144,7 @@ class SyncResponse:
     freezes: list[dict[str, Any]] = field(default_factory=list)
     policy_news: list[str] = field(default_factory=list)
     erasures: list[dict[str, Any]] = field(default_factory=list)
+    epochs_wanted: list[str] = field(default_factory=list)
     urgent: bool = False
 
     def __bool__(self) -> bool:
@@ -149,7 +154,9 @@ class SyncResponse:
 
     def to_json(self) -> dict[str, Any]:
         """Return the JSON fields of the response."""
-        fields = {name: value for name, value in vars(self).items() if name != "urgent"}
+        fields = {
+            name: value for name, value in vars(self).items() if name not in ("epochs_wanted", "urgent")
+        }
         # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
         newer = ("codes", "freezes", "policy_news", "erasures")
         return {name: value for name, value in fields.items() if value or name not in newer}
@@ -167,25 +174,31 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
     known_queries = (
         (_CLOSED.bind(node=node.pk, known=known), proof_cache.sent_proofs_query(node, known)) if known else ()
     )
-    erasures = erase_delivery.current_erasures_query(node, cursor.epochs)
+    share_query = _share_query(node, cursor)
     with preload(
         participations,
         awaiting,
         *known_queries,
         freezes.node_freezes_query(node),
         policy_updates.policy_updates_query(node),
-        erasures,
+        *([share_query] if share_query else []),
     ):
         _add_ceremonies(node, cursor, response)
         if not (again and (response.starts or response.messages)):
             _add_new_requests(node, node_capacity.choose_requests(node, known, awaiting()), response)
             _add_request_updates(node, cursor, response)
-            _add_certificates(node, cursor, response)
+            if share_query:
+                _add_share_updates(node, cursor, share_query(), response)
             _add_freezes(node, response)
             _add_policy_updates(node, response)
-            response.erasures = erase_delivery.list_erasures_for_node(node, cursor.epochs, erasures)
-            response.urgent |= bool(response.erasures)
     return response
+
+
+def _share_query(node: Node, cursor: SyncCursor) -> BoundQuery | None:
+    """Return the query that `_add_share_updates` needs, or None if the request says nothing about epochs."""
+    if cursor.changes is None:
+        return erase_delivery.current_erasures_query(node, cursor.epochs)
+    return epoch_copies.due_groups_query(node) if cursor.changes.epochs_to else None
 
 
 def _add_new_requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: SyncResponse) -> None:
@@ -387,29 +400,28 @@ def _serialize_ended_ceremony(ceremony: Ceremony) -> dict[str, Any]:
     }
 
 
-def _add_certificates(node: Node, cursor: SyncCursor, response: SyncResponse) -> None:
-    """Add the certificates that the node lacks, unless the response already has a page of certificates."""
-    # The certificates are looked up when the node's epochs change, and occasionally otherwise. A node that
-    # cannot use them must not get an immediate response to every poll.
-    if response.certificates or not throttle.should_record(
-        (node.pk, "certificates"), frozenset(cursor.epochs.items())
-    ):
-        return
-    response.certificates = [
-        to_base64(each) for each in catch_up.find_missing_certificates(node, cursor.epochs)
-    ]
-    response.urgent |= bool(response.certificates)
+def _add_share_updates(node: Node, cursor: SyncCursor, rows: list[Any], response: SyncResponse) -> None:
+    """Add the certificates and Erase requests that the node lacks. `rows` come from `_share_query`."""
+    # A page of proofs leaves no room for other certificates.
+    has_room = not response.certificates
+    if cursor.changes is None:
+        updates = share_updates.find_for_full_report(node, cursor.epochs, rows, with_certificates=has_room)
+    else:
+        updates = share_updates.find_for_due_groups(node, rows if has_room else [])
+    response.certificates = response.certificates or [to_base64(each) for each in updates.certificates]
+    response.erasures, response.epochs_wanted = updates.erasures, updates.epochs_wanted
+    response.urgent |= bool(updates.certificates or updates.erasures or updates.epochs_wanted)
 
 
 def _add_freezes(node: Node, response: SyncResponse) -> None:
     """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
-    # A card that the node cannot parse would make it discard the whole response.
-    active = [
-        each for each in freezes.list_freezes_for_node(node) if can_parse_card(node, each["freeze"]["card"])
-    ]
-    times = frozenset(each["freeze"]["time"] for each in active)
-    if active and throttle.should_record((node.pk, "freezes"), times):
-        response.freezes, response.urgent = active, True
+    times = dict(freezes.node_freezes_query(node)())
+    if times and throttle.should_record((node.pk, "freezes"), (node.software, frozenset(times.items()))):
+        # A card that the node cannot parse would make it discard the whole response.
+        response.freezes = [
+            each for each in freezes.serialize_freezes(times) if can_parse_card(node, each["freeze"]["card"])
+        ]
+        response.urgent |= bool(response.freezes)
 
 
 def _add_policy_updates(node: Node, response: SyncResponse) -> None:

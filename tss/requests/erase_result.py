@@ -8,7 +8,7 @@ from tss import webhook_events
 from tss.documents import parse_intent
 from tss.models import Ceremony, CeremonyState, Erasure, ShareSet, TssRequest
 from tss.requests import expiry
-from tss.sync import notify_nodes
+from tss.sync import epoch_copies, notify_nodes
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Group
@@ -20,6 +20,8 @@ def apply_erase(request: TssRequest, proof: bytes, actor: Actor) -> None:
     group = Group.objects.select_related("vault").get(pk=request.target_group_id)
     until = datetime.fromtimestamp(valid_until(parse_intent(request.intent)) / 1000, UTC)
     Erasure.objects.create(request=request, group=group, proof=proof, valid_until=until)
+    members = ShareSet.objects.filter(group=group).values_list("ceremony__members__node", flat=True)
+    epoch_copies.check_group(group.pk, set(members.distinct()) - {None})
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=timezone.now())
         webhook_events.emit_set_superseded(share_set)

@@ -7,8 +7,9 @@ import uuid
 from collections.abc import Collection, Sequence
 from copy import deepcopy
 from datetime import timedelta
+from itertools import pairwise
 
-from django.db.models import Case, Expression, QuerySet, When
+from django.db.models import Case, Expression, Q, QuerySet, When
 from django.db.models.functions import Length
 from django.utils import timezone
 
@@ -82,7 +83,12 @@ def _choose_fitting(
     chosen = _take_fitting(node, load, first.order_by("created_at", "pk"))
     if len(chosen) == len(oldest):
         return chosen
-    # This query reads every request that awaits the node, so it runs only while the node is full.
+    # Among the younger requests, only those that may use a reserved place are read, and not the whole
+    # backlog.
+    is_candidate = Q(pk__in=[request_id for request_id, _ in oldest]) | ~Q(type=RequestType.SIGN)
+    if load.count + len(chosen) < limits.MAX_OPEN_REQUESTS + limits.RESERVED_FOR_SIGN:
+        for vaults in _ranges_around(load.vaults_without_reserve()):
+            is_candidate |= Q(vaults, type=RequestType.SIGN)
     priority = Case(
         When(type=RequestType.RECOVERY, then=0),
         When(type=RequestType.SIGN, vault__in=load.vaults_without_reserve(), then=3),
@@ -90,9 +96,15 @@ def _choose_fitting(
         default=1,
     )
     awaiting = TssRequest.objects.filter(
-        voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=timezone.now()
+        is_candidate, voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=timezone.now()
     ).exclude(digest__in=known)
     return _take_fitting(node, load, awaiting.order_by(priority, "created_at", "pk")[: len(oldest)])
+
+
+def _ranges_around(vault_ids: Collection[str]) -> list[Q]:
+    """Return conditions that together match all other vaults. Unlike NOT IN, a range can use an index."""
+    bounds = [uuid.UUID(int=0), *sorted(map(uuid.UUID, vault_ids)), uuid.UUID(int=2**128 - 1)]
+    return [Q(vault__gt=low, vault__lt=high) for low, high in pairwise(bounds)]
 
 
 def _take_fitting(

@@ -99,9 +99,10 @@ def group_by_history(
     return [(VerifiedHistory(each, min(map(until.__getitem__, ids))), ids) for each, ids in groups.items()]
 
 
-def load_verified_epochs(node: Node) -> dict[uuid.UUID, int]:
-    """Return the epoch of the newest share set that the node has verified, by group id."""
-    return dict(ProvedSet.objects.filter(node=node).values_list("group", "share_set__epoch"))
+def load_verified_epochs(node: Node, group_ids: Collection[uuid.UUID]) -> dict[uuid.UUID, int]:
+    """Return the epoch of the newest share set that the node has verified, for these of its groups."""
+    rows = ProvedSet.objects.filter(node=node, group__in=group_ids)
+    return dict(rows.values_list("group", "share_set__epoch"))
 
 
 @dataclass(frozen=True)

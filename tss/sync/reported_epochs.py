@@ -1,6 +1,6 @@
 """Detection of a database that is behind the nodes' share sets, because it was restored from an old dump.
 
-The holders' stores are the source of truth for share sets, and every sync request reports their epochs. While
+The holders' stores are the source of truth for share sets, and the nodes report their epochs to it. While
 a node reports a later set than the database has, the vault's requests do not start, so that no epoch is
 created twice. `tss.restore` recovers the missing sets.
 
@@ -45,33 +45,40 @@ def list_nodes_ahead(vault_id: uuid.UUID) -> list[str]:
     return sorted({node_id for _, _, node_id in missing_sets_query(vault_id)()})
 
 
-def compare_epochs(node: Node, epochs: Mapping[str, int]) -> None:
+def compare_epochs(node: Node, epochs: Mapping[str, int], *, partial: bool = False) -> set[uuid.UUID]:
     """Record the node's groups for which it reports a different epoch than the database has.
 
     `epochs` maps group ids to the epoch of the newest certified set in the node's store. An omitted group
-    means that the node has no set of it, unless the node reports the maximum number of groups.
+    means that the node has no set of it, unless the report is `partial` or has the maximum number of groups.
+    Returns the ids of the vaults in which the epochs differ, or cannot be compared yet.
     """
     claimed = {key: epoch for text, epoch in epochs.items() if (key := parse_id(text)) is not None}
     # While a ceremony can still succeed, the nodes may have its certificate before the coordinator does. The
     # states are combined with OR and not with IN, because each has its own partial index, without which the
     # query reads every ceremony.
     is_unfinished = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
-    unfinished = Ceremony.objects.filter(is_unfinished, vault=OuterRef("vault"))
-    groups = Group.objects.filter(~Exists(unfinished), holders__node=node, retired_at=None)
-    if len(epochs) >= MAX_EPOCHS:
-        groups = groups.filter(pk__in=list(claimed))
-    in_sync, verified_epochs = [], proof_cache.load_verified_epochs(node)
-    for group in groups.select_related("vault").annotate(known=Coalesce(Max("share_sets__epoch"), 0)):
+    unfinished = Ceremony.objects.filter(is_unfinished, vault=OuterRef("vault"), changes_shares=True)
+    held = Group.objects.filter(holders__node=node, retired_at=None).select_related("vault")
+    if partial or len(epochs) >= MAX_EPOCHS:
+        held = held.filter(pk__in=list(claimed))
+    groups = list(held.annotate(known=Coalesce(Max("share_sets__epoch"), 0), is_changing=Exists(unfinished)))
+    in_sync, verified_epochs = (
+        set[uuid.UUID](),
+        proof_cache.load_verified_epochs(node, [group.pk for group in groups]),
+    )
+    for group in groups:
+        if group.is_changing:
+            continue
         epoch = claimed.get(group.pk, 0)
         if epoch < verified_epochs.get(group.pk, 0) and not _is_already_reported(node, group, epoch):
-            proof_cache.clear_verified_history(
-                node, group.vault_id
-            )  # The node has just been restored from a backup.
+            # The node has just been restored from a backup.
+            proof_cache.clear_verified_history(node, group.vault_id)
         if epoch == group.known:
-            in_sync.append(group.pk)
+            in_sync.add(group.pk)
         else:
             _record_reported_epoch(node, group, epoch, group.known)
     ReportedSet.objects.filter(node=node, group__in=in_sync).delete()
+    return {group.vault_id for group in groups if group.pk not in in_sync}
 
 
 def _is_already_reported(node: Node, group: Group, epoch: int) -> bool:
