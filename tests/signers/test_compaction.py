@@ -25,6 +25,7 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tests.services.databases import temporary_database
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED
 from tests.signers.test_closed_requests import OTHER, approved_then_closed
+from tests.signers.test_confirm_page import Browser
 from tests.signers.test_gap_fillers import FILLING
 from tests.signers.test_nonce_conflicts import description_of
 from tests.signers.test_passkeys import stored_decision, stored_record, vote
@@ -144,6 +145,10 @@ def test_only_closed_sign_requests_are_compacted_and_only_after_the_retention_pe
     assert "succeeded; this node no longer stores" in keyed.command("a", "requests", "--all").output
     for text in (done.intent.request_id, done.digest[:8]):
         assert "no longer stores its details" in keyed.command("a", "show", text).output
+    with closing(Browser(keyed)) as browser:
+        browser.open()
+        response, page = browser.get(f"/request/{done.digest}")
+    assert (response.status, "no longer stores its details" in page) == (410, True)
 
 
 def test_r20_a_compacted_request_never_runs_again_even_if_it_has_not_expired(keyed):
