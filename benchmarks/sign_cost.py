@@ -7,6 +7,8 @@ Eight callers request one message at a time. The key is 2-of-3, and every node a
 --growth measures again with 10 times the callers, with 1,000 more nodes that only listen, and with
 1,000,000 earlier Sign requests for the same key in the database (several minutes, 12 GB of disk). CPU time is
 compared, because elapsed time also depends on the machine's other load. It runs only on Linux.
+
+At the end it prints the highest memory use and connection counts among the processes of each kind.
 """
 
 import argparse
@@ -19,10 +21,13 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urlsplit
 
 from nacl.signing import SigningKey
 
 from benchmarks.coordinator import benchmark_stack
+from benchmarks.footprint import count_connections, resident_megabytes
 from benchmarks.sign_throughput import HOLDERS, run
 from tests.live.stack import Stack
 from wire.node_request_signature import sign_request
@@ -53,6 +58,13 @@ seed_signs(like=like, requests=int(sys.argv[1]))
 """
 
 
+class Process(NamedTuple):
+    """A running process, with the CPU time that it has used so far."""
+
+    kind: str
+    milliseconds: float
+
+
 def main() -> None:
     """Start the services, run the benchmark and print the results."""
     parser = argparse.ArgumentParser(
@@ -79,6 +91,7 @@ def main() -> None:
             # Warm up, because new processes and connections first prepare their queries.
             run(stack, vault_id, options.schemes[0], 1, options.seconds, CALLERS)
             measure(f"{options.requests} requests")
+        _print_footprint(stack)
 
 
 def _fill(stack: Stack, requests: int) -> None:
@@ -99,15 +112,39 @@ def _fill(stack: Stack, requests: int) -> None:
 
 def _measure(stack: Stack, vault_id: str, scheme: str, seconds: float, callers: int, name: str) -> None:
     run(stack, vault_id, scheme, 1, 3, callers)
-    before = cpu_milliseconds()
+    before, earlier = cpu_milliseconds(), _processes()
     made = len(run(stack, vault_id, scheme, 1, seconds, callers).requests)
     by_kind = {kind: (spent - before[kind]) / made for kind, spent in cpu_milliseconds().items()}
     parts = ", ".join(f"{kind} {spent:.0f}" for kind, spent in sorted(by_kind.items()) if spent >= 0.5)
-    print(f"{scheme:8} {name:18} {sum(by_kind.values()):5.0f} ms a signature: {parts}", flush=True)
+    nodes = {pid: each for pid, each in _processes().items() if each.kind == "nodes" and pid in earlier}
+    busiest = max(each.milliseconds - earlier[pid].milliseconds for pid, each in nodes.items()) / made
+    total = f"{sum(by_kind.values()):5.0f} ms a signature"
+    print(f"{scheme:8} {name:18} {total}: {parts}; the busiest node {busiest:.0f}", flush=True)
+
+
+def _print_footprint(stack: Stack) -> None:
+    ports = [urlsplit(url).port or 0 for url in (stack.database_url, stack.redis_url, stack.site_url)]
+    by_kind = defaultdict[str, list[list[float]]](list)
+    for pid, process in _processes().items():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The process has exited.
+            row = [resident_megabytes(pid), *(count_connections(pid, port) for port in ports)]
+            by_kind[process.kind].append(row)
+    for kind, rows in sorted(by_kind.items()):
+        megabytes, postgres, redis, web = map(max, zip(*rows, strict=True))
+        connections = f"Postgres {postgres}, Redis {redis}, the coordinator {web}"
+        print(f"{kind:8} {megabytes:4.0f} MB a process, with connections to {connections}")
 
 
 def cpu_milliseconds() -> Mapping[str, float]:
     """Return the CPU milliseconds used so far by this process and its descendants, by kind of process."""
+    spent = defaultdict[str, float](float)
+    for process in _processes().values():
+        spent[process.kind] += process.milliseconds
+    return spent
+
+
+def _processes() -> dict[int, Process]:
+    """Return this process and its descendants by their ids."""
     children, lines = defaultdict[int, list[int]](list), dict[int, tuple[str, float]]()
     for folder in Path("/proc").glob("[0-9]*"):
         try:
@@ -118,14 +155,14 @@ def cpu_milliseconds() -> Mapping[str, float]:
             continue  # The process has exited.
         children[int(fields[1])].append(int(folder.name))
         lines[int(folder.name)] = command, _TICK_MS * (int(fields[11]) + int(fields[12]))
-    spent, found = defaultdict[str, float](float), [os.getpid()]
+    processes, found = dict[int, Process](), [os.getpid()]
     while found:
         process = found.pop()
         found += children[process]
         command, own = lines.get(process, ("", 0.0))
         kind = next((kind for word, kind in _KINDS.items() if word in command), "web")
-        spent["callers" if process == os.getpid() else kind] += own
-    return spent
+        processes[process] = Process("callers" if process == os.getpid() else kind, own)
+    return processes
 
 
 @contextlib.contextmanager
