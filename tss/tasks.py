@@ -36,7 +36,8 @@ def sweep() -> None:
 
 @shared_task(name="tss.tasks.repeat_wakeups")
 def repeat_wakeups() -> None:
-    """Wake the nodes that may have missed a new request."""
+    """Wake the nodes that may have missed a new request or a start order."""
+    lost_wakeups.wake_absent_participants()
     lost_wakeups.wake_undecided_voters()
 
 

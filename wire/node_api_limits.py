@@ -24,6 +24,10 @@ MAX_SYNC_ITEMS: Mapping[str, int] = {
 # The numbers of requests that a node reports as handled, and of ceremonies in which it takes part.
 MAX_KNOWN_REQUESTS = 1000
 MAX_CEREMONIES = 128
+# The number of new requests in a `sync` response.
+MAX_PRESENTED_REQUESTS = 20
+# A round with more bytes for one node does not fit into a pushed event; the node fetches it with `sync`.
+MAX_PUSHED_ROUND_BYTES = 3 << 16
 # The numbers of groups whose latest epoch a node reports, and of share sets in a backup.
 MAX_EPOCHS = 256
 MAX_BACKED_UP = 256

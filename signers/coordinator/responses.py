@@ -357,6 +357,11 @@ class StreamEvent(NodeSyncResponse):
 
     look: Annotated[bool, Codec(FieldReader.boolean)] = False
 
+    @property
+    def needs_sync(self) -> bool:
+        """Return whether the node must sync. With passkey votes, `look` is meant for nodes before 0.3.0."""
+        return self.look and not self.passkeys
+
 
 @dataclass(frozen=True)
 class ShownGroup(ResponseRecord):

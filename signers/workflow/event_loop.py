@@ -7,11 +7,13 @@ requests.
 import logging
 import time
 from http import HTTPStatus
+from math import inf
 from typing import Protocol
 
 from signers.coordinator.responses import StreamEvent
 from signers.coordinator.stream_reader import STREAM_ENDED, StreamReader
 from signers.coordinator.transport import CoordinatorTransport, HttpTransport, TransportError
+from signers.workflow.sync_schedule import AwaitedEvents, SyncSchedule
 from wire.node_api_limits import MAX_WAIT_MS
 
 log = logging.getLogger("quorate.node")
@@ -23,11 +25,13 @@ _RETRY_AFTER_ERROR_S, _RETRY_AFTER_REFUSAL_S = 2.0, 60.0
 # Behind a buffering proxy, each attempt blocks the node until the timeout. The pause after a silent stream
 # therefore doubles from the first value to the second.
 _RETRY_AFTER_SILENCE_S, _MAX_RETRY_AFTER_SILENCE_S = 15.0, 300.0
-# These are the intervals between syncs. The coordinator takes a sync as the node's heartbeat. While the node
-# is busy the interval is short, so that a lost event does not delay it for long.
-_IDLE_SYNC_S, _BUSY_SYNC_S = 25.0, 2.0
+# The node does its local work at this interval while it is busy or events bring progress.
+_LOCAL_WORK_S = 2.0
+# A long poll for a large round lasts at most this long. After that, the stream announces the round.
+_LARGE_ROUND_POLL_MS = 3_000
 # After this many steps in a row without progress, the caller is told to back off.
 _MAX_IDLE = 50
+_HEARTBEAT = StreamEvent()
 
 
 class SyncingNode(Protocol):
@@ -37,9 +41,18 @@ class SyncingNode(Protocol):
     def transport(self) -> CoordinatorTransport: ...
 
     has_more: bool
+    awaits_large_round: bool
+
+    @property
+    def awaited(self) -> AwaitedEvents: ...
+
+    @property
+    def wants_sync(self) -> bool: ...
 
     @property
     def busy(self) -> bool: ...
+
+    def do_local_work(self) -> None: ...
 
     def sync_once(self, wait_ms: int) -> bool: ...
 
@@ -52,12 +65,22 @@ class NodeEventLoop:
     def __init__(self, node: SyncingNode) -> None:
         self._node = node
         self._stream: StreamReader | None = None
-        self._next_stream_attempt_at = self._opened_at = self._next_sync_at = 0.0
+        self._stream_transport: HttpTransport | None = None
+        self._next_stream_attempt_at = self._opened_at = 0.0
         self._silence_pause_s = _RETRY_AFTER_SILENCE_S
         self._is_long_polling = False
         self._idle = 0
-        # This is true while pushed events bring progress and none of them has asked for a sync.
-        self._events_flowing = False
+        self._schedule = SyncSchedule()
+        self._next_local_work_at = inf
+        self._must_sync, self._has_just_synced = True, False
+
+    @property
+    def may_block(self) -> bool:
+        """Return whether this is a good moment for a request that no ceremony waits for.
+
+        That is so while the node is quiet. It is also so after a sync, because the node may never be quiet.
+        """
+        return self._stream is None or self._has_just_synced or time.monotonic() >= self._schedule.quiet_at
 
     def step(self) -> bool:
         """Wait for an event or a sync response, and handle it. Raises TransportError.
@@ -89,37 +112,56 @@ class NodeEventLoop:
             raise
 
     def _step_with_stream(self, stream: StreamReader) -> bool:
-        """Sync if that is due, or else handle pushed events until it is. Return False after a quick step
-        without progress.
+        """Sync if something waits for that, or else handle pushed events and then do what is due. Return
+        False after a quick step without progress.
         """
-        now = time.monotonic()
-        if now >= self._next_sync_at:
-            progressed = self._node.sync_once(0)
-            # After progress the node syncs again at once, to send the results and fetch what follows from
-            # them. It does not while it is busy or events are flowing: each sync would overtake an event, and
-            # so cause the next sync.
-            busy, self._events_flowing = self._node.busy or self._events_flowing, False
-            self._next_sync_at = (
-                now if progressed and not busy else now + (_BUSY_SYNC_S if busy else _IDLE_SYNC_S)
-            )
-            if progressed:
-                self._handle_events([], now)
-            return progressed
-        events = stream.take_events(self._next_sync_at - now)
-        return self._handle_events(events, now) or time.monotonic() - now > 0.5
+        schedule, began = self._schedule, time.monotonic()
+        self._has_just_synced = False
+        if self._must_sync:
+            return self._sync()
+        events = stream.take_events(min(schedule.next_sync_at, self._next_local_work_at) - began)
+        # An event that arrives while these are handled is not overdue, so the time is taken first.
+        taken_at = time.monotonic()
+        progressed = self._handle_events(events)
+        if taken_at >= schedule.next_sync_at:
+            progressed = self._sync() or progressed
+        elif taken_at >= self._next_local_work_at:
+            progressed = self._do_local_work() or progressed
+        return progressed or time.monotonic() - began > 0.5
 
-    def _handle_events(self, events: list[StreamEvent], now: float) -> bool:
-        """Pass events to the node, and bring the next sync forward if needed. Return whether there was
-        progress.
-        """
+    def _sync(self) -> bool:
+        """Send a sync request, and submit what its response causes. Return whether there was progress."""
+        progressed = self._node.sync_once(_LARGE_ROUND_POLL_MS if self._node.awaits_large_round else 0)
+        now = time.monotonic()
+        self._schedule.note_sync(now, progressed=progressed, routine=not self._must_sync)
+        self._must_sync, self._has_just_synced = False, True
+        self._next_local_work_at = now + _LOCAL_WORK_S if progressed or self._node.busy else inf
+        if progressed:
+            self._handle_events([])
+        else:
+            self._schedule.note_awaited(self._node.awaited, now)
+        return progressed
+
+    def _do_local_work(self) -> bool:
+        """Do the node's local work, and submit its results. Return whether there was progress."""
+        self._node.do_local_work()
+        now = time.monotonic()
+        self._next_local_work_at = now + _LOCAL_WORK_S if self._node.busy else inf
+        if self._node.wants_sync:
+            self._schedule.sync_soon(now)
+        return self._handle_events([])
+
+    def _handle_events(self, events: list[StreamEvent]) -> bool:
+        """Pass events to the node, and update the schedule. Return whether there was progress."""
         progressed = self._node.handle_events(events)
-        if self._node.has_more or any(event.look for event in events):
-            self._next_sync_at, self._events_flowing = now, False
-        elif progressed:
-            self._next_sync_at, self._events_flowing = (
-                min(self._next_sync_at, now + _BUSY_SYNC_S),
-                bool(events),
-            )
+        now = time.monotonic()
+        self._schedule.note_awaited(self._node.awaited, now)
+        if any(event != _HEARTBEAT for event in events):
+            self._schedule.note_events()
+        if self._node.has_more or any(event.needs_sync for event in events):
+            self._must_sync = True
+        if progressed:
+            self._next_local_work_at = min(self._next_local_work_at, now + _LOCAL_WORK_S)
         return progressed
 
     def _open_stream(self) -> StreamReader | None:
@@ -127,7 +169,9 @@ class NodeEventLoop:
         transport = self._node.transport
         if time.monotonic() < self._next_stream_attempt_at or not isinstance(transport, HttpTransport):
             return None
-        stream = StreamReader(transport.clone().listen())
+        # The next stream uses the connection of the last, which saves the TCP and TLS handshakes.
+        self._stream_transport = self._stream_transport or transport.clone()
+        stream = StreamReader(self._stream_transport.listen())
         try:
             events = stream.take_events(_FIRST_EVENT_TIMEOUT_S)
         except TransportError as error:
@@ -145,7 +189,7 @@ class NodeEventLoop:
             log.info("event=stream_restored detail=the node receives pushed events again")
         self._is_long_polling, self._silence_pause_s = False, _RETRY_AFTER_SILENCE_S
         self._stream, self._opened_at = stream, time.monotonic()
-        self._next_sync_at, self._events_flowing = 0.0, False
+        self._must_sync = True
         return stream
 
     def _postpone_stream(self, pause_s: float) -> None:

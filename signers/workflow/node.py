@@ -26,6 +26,7 @@ from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sessions import RUNNING
 from signers.store.store import NodeStore, clock
+from signers.store.undelivered import AUDIT_STATEMENT, INTRODUCTION
 from signers.workflow import anchor_fetch, event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
@@ -43,6 +44,7 @@ from signers.workflow.restore_upload import RestoreUploader
 from signers.workflow.setup_reporter import SetupReporter
 from signers.workflow.signing_sessions import SigningSessions
 from signers.workflow.state_reporter import StateReporter
+from signers.workflow.sync_schedule import AwaitedEvents
 from signers.workflow.update_handler import UpdateHandler
 from wire.approval import NodeApproval
 from wire.freeze import MAX_REASON, SignedFreeze
@@ -123,6 +125,8 @@ class SignerNode:
         self._policy: LocalPolicy | None = None
         # This is true if the last `handle_events` left something to send or fetch that needs a sync request.
         self.has_more = False
+        # This is true if that sync request should also wait for a round that is too large to be pushed.
+        self.awaits_large_round = False
         self._transport = transport
         self._url = ""
 
@@ -337,19 +341,16 @@ class SignerNode:
         self.decisions.recheck_refused(policy)
         if introduced := self.introduction_exchange.exchange(self.transport, policy):
             self.decisions.recheck_refused(policy)
-        event_notices.check_expired_changes(self.store)
-        notifying = self.notifier.send_next(policy)
-        self.runner.enforce_deadlines()
-        self.signing.enforce_deadlines()
-        self.runner.erase_due(self.signing.forget_share)
+        self._do_due_work(policy)
         outbox = SyncOutbox.collect(self.store, self.signing)
         if outbox.more or self.policy_sync.has_more:
             wait_ms = 0
-        elif notifying or self.store.requests.any_refused():
+        elif self.notifier.is_sending or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
         self.admission.before_sync()
         sent_at = clock()
         response = self.state_reporter.sync(self.transport, outbox, wait_ms)
+        self.awaits_large_round = False
         self.compaction.confirm_time(sent_at)
         delivered = outbox.mark_delivered(self.store, response) or self.state_reporter.has_more
         self.store.unsent.flush_marks()
@@ -360,11 +361,44 @@ class SignerNode:
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
         return progressed or (not self._in_ceremony and self.signing.pairwise_setup.finish_one())
 
+    def do_local_work(self) -> None:
+        """Do the part of the node's periodic work that needs no request to the coordinator."""
+        policy = self._current_policy()
+        self.decisions.recheck_refused(policy)
+        self._do_due_work(policy)
+
+    def _do_due_work(self, policy: LocalPolicy) -> None:
+        """Send the next notification, enforce deadlines, and erase the shares that are due."""
+        event_notices.check_expired_changes(self.store)
+        self.notifier.send_next(policy)
+        self.runner.enforce_deadlines()
+        self.signing.enforce_deadlines()
+        self.runner.erase_due(self.signing.forget_share)
+
+    @property
+    def wants_sync(self) -> bool:
+        """Return whether `sync_once` has something to send or fetch for which no running ceremony waits."""
+        return (
+            self.policy_sync.has_more
+            or self.state_reporter.has_more
+            or self.store.requests.any_refused()
+            or bool(self.store.unsent.of_kinds((INTRODUCTION, AUDIT_STATEMENT)))
+        )
+
     @property
     def busy(self) -> bool:
-        """Return whether the node has work in progress, so that it should sync at short intervals."""
-        waits = self.notifier.is_sending or self.policy_sync.has_more
-        return waits or self.store.requests.any_refused() or self._in_ceremony
+        """Return whether the node has periodic work in progress, which should continue at short intervals."""
+        return self.notifier.is_sending or self.wants_sync
+
+    @property
+    def awaited(self) -> AwaitedEvents:
+        """Return the pushed events that the node expects next."""
+        sessions = self.store.sessions.not_closed()
+        running = {(each.session_id, each.round) for each in sessions if each.state == RUNNING}
+        stopped = {each.session_id for each in sessions if each.state != RUNNING}
+        return AwaitedEvents(
+            running | self.signing.rounds().items(), stopped | self.updates.unstarted_requests
+        )
 
     @property
     def _in_ceremony(self) -> bool:
@@ -380,9 +414,11 @@ class SignerNode:
         progressed = self.updates.handle_events(list(events), self._current_policy())
         with self.store.database.cached_reads():
             outbox = SyncOutbox.collect(self.store, self.signing)
-        urgent = outbox.urgent
-        self.has_more = outbox != urgent or self.admission.needs_sync or self.decisions.capacity.needs_sync
-        if not urgent.lists:
+        # A single long poll sends a large round and fetches the others' messages, which saves a round trip.
+        urgent, self.awaits_large_round = outbox.urgent, outbox.has_large_round
+        parts = (outbox, self.updates, self.admission, self.decisions.capacity)
+        self.has_more = self.awaits_large_round or any(part.needs_sync for part in parts)
+        if self.awaits_large_round or not urgent.lists:
             return progressed
         return urgent.mark_delivered(self.store, self.transport.submit(urgent.urgent_body())) or progressed
 
@@ -400,7 +436,8 @@ class SignerNode:
                 self.compaction.run_if_due(self._policy or DENY_ALL)
                 self.restore_uploader.upload_if_due(self.transport)
                 progressed = event_loop.step()
-                self.setup_reporter.send_if_due(self.transport)
+                if event_loop.may_block:
+                    self.setup_reporter.send_if_due(self.transport)
             except TransportError as error:
                 self.restore_uploader.note_connection_failure()
                 seconds = back_off.next_pause()

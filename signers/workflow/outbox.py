@@ -2,6 +2,7 @@
 
 import logging
 from base64 import b64encode
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
@@ -29,6 +30,7 @@ from wire.node_api_limits import (
     MAX_CODE,
     MAX_EPOCHS,
     MAX_KNOWN_REQUESTS,
+    MAX_PUSHED_ROUND_BYTES,
     MAX_REASON,
     MAX_SYNC_ITEMS,
     MAX_WITNESS_STATEMENTS,
@@ -107,6 +109,19 @@ class SyncOutbox:
         return SyncOutbox(
             {name: self.lists[name] for name in _URGENT if name in self.lists}, (), self.signing
         )
+
+    @property
+    def needs_sync(self) -> bool:
+        """Return whether an item should go at once that only a sync can carry. Audit statements can wait."""
+        return self.more or bool(self.cards or self.lists.keys() - {*_URGENT, _LISTS[AUDIT_STATEMENT]})
+
+    @property
+    def has_large_round(self) -> bool:
+        """Return whether a session's messages are so large that those of the other nodes cannot be pushed."""
+        sizes = Counter[str]()
+        for message in self.lists.get("messages", ()):
+            sizes[message.key[0]] += len(message.body[0])
+        return max(sizes.values(), default=0) > MAX_PUSHED_ROUND_BYTES
 
     def urgent_body(self) -> dict[str, Json]:
         """Return the JSON body that submits only the urgent items, without a sync."""

@@ -25,13 +25,17 @@ from signers.workflow.group_erasure import EraseHandler
 from signers.workflow.notifier import HolderNotifier
 from signers.workflow.passkey_handler import PasskeyVoteHandler
 from signers.workflow.signing_sessions import SigningSessions
+from wire.audit_checkpoint import MAX_LINKS
 from wire.freeze import SignedFreeze
 from wire.intent import Intent
+from wire.node_api_limits import MAX_PRESENTED_REQUESTS
 
 log = logging.getLogger("quorate.node")
 
 # The coordinator reports a successful request with this state.
 _SUCCEEDED = "Succeeded"
+# The coordinator closes a request with this state in order to send it again with more proofs.
+_AWAITING_APPROVAL = "AwaitingApproval"
 # At most this many pushed events, or requests in a response, share a transaction, because CLI commands wait
 # meanwhile.
 _MAX_PER_TRANSACTION = 32
@@ -73,6 +77,10 @@ class UpdateHandler:
         self._transport = transport
         # A coordinator that pushes events also accepts first-round messages together with an approval.
         self._has_stream = False
+        # These are the digests of the requests that this process has received, until they start or end.
+        self.unstarted_requests: set[str] = set()
+        # This is true if the last sync response calls for another sync request at once.
+        self.needs_sync = False
 
     def handle_sync_response(self, response: NodeSyncResponse, policy: LocalPolicy) -> bool:
         """Handle all parts of a sync response, in a fixed order. Return whether there was progress."""
@@ -95,12 +103,17 @@ class UpdateHandler:
         progressed = self._handle_in_batches([response], policy, from_sync=True) or progressed
         self._decisions.capacity.after_sync(had_requests=bool(response.requests))
         self._watch_audit(response)
+        self.needs_sync = _needs_another_sync(response)
         return progressed
 
     def handle_events(self, events: Sequence[NodeSyncResponse], policy: LocalPolicy) -> bool:
         """Handle pushed events in their order. Return whether there was progress."""
         self._has_stream = True
-        return self._handle_in_batches(events, policy, from_sync=False)
+        progressed = self._handle_in_batches(events, policy, from_sync=False)
+        if votes := [vote for event in events for vote in event.passkeys]:
+            progressed = self._passkey_handler.receive(votes) or progressed
+            progressed = self._passkey_handler.apply_votes(policy) or progressed
+        return progressed
 
     def accept_freeze(self, freeze: SignedFreeze, certificates: Iterable[bytes] = ()) -> bool:
         """Verify, store and log a freeze, and notify the holder of another holder's freeze. Return whether it
@@ -177,13 +190,13 @@ class UpdateHandler:
         for presented in update.requests:
             if from_sync or self._store.requests.get(presented.documents.digest) is None:
                 on_approved = self._signing.prepare if self._has_stream else None
-                progressed = (
-                    self._decisions.handle_presented(
-                        presented.documents, policy, on_approved, from_sync=from_sync
-                    )
-                    or progressed
-                )
+                if self._decisions.handle_presented(
+                    presented.documents, policy, on_approved, from_sync=from_sync
+                ):
+                    self.unstarted_requests.add(presented.documents.digest)
+                    progressed = True
         for start in update.starts:
+            self.unstarted_requests.discard(start.documents.digest)
             progressed = self._admission.handle_start(start, policy, from_sync=from_sync) or progressed
         return progressed
 
@@ -201,6 +214,7 @@ class UpdateHandler:
                 self._store.passkeys.forget_unneeded(closed.digest)
                 self._store.introductions.forget(closed.digest)
                 self._signing.forget_prepared(closed.digest)
+                self.unstarted_requests.discard(closed.digest)
 
     def _note_failed_change(self, closed: ClosedRequest) -> None:
         """Notify the holder if a governance change that this node approved was closed without success."""
@@ -258,6 +272,19 @@ class UpdateHandler:
                 sanitize(record.message),
             )
         return progressed
+
+
+def _needs_another_sync(response: NodeSyncResponse) -> bool:
+    """Return whether a sync response is one of several pages, or has proofs that the node must confirm.
+
+    A coordinator before 0.3.0 keeps sending proofs until a sync request lists their request as known.
+    """
+    return (
+        len(response.requests) >= MAX_PRESENTED_REQUESTS
+        or any(each.documents.certificates or each.documents.decrees for each in response.requests)
+        or any(closed.state == _AWAITING_APPROVAL for closed in response.closed)
+        or (response.audit is not None and len(response.audit.digests) > MAX_LINKS // 2)
+    )
 
 
 def _may_share_transaction(update: NodeSyncResponse) -> bool:

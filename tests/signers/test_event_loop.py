@@ -14,6 +14,7 @@ from signers.coordinator.transport import FREEZE_PATH, STREAM_PATH, HttpTranspor
 from signers.store.identity import NodeIdentity
 from signers.workflow import event_loop
 from signers.workflow.event_loop import NodeEventLoop
+from signers.workflow.sync_schedule import AwaitedEvents
 from tests.signers.test_transport import reply, server
 from wire.node_api_limits import MAX_WAIT_MS
 
@@ -24,13 +25,17 @@ ENDED.set()
 class RecordingNode:
     """A stand-in for a node that records what the event loop calls."""
 
-    busy = has_more = False
+    busy = has_more = wants_sync = awaits_large_round = False
+    awaited = AwaitedEvents()
 
     def __init__(self, url: str) -> None:
         identity = NodeIdentity.generate()
         self.transport = HttpTransport(url, identity.node_id, identity.sign)
         self.did: list[int] = []
         self.heard: list[str] = []
+
+    def do_local_work(self) -> None:
+        pass
 
     def sync_once(self, wait_ms: int) -> bool:
         self.did.append(wait_ms)
@@ -118,23 +123,106 @@ def test_it_looks_once_and_then_hears() -> None:
     assert ears.heard == ["Rejected", "Expired"]
 
 
-@pytest.mark.parametrize(
-    ("line", "then"), [(closed_event("Rejected"), "listens"), ('{"look":true}', "calls")]
-)
-def test_a_call_that_has_only_overtaken_lines_leads_to_no_other(monkeypatch, line, then):
-    now = [0.0]
-    monkeypatch.setattr(event_loop, "time", SimpleNamespace(monotonic=lambda: now[0]))
-    heard = StreamEvent.from_json(json.loads(line))
-    ears = RecordingNode("http://localhost")
-    steps = NodeEventLoop(ears)
-    steps._stream = SimpleNamespace(take_events=lambda wait_s: ears.did.append("listens") or [heard])
-    steps.step()
-    steps.step()
-    now[0] += event_loop._BUSY_SYNC_S
-    ears.sync_once = lambda wait_ms: ears.did.append("calls") or True
-    steps.step()
-    steps.step()
-    assert ears.did == [0, "listens", "calls", then]
+class SimulatedRun:
+    """The event loop of a `RecordingNode` on a simulated clock, which records when the node does what.
+
+    The stream delivers an event each half second. `on_event` is called before the node handles it.
+    """
+
+    def __init__(self, monkeypatch, event=None, on_event=lambda run: None):
+        self.now, self.syncs, self.local_work, self.free_moments = 0.0, [], [], []
+        self.sync_progresses = False
+        monkeypatch.setattr(event_loop, "time", SimpleNamespace(monotonic=lambda: self.now))
+        self.node = RecordingNode("http://localhost")
+        self.node.sync_once = lambda wait_ms: self.syncs.append(self.now) or self.sync_progresses
+        self.node.do_local_work = lambda: self.local_work.append(self.now)
+
+        def take_events(wait_s):
+            if wait_s > 0:
+                self.now += 0.5
+                on_event(self)
+            return [event or StreamEvent()]
+
+        self.loop = NodeEventLoop(self.node)
+        self.loop._stream = SimpleNamespace(take_events=take_events)
+
+    def until(self, end):
+        while self.now < end:
+            self.loop.step()
+            if self.loop.may_block:
+                self.free_moments.append(self.now)
+        return self
+
+
+def new_ceremony(run):
+    run.node.awaited = AwaitedEvents({(f"session {run.now}", 1)})
+
+
+def test_an_idle_node_syncs_only_for_its_heartbeat(monkeypatch):
+    assert SimulatedRun(monkeypatch).until(61).syncs == [0, 25, 50]
+
+
+def test_constant_load_delays_the_heartbeat_but_not_the_local_work(monkeypatch):
+    run = SimulatedRun(monkeypatch, on_event=new_ceremony)
+    # Each sync overtakes an event, which must not lead to another sync.
+    run.node.awaited, run.sync_progresses = AwaitedEvents({("first", 1)}), True
+    run.until(61)
+    assert run.syncs == run.free_moments == [0, 30, 60]
+    assert sorted(run.syncs + run.local_work) == list(range(0, 61, 2))
+
+
+@pytest.mark.parametrize(("on_event", "syncs"), [(lambda run: None, [0, 2, 4, 6, 8]), (new_ceremony, [0, 7])])
+def test_a_sync_that_no_ceremony_needs_waits_for_a_quiet_moment_but_not_for_long(
+    monkeypatch, on_event, syncs
+):
+    run = SimulatedRun(monkeypatch, on_event=on_event)
+    run.node.wants_sync = run.node.busy = True
+    assert run.until(9).syncs == syncs
+
+
+def test_a_sync_that_brought_progress_is_followed_by_another_when_the_ceremony_is_over(monkeypatch):
+    def end_ceremony(run):
+        run.sync_progresses = False
+        if run.now == 1.5:
+            run.node.awaited = AwaitedEvents()
+
+    run = SimulatedRun(monkeypatch, on_event=end_ceremony)
+    run.node.awaited, run.sync_progresses = AwaitedEvents({("session", 1)}), True
+    assert run.until(20).syncs == [0, 1.5]
+
+
+def test_a_routine_sync_that_overtakes_an_event_is_not_followed_by_another(monkeypatch):
+    run = SimulatedRun(monkeypatch, StreamEvent.from_json(json.loads(closed_event("Succeeded"))))
+    run.sync_progresses = True
+    assert run.until(30).syncs == [0, 0, 25]
+
+
+def test_a_node_asks_for_an_overdue_round_again_and_again_but_for_an_outcome_only_once(monkeypatch):
+    for awaited, syncs in (
+        (AwaitedEvents(rounds={("session", 1)}), [0, 2, 4, 6, 8, 10]),
+        (AwaitedEvents(outcomes={"digest"}), [0, 5]),
+    ):
+        run = SimulatedRun(monkeypatch)
+        run.node.awaited = awaited
+        assert run.until(11).syncs == syncs
+
+
+def test_a_node_that_is_told_to_sync_does_so_even_in_a_ceremony(monkeypatch):
+    assert SimulatedRun(monkeypatch, StreamEvent(look=True), new_ceremony).until(1.5).syncs == [0, 0.5, 1]
+
+
+def test_the_next_stream_uses_the_connection_of_the_last():
+    ports = []
+
+    def handle(request, body):
+        ports.append(request.client_address[1])
+        stream_handler(['{"look":true}\n'], until=ENDED)(request, body)
+
+    with server(handle) as (url, _):
+        loop = NodeEventLoop(RecordingNode(url))
+        while len(ports) < 2:
+            loop.step()
+    assert ports[0] == ports[1]
 
 
 def test_a_stream_that_ends_at_once_is_not_opened_without_a_pause() -> None:

@@ -12,11 +12,13 @@ import pytest
 
 from signers.checks.approvals import verify_approvers
 from signers.checks.vote_counting import check_passkey_vote
+from signers.coordinator.responses import StreamEvent
 from signers.errors import NodeError, RefusalError
 from signers.store.requests import RequestRecord
 from signers.store.shares import Quarantine
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.signers.fake_coordinator import Request
+from tests.signers.test_event_commits import listening_node
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
 from wire.approval import NodeApproval
 from wire.passkey_approval import PasskeyApproval
@@ -254,6 +256,18 @@ def test_r10_where_the_node_says_so_a_passkey_is_enough(passkey_world: World, de
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
     passkey_world.finish(request)
     assert request.state == "succeeded"
+
+
+def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world, device):
+    write_policies(passkey_world, ALONE, "a")
+    request = passkey_world.open_request()
+    passkey_world.sync("a")
+    node = listening_node(passkey_world, "a")
+    for signer, is_followed in ((Authenticator(), False), (device, True)):
+        event = StreamEvent(passkeys=(vote(passkey_world, request, signer),), look=True)
+        node.handle_events([event])
+        assert (node.identity.node_id in request.decisions) == is_followed
+        assert (event.needs_sync, node.has_more) == (False, False)
 
 
 @pytest.mark.slow

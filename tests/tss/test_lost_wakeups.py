@@ -5,8 +5,9 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
+from tests.tss.test_submitted_items import start_signing, submit_items
 from tss import tasks
-from tss.models import TssRequest
+from tss.models import Ceremony, TssRequest
 from tss.sync import lost_wakeups
 
 pytestmark = pytest.mark.embedded
@@ -30,3 +31,21 @@ def test_the_undecided_voters_of_a_recent_request_are_woken_again(coordinator, m
     assert woken_at_age(1) == woken_at_age(60) == set()
     TssRequest.objects.update(state="Cancelled")
     assert woken_at_age(5) == set()
+
+
+def test_the_participants_that_have_missed_a_start_order_are_woken_again(keyed, monkeypatch):
+    ceremony, rounds = start_signing(keyed)
+    present, envelope = rounds.in_order[0]
+    submit_items(present, messages=[envelope])
+    woken, now = set(), timezone.now()
+    monkeypatch.setattr(lost_wakeups, "wake_nodes", woken.update)
+    monkeypatch.setattr(timezone, "now", lambda: now)
+
+    def woken_at_age(seconds):
+        woken.clear()
+        Ceremony.objects.update(started_at=now - timedelta(seconds=seconds))
+        tasks.repeat_wakeups()
+        return set(woken)
+
+    assert woken_at_age(5) == set(ceremony.dealers) - {present.node_id} != set()
+    assert woken_at_age(1) == woken_at_age(60) == set()

@@ -1,5 +1,6 @@
 """Passkey votes at the coordinator: which count, until when, and only once (R7, R9, R13, R14)."""
 
+import json
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -8,6 +9,7 @@ import pytest
 from django.utils import timezone
 
 from quorate.audit.sequencer import current_rows
+from quorate.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.tss.node_api_client import non_empty_fields, sync
@@ -66,6 +68,16 @@ def sync_response_for(signer: SimulatedSigner, *known: str, **passkeys: str) -> 
 
 def approved_by(request: TssRequest) -> list[str]:
     return list(serialize_request(reload_request(request))["approvals"]["by"])
+
+
+def test_an_approval_is_pushed_to_its_holders_node_and_wakes_no_other(coordinator, monkeypatch):
+    request, alice, events = coordinator.request(), coordinator.signers[0], {}
+    monkeypatch.setattr(pubsub, "publish", events.update)
+    vote = alice.passkey_vote(request).to_json()
+    alice.hand_in_vote(vote)
+    assert [signer for signer in coordinator.signers if signer.node_id in events] == [alice]
+    # Older nodes skip the vote in an event, and need `look` to fetch it.
+    assert json.loads(events[alice.node_id]) == {"passkeys": [vote], "look": True}
 
 
 @pytest.mark.parametrize("passkey_first", [True, False])

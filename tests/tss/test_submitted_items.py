@@ -169,7 +169,7 @@ def test_nodes_fetch_a_round_that_is_too_large_to_push(
     ceremony, rounds = start_signing(keyed)
     events: list[dict[str, str]] = []
     monkeypatch.setattr(pubsub, "publish", events.append)
-    monkeypatch.setattr("tss.ceremonies.rounds._MAX_PUSHED_BODY", 0)
+    monkeypatch.setattr("tss.ceremonies.rounds.MAX_PUSHED_ROUND_BYTES", 0)
     assert not any(submit_items(signer, messages=[envelope]) for signer, envelope in rounds.in_order)
     assert dict.fromkeys(ceremony.dealers, "") in events
     assert reload_request(ceremony.request).state == "Succeeded"

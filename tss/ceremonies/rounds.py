@@ -14,6 +14,7 @@ from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.sync import notify_nodes, push_events
 from wire.ceremony_context import DEALING_PROTOCOLS
 from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.node_api_limits import MAX_PUSHED_ROUND_BYTES
 
 # For each protocol, this lists whether each round is broadcast or pairwise. Secret parts of a broadcast are
 # encrypted for their recipient.
@@ -38,8 +39,6 @@ _LOCK_CEREMONIES = (
     "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
 )
 _IS_ACCEPTING = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
-# A round with a larger message does not fit into a pushed event; the nodes fetch it with `sync`.
-_MAX_PUSHED_BODY = 3 << 16
 _CEREMONY = CompiledQuery(lambda session: Ceremony.objects.select_related("request").filter(pk=session))
 _MEMBERS = CompiledQuery(
     lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index")
@@ -123,7 +122,7 @@ def store_and_advance(
     )
     stored = [bool(next(results)) for _ in new_messages]
     oversized = {
-        (box.ceremony.pk, each.round) for box, each in new_messages if len(each.body) > _MAX_PUSHED_BODY
+        (box.ceremony.pk, each.round) for box, each in new_messages if len(each.body) > MAX_PUSHED_ROUND_BYTES
     }
     outdated = []
     for mailbox, advanced, [progress] in zip(unfinished, results, results, strict=True):

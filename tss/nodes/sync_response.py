@@ -38,12 +38,11 @@ from tss.sync import epoch_copies, node_capacity, policy_updates, proof_cache, p
 from vaults.models import Node
 from wire.envelope import ABORT, ROUND_MESSAGE
 from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN_REQUESTS
+from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN_REQUESTS, MAX_PRESENTED_REQUESTS
 from wire.software_version import parse_version
 from wire.state_changes import StateChanges
 
 _MAX_EPOCH = 2**32 - 1
-_MAX_REQUESTS = 20
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
@@ -69,7 +68,7 @@ _AWAITING = CompiledQuery(
         TssRequest.objects.filter(voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=now)
         .exclude(digest__in=known)
         .order_by("created_at")
-        .values_list("pk", "vault")[:_MAX_REQUESTS]
+        .values_list("pk", "vault")[:MAX_PRESENTED_REQUESTS]
     )
 )
 _FULL_REQUESTS = CompiledQuery(

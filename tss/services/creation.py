@@ -1,7 +1,7 @@
 """Creation of a request: its parameters are validated and stored as an intent, with a row for each voter."""
 
 import secrets
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -163,22 +163,25 @@ def _save_request(params: RequestParams, draft: Draft) -> TssRequest | None:
     cache_voters(request, voter_rows)
     with preload(*push_events.new_request_queries(request), first=[insert]) as [inserted]:
         if inserted:
-            _finish_creation(request, params, voter_rows)
+            _finish_creation(request, params, voter_rows, request_voters.nodes)
             return request
     if _has_open_request(params, draft):
         raise _another_open_error(params)
     return None
 
 
-def _finish_creation(request: TssRequest, params: RequestParams, voter_rows: Sequence[Voter]) -> None:
+def _finish_creation(
+    request: TssRequest, params: RequestParams, voter_rows: Sequence[Voter], nodes: Mapping[str, Node]
+) -> None:
     """Store the voters of a new request, notify their nodes, and record the creation events."""
+    cache_approvals(request, [])
+    events = push_events.prepare_request_events(request, nodes)
     with batched_request_writes():
         for voter in voter_rows:
             defer_insert(voter)
-        cache_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
             row_counts.increment(count_scope(request.target_group_id))
-        notify_nodes.wake_nodes(get_voters(request), push_events.build_request_events(request))
+        notify_nodes.wake_nodes(get_voters(request), events)
         record_creation(request, params.actor)
 
 

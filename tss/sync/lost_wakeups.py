@@ -1,14 +1,14 @@
-"""A second wake-up for the nodes that have not responded to a new request.
+"""A second wake-up for the nodes that have not responded to a new request or start order.
 
-A web process that dies between its commit and its wake-up leaves a request that no node has heard of. An idle
-node would find it only with its next regular sync request, up to 25 seconds later.
+A web process that dies between its commit and its wake-up leaves a request or a ceremony that no node has
+heard of. A node would find it only with its next regular sync request, up to 30 seconds later.
 """
 
 from datetime import timedelta
 
 from django.utils import timezone
 
-from tss.models import Approval, State, TssRequest, Voter
+from tss.models import Approval, Ceremony, CeremonyState, Message, Participant, State, TssRequest, Voter
 from tss.sync.notify_nodes import wake_nodes
 
 # A rule decides well before the first age. Between the two ages the periodic task runs about twice.
@@ -27,3 +27,15 @@ def wake_undecided_voters() -> None:
     voters = set(Voter.objects.filter(request__in=ids).values_list("request", "node"))
     decided = set(Approval.objects.filter(request__in=ids).values_list("request", "node"))
     wake_nodes({node_id for _, node_id in voters - decided})
+
+
+def wake_absent_participants() -> None:
+    """Tell the nodes to sync that have sent nothing in a ceremony that started a few seconds ago."""
+    now = timezone.now()
+    recent = Ceremony.objects.filter(
+        state=CeremonyState.OPEN, round=0, started_at__range=(now - _MAX_AGE, now - _MIN_AGE)
+    )
+    ids = list(recent.order_by("started_at").values_list("pk", flat=True)[:_MAX_REQUESTS])
+    members = Participant.objects.filter(ceremony__in=ids).values_list("ceremony", "index", "node")
+    senders = set(Message.objects.filter(ceremony__in=ids).values_list("ceremony", "sender"))
+    wake_nodes({node_id for ceremony_id, index, node_id in members if (ceremony_id, index) not in senders})

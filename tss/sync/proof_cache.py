@@ -1,8 +1,8 @@
 """A cache of the vault history that each node has verified, so that the history is not sent again.
 
-A node verifies a request back to its trust anchor, stores what it verified, and then lists the request as
-known. The cache is only an optimization. A node that lacks proofs, for example after a restore, refuses the
-request with a code in `_MISSING_PROOF_CODES` and is then sent the whole history.
+A node verifies a request back to its trust anchor, stores what it verified, and then approves the request or
+lists it as known. The cache is only an optimization. A node that lacks proofs, for example after a restore,
+refuses the request with a code in `_MISSING_PROOF_CODES` and is then sent the whole history.
 """
 
 import uuid
@@ -190,9 +190,22 @@ def confirm_sent_proofs(node: Node, known: Iterable[str]) -> list[str]:
         if voter.proofs == Proofs.LACKING:
             resend.append(voter.request.digest)
         else:
-            _store_verified_sets(node, voter.request)
-            Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.KNOWN)
+            _confirm(voter)
     return resend
+
+
+def confirm_by_approval(voter: Voter) -> None:
+    """Record that a node which has approved the request has verified its proofs.
+
+    A request that is pushed and approved by a rule may end before any sync request lists it as known.
+    """
+    if voter.proofs in (Proofs.SOME, Proofs.ALL):
+        _confirm(voter)
+
+
+def _confirm(voter: Voter) -> None:
+    _store_verified_sets(voter.node_id, voter.request)
+    Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.KNOWN)
 
 
 def retry_with_more_proofs(voter: Voter, code: str) -> bool:
@@ -223,13 +236,13 @@ def clear_verified_history(node: Node, vault_id: uuid.UUID) -> None:
     ProvedSet.objects.filter(node=node, group__vault=vault_id).delete()
 
 
-def _store_verified_sets(node: Node, request: TssRequest) -> None:
+def _store_verified_sets(node_id: str, request: TssRequest) -> None:
     """Record that the node has verified the share sets that the request's intent names."""
     intent = parse_intent(request.intent)
     named = [each.certificate_hash.hex() for each in (intent.source, intent.target) if each]
     for share_set in ShareSet.objects.filter(certificate_hash__in=named):
         ProvedSet.objects.update_or_create(
-            node=node,
+            node_id=node_id,
             group_id=share_set.group_id,
             defaults={"share_set": share_set, "decrees_until": request.created_at},
         )

@@ -12,14 +12,19 @@ import msgspec
 from quorate.db import BoundQuery
 from tss import proofs
 from tss.approval_cache import get_voters
-from tss.models import Ceremony, CeremonyState, TssRequest
+from tss.models import Ceremony, CeremonyState, Proofs, TssRequest
 from tss.proofs import VerifiedHistory, to_base64
 from tss.sync import proof_cache
+from vaults.models import Node
+from vaults.representation import is_online
 from wire.envelope import Envelope
+
+# A node fetches a request with a longer certificate chain, in Base64 characters, with a sync request.
+_MAX_PUSHED_CERTIFICATES = 1 << 17
 
 
 def new_request_queries(request: TssRequest) -> list[BoundQuery]:
-    """Return the queries that `build_request_events` runs, for `preload`."""
+    """Return the queries that `prepare_request_events` runs, for `preload`."""
     return [proofs.governance_changes_query(request, verified) for verified, _ in _group_voters(request)]
 
 
@@ -30,14 +35,40 @@ def _group_voters(request: TssRequest) -> list[tuple[VerifiedHistory, list[str]]
     )
 
 
-def build_request_events(request: TssRequest) -> dict[str, str]:
-    """Return the event for a new request by node id, for the voters that have verified all history."""
+def prepare_request_events(request: TssRequest, nodes: Mapping[str, Node]) -> dict[str, str]:
+    """Return the event for a new request by node id, and note on the unsaved voters which proofs they get.
+
+    `nodes` has the voters' nodes by id. A node that lacks a governance change gets no event: it must first
+    verify any Erase that preceded the change, and only a sync response has those.
+    """
+    voters = get_voters(request)
     events: dict[str, str] = {}
-    for verified, node_ids in _group_voters(request):
+    for verified, node_ids in _group_recipients(request, nodes):
         documents = proofs.build_documents(request, verified)
-        if not documents["certificates"] and not documents["decrees"]:
-            events |= dict.fromkeys(node_ids, _encode_event(requests=[{"documents": documents}]))
+        if documents["decrees"] or sum(map(len, documents["certificates"])) > _MAX_PUSHED_CERTIFICATES:
+            continue
+        events |= dict.fromkeys(node_ids, _encode_event(requests=[{"documents": documents}]))
+        for node_id in node_ids if documents["certificates"] else ():
+            voters[node_id].proofs = Proofs.SOME if verified else Proofs.ALL
     return events
+
+
+def _group_recipients(
+    request: TssRequest, nodes: Mapping[str, Node]
+) -> list[tuple[VerifiedHistory, list[str]]]:
+    """Group the voters that may get an event by their verified history.
+
+    An offline node without any history is left out, or every request would load the whole history for it.
+    """
+    groups = _group_voters(request)
+    grouped = {node_id for _, node_ids in groups for node_id in node_ids}
+    newcomers = [each for each in get_voters(request) if each not in grouped and is_online(nodes[each])]
+    return [*groups, (proofs.NOTHING_VERIFIED, newcomers)] if newcomers else groups
+
+
+def build_passkey_events(node_id: str, vote: Mapping[str, Any]) -> dict[str, str]:
+    """Return the event with a passkey vote for its holder's node. Nodes before 0.3.0 obey only `look`."""
+    return {node_id: _encode_event(passkeys=[vote], look=True)}
 
 
 def serialize_start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:

@@ -27,7 +27,7 @@ from tss.requests.lifecycle import (
     transition,
 )
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
-from tss.sync import notify_nodes
+from tss.sync import notify_nodes, push_events
 from tss.vote_tally import tally_votes
 from vaults.actors import Actor
 from wire.node_request_signature import MAX_SKEW_MS
@@ -167,10 +167,11 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
             "own_request", "the requester's own approval does not count for this request"
         )  # R14
     _store_decision(request, voter, ballot, earlier)
-    if ballot.kind == SignedBy.PASSKEY:
-        notify_nodes.wake_holders(
-            request
-        )  # The holder's node may be configured to follow the passkey's vote.
+    if ballot.kind == SignedBy.PASSKEY and ballot.decision == Decision.APPROVE:
+        # The holder's node may be configured to follow the passkey's vote.
+        notify_nodes.wake_nodes(
+            [voter.node_id], push_events.build_passkey_events(voter.node_id, ballot.signed)
+        )
     match ballot.decision:
         case Decision.APPROVE:
             _approve(request, voter, ballot)

@@ -82,6 +82,9 @@ def accept_decisions(
             votes[position] = _verify_decision(voter, approval, early[position] if early else "")
         except ITEM_ERRORS as error:
             refused[position] = error
+    for voter, ballot in votes.values():
+        if ballot.decision == wire_approval.APPROVE:
+            proof_cache.confirm_by_approval(voter)
     outcomes = count_decisions(list(votes.values())) if votes else []
     counted = zip(votes, outcomes, strict=True)
     return refused | {position: refusal for position, refusal in counted if refusal is not None}
