@@ -1,6 +1,6 @@
 """Compares the cost of a signature with one vault and with 2,000 vaults, for several checkouts of Quorate.
 
-    .venv/bin/python -m benchmarks.many_vaults OLD NEW [--vaults 2000] [--runs 3] [--signatures 40]
+    .venv/bin/python -m benchmarks.many_vaults OLD NEW [--vaults 2000] [--runs 3] [--signatures 24]
 
 Each checkout runs two coordinators with three nodes each: one has a single vault, and the other has many.
 Eight callers request single Ed25519 signatures, which are the cheapest and so show overhead most clearly.
@@ -17,13 +17,14 @@ checkout with one vault. It runs only on Linux.
 """
 
 import argparse
+import multiprocessing
 import shutil
 import socket
 import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import cycle, islice
@@ -42,6 +43,8 @@ from signers.workflow.node import SignerNode, open_store
 _PROGRAM = """
 from concurrent.futures import ThreadPoolExecutor
 from benchmarks import sign_cost
+from tests.live import stack as stack_module
+stack_module.NODES = sign_throughput.HOLDERS
 cpu_milliseconds = getattr(sign_cost, "cpu_milliseconds", None) or sign_cost._spent
 
 def sign(vault_id):
@@ -72,9 +75,9 @@ with benchmark_stack(API_RATE="100000", API_BURST="100000") as stack:
     serve(lambda name, *arguments: globals()[name](*arguments))
 """
 _NOT_FOUND = b"HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}"
-_WARM_UP_SIGNATURES = 16
+_WARM_UP_SIGNATURES = 8
 # An installation counts as idle if it uses less than this part of a core.
-_IDLE_LOAD, _MAX_SETTLE_S = 0.12, 60
+_IDLE_LOAD, _MAX_SETTLE_S = 0.12, 20
 
 
 class _CountingProxy:
@@ -157,7 +160,7 @@ def main() -> None:
     parser.add_argument("checkouts", nargs="+", type=Path)
     parser.add_argument("--vaults", type=int, default=2000)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--signatures", type=int, default=40, help="the number of signatures in one turn")
+    parser.add_argument("--signatures", type=int, default=24, help="the number of signatures in one turn")
     options = parser.parse_args()
     with ExitStack() as stack, ThreadPoolExecutor() as pool:
         checkouts = [stack.enter_context(running(path, _PROGRAM)) for path in options.checkouts for _ in "ab"]
@@ -198,6 +201,16 @@ def _print_results(title: str, cases: list[_Case], results: list[list[tuple[floa
 def _install(checkout: Checkout, vaults: int) -> _Installation:
     """Generate one key in the checkout's coordinator, add the synthetic vaults, and start the nodes again."""
     vault_id, port, database_url, nodes = checkout.ask("create_vault")
+    # A process of its own lets the checkouts be seeded in parallel.
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as process:
+        added_ids = process.submit(_seed, database_url, nodes, vault_id, vaults - 1).result()
+    proxy = _CountingProxy(port)
+    checkout.ask("start_nodes", proxy.url)
+    return _Installation(checkout, proxy, [vault_id, *added_ids])
+
+
+def _seed(database_url: str, nodes: list[tuple[str, str]], vault_id: str, count: int) -> list[str]:
+    """Add `count` vaults and record a backup of all. `nodes` has each node's folder and key file."""
     with ExitStack() as stack:
         holders = [
             (
@@ -207,7 +220,8 @@ def _install(checkout: Checkout, vaults: int) -> _Installation:
             for folder, key_file in nodes
         ]
         with psycopg.connect(database_url) as connection:
-            copies = seed_vaults(connection.cursor(), holders, vault_id, vaults - 1)
+            connection.execute("SET idle_in_transaction_session_timeout = 0; SET statement_timeout = 0")
+            copies = seed_vaults(connection.cursor(), holders, vault_id, count)
             connection.execute("ANALYZE")
         hashes = [
             holders[0][0].anchor(vault_id).certificate_hash,
@@ -220,9 +234,7 @@ def _install(checkout: Checkout, vaults: int) -> _Installation:
                 )
             for name, value in node.store.database.rows("SELECT * FROM settings WHERE name LIKE 'last%'"):
                 upsert(database, "settings", "name", {"name": name, "value": value})
-    proxy = _CountingProxy(port)
-    checkout.ask("start_nodes", proxy.url)
-    return _Installation(checkout, proxy, [vault_id, *(copy.manifest.vault_id for copy in copies)])
+    return [copy.manifest.vault_id for copy in copies]
 
 
 @contextmanager
