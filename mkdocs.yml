@@ -94,6 +94,7 @@ nav:
       - reference/decoding.md
       - reference/typed-input.md
       - reference/search.md
+      - reference/request-storage.md
       - reference/vault-tabs.md
       - reference/vertex-api.md
       - reference/public-interface.md

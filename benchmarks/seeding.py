@@ -19,6 +19,7 @@ from quorate.webhooks.models import OutboxEvent
 from tss.models import (
     Approval,
     Ceremony,
+    CompactionProgress,
     Participant,
     RequestEvent,
     SigningResult,
@@ -119,14 +120,13 @@ def seed_signs(*, like: TssRequest, requests: int) -> None:
     """Add copies of the Sign `like`, which succeeded at its first attempt, as history of the same group.
 
     Each copy has voters, approvals, a timeline, a ceremony and signatures. There are no messages, outbox
-    rows, audit events or rosters: Postgres would store the 6 kB of rosters in a TOAST table, and copying them
-    is the slowest part. Raises ValueError like `seed`.
+    rows or audit events. Raises ValueError like `seed`.
     """
     ceremony = like.ceremonies.get()
     models = (TssRequest, Voter, Approval, RequestEvent, SigningResult, Ceremony, Participant)
     with _bulk_load(like, requests, models):
         described = f"CASE WHEN mod(n, 11) = 0 THEN {_DESCRIPTION} ELSE '' END"
-        _copy_request(like, description=described, manifest="''", source_manifest="''")
+        _copy_request(like, description=described)
         for rows in (like.voters.all(), like.approvals.all(), like.events.all(), [like.signing_result]):
             _copy(list(rows), request_id="request")
         _copy([ceremony], session_id="session", request_id="request")
@@ -186,6 +186,8 @@ def _bulk_load(
         for _, make in reversed(undoing):
             _run(make)
         _run("DROP TABLE copies")
+        # Otherwise a worker would compact the copies during the measurement.
+        CompactionProgress.objects.update_or_create(pk=1, defaults={"last_request_id": like.pk})
     # Bring the visibility map and statistics to the state of a long-running database.
     _run(f"VACUUM ANALYZE {', '.join(model._meta.db_table for model in (*large, *small))}")
     _run("RESET statement_timeout")

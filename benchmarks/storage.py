@@ -8,9 +8,9 @@ a copy of its store. The result is the growth since the previous turn, divided b
 
 * Postgres after VACUUM FULL, which also rebuilds the indexes. This is the size of the live data.
 * Postgres after a plain VACUUM, which comes first. This includes free space that later rows will reuse.
-* The pages in use of the node's SQLite database, for the holder that took part in most ceremonies.
+* The pages in use of the node's SQLite database, for the holder that is most often the first signer.
 
-Files grow by whole pages, so the figure of one table is exact only to 8 kB divided by the signatures.
+Files grow by whole pages, so the result for one table is exact only to 8 kB divided by the signatures.
 """
 
 import argparse
@@ -49,12 +49,17 @@ PRUNE = LATER + """
 from django.utils import timezone
 timezone.now = lambda: datetime.datetime.now(datetime.UTC) + ahead
 from config.celery import app
-import django
+import django, math
 django.setup()
 app.loader.import_default_modules()
 for entry in app.conf.beat_schedule.values():
     if "prune" in entry["task"]:
-        app.tasks[entry["task"]]()
+        # A run has a time limit, so a long run may have left rows behind.
+        took = math.inf
+        while took > 2:
+            began = time.monotonic()
+            app.tasks[entry["task"]]()
+            took = time.monotonic() - began
 """
 SIZES = """
 SELECT relname, 'heap', pg_relation_size(relid) FROM pg_stat_user_tables
@@ -67,7 +72,7 @@ NODE_SIZE = """
 SELECT (page_count - freelist_count) * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size
 """
-BUSIEST = "SELECT node_id FROM tss_participant GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT 1"
+BUSIEST = "SELECT dealers ->> 0 FROM tss_ceremony WHERE NOT changes_shares GROUP BY 1 ORDER BY count(*) DESC"
 
 def sign(scheme, wanted):
     made = 0
@@ -80,7 +85,7 @@ def open_store(folder):
 
 def compacted_node_size():
     if not busiest:
-        busiest.extend(name for name, id in stack.node_ids.items() if [(id,)] == stack.sql(BUSIEST))
+        busiest.extend(name for name, id in stack.node_ids.items() if id == stack.sql(BUSIEST)[0][0])
     node, copy = stack.nodes[busiest[0]], stack.folder / "copy"
     shutil.copytree(node.folder, copy, ignore=shutil.ignore_patterns("node.sqlite3*"))
     with open_store(node.folder) as original, open_store(copy) as copied:

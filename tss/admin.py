@@ -9,6 +9,7 @@ from quorate.audit.read_only_admin import ReadOnlyAdmin
 from tss.models import (
     Approval,
     Ceremony,
+    CompactionProgress,
     Erasure,
     Evidence,
     Freeze,
@@ -26,6 +27,7 @@ from tss.models import (
     RequestEvent,
     SetStatement,
     ShareBackup,
+    SharedText,
     ShareSet,
     SigningResult,
     Voter,
@@ -168,3 +170,14 @@ class ReportedSetAdmin(ReadOnlyAdmin):
 class ErasureAdmin(ReadOnlyAdmin):
     organisation_path = "request__organisation"
     list_display = ("request", "group", "valid_until")
+
+
+@admin.register(SharedText)
+class SharedTextAdmin(ReadOnlyAdmin):
+    list_display = ("key",)
+    show_full_result_count = False
+
+
+@admin.register(CompactionProgress)
+class CompactionProgressAdmin(ReadOnlyAdmin):
+    list_display = ("id", "last_request_id")

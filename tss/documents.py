@@ -11,6 +11,7 @@ from mpc.certificate import Certificate, Statement
 from mpc.dealing_rules import Source
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
+from tss.archive import list_participants
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import policies
 from wire import ceremony_context
@@ -155,7 +156,7 @@ def load_certificate(certificate_hash: str) -> Certificate:
 
 def load_participant_names(ceremony: Ceremony) -> dict[int, str]:
     """Return the display names of the ceremony's participants, by index."""
-    return dict(ceremony.members.values_list("index", "name"))
+    return {each.index: each.name for each in list_participants(ceremony)}
 
 
 def load_participant_ids(ceremony: Ceremony, indices: Iterable[int]) -> list[str]:

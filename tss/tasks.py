@@ -3,9 +3,10 @@
 import threading
 
 from celery import shared_task
+from django.utils import timezone
 
-from quorate.runtime import heartbeats
-from tss import job_queue, retention, services
+from quorate.runtime import heartbeats, pruning
+from tss import compaction, job_queue, retention, services
 from tss.ceremonies import driver
 from tss.services import scheduled_refresh
 from tss.sync import lost_wakeups
@@ -43,10 +44,11 @@ def repeat_wakeups() -> None:
 
 @shared_task(name="tss.tasks.prune")
 def prune() -> None:
-    """Delete the rows whose retention period has ended."""
+    """Delete the rows whose retention period has ended, and compact old requests."""
     # After an outage many of these tasks are queued, and they must not occupy all of the worker's threads.
     if _pruning.acquire(blocking=False):
         try:
             retention.prune()
+            pruning.run_in_turns({"requests": compaction.compact_requests(timezone.now())})
         finally:
             _pruning.release()

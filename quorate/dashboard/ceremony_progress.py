@@ -9,6 +9,7 @@ from datetime import datetime
 from django.utils import timezone
 
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_DEAL, ROUND_HELLO, ROUND_PREPARED
+from tss.archive import list_participants
 from tss.models import Ceremony, CeremonyState, Message
 from vaults.representation import is_online
 from wire.envelope import ROUND_MESSAGE
@@ -110,7 +111,7 @@ def load_progress(ceremony: Ceremony) -> CeremonyProgress:
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE)
     for sender, round, time in messages.values_list("sender", "round", "received_at"):
         arrival_times[sender, round] = _milliseconds(ceremony.started_at, time)
-    members = list(ceremony.members.select_related("node").order_by("index"))
+    members = list_participants(ceremony)
     lanes = tuple(
         NodeProgress(
             member.index,

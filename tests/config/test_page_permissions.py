@@ -152,6 +152,7 @@ SITE = {
     "audit": "auditcheckpoint checkpointwitness pendingevent",
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
+    "tss": "compactionprogress sharedtext",
     "vaults": "rowcount signedrequest",
     "webhooks": "eventtemplate nodepresence",
 }

@@ -120,6 +120,7 @@ def test_a_run_shares_its_time_between_the_tables_and_then_stops(monkeypatch):
     assert deleted == {"endless": 6 * 500, "small": 7}
 
 
+@pytest.mark.django_db
 def test_one_thread_of_a_worker_prunes_at_a_time(monkeypatch):
     runs = []
     monkeypatch.setattr(retention, "prune", lambda: (runs.append(1), tasks.prune()))

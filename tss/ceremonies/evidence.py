@@ -8,9 +8,10 @@ from mpc.encoding import HASH_SIZE
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
 from quorate.audit import throttle
+from tss.archive import list_participants
 from tss.documents import get_ceremony_context, load_participant_names
 from tss.errors import ItemRefused
-from tss.models import Ceremony, Evidence, EvidenceKind, Message, Participant
+from tss.models import Ceremony, Evidence, EvidenceKind, Message
 from tss.proofs import from_base64
 from tss.requests.lifecycle import record_event, retry_on_conflict
 from vaults.actors import Actor
@@ -36,15 +37,13 @@ def accept_evidence(*, node: Node, value: Json) -> None:
     first = Envelope.parse(from_base64(fields.text("first", max_length=_MAX_BASE64)))
     other = fields.text("second", max_length=0 if kind == _SEEN else _MAX_BASE64, empty=kind == _SEEN)
     fields.end()
-    participant = (
-        Participant.objects.select_related("ceremony__request").filter(ceremony=session_id, node=node).first()
-    )
-    if participant is None:
+    ceremony = Ceremony.objects.select_related("request").filter(pk=session_id).first()
+    if ceremony is None or all(each.node_id != node.pk for each in list_participants(ceremony)):
         raise ItemRefused(
             "unknown_session", "this node is not a participant of any ceremony with this session id"
         )
     if kind == _SEEN:
-        pair = _find_conflicting_message(participant.ceremony, first)
+        pair = _find_conflicting_message(ceremony, first)
         if pair is None:
             return  # The message does not conflict with the mailbox.
         kind, second = EvidenceKind.EQUIVOCATION, first
@@ -52,14 +51,12 @@ def accept_evidence(*, node: Node, value: Json) -> None:
     else:
         kind, second = EvidenceKind(kind), Envelope.parse(from_base64(other))
     try:
-        _check_evidence(participant.ceremony, kind, first, second)
+        _check_evidence(ceremony, kind, first, second)
     except ItemRefused as refused:
         if throttle.should_record((node.pk, "evidence")):
-            _record_audit_event(
-                participant.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"}
-            )
+            _record_audit_event(ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
         raise
-    _store_evidence(participant.ceremony, kind, first, second, reporter=node)
+    _store_evidence(ceremony, kind, first, second, reporter=node)
 
 
 def store_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> None:

@@ -19,8 +19,17 @@ from tss.models.node_state import (
     ProvedSet,
     ReportedSet,
 )
-from tss.models.requests import COMPATIBLE_TYPES, OPEN_STATES, RequestEvent, RequestType, State, TssRequest
+from tss.models.requests import (
+    COMPATIBLE_TYPES,
+    OPEN_STATES,
+    CompactionProgress,
+    RequestEvent,
+    RequestType,
+    State,
+    TssRequest,
+)
 from tss.models.share_sets import Erasure, SetStatement, ShareBackup, ShareSet
+from tss.models.shared_texts import SharedText
 from tss.models.votes import Approval, Decision, Introduction, Proofs, Refusal, SignedBy, Voter
 
 __all__ = [
@@ -29,6 +38,7 @@ __all__ = [
     "Approval",
     "Ceremony",
     "CeremonyState",
+    "CompactionProgress",
     "Decision",
     "Erasure",
     "Evidence",
@@ -51,6 +61,7 @@ __all__ = [
     "SetStatement",
     "ShareBackup",
     "ShareSet",
+    "SharedText",
     "SignedBy",
     "SigningResult",
     "State",

@@ -90,7 +90,10 @@ class Ceremony(models.Model):
 
 
 class Participant(models.Model):
-    """A node in a ceremony. `index` is its position among the participants (`wire.ceremony_context`)."""
+    """A node in a ceremony. `index` is its position among the participants (`wire.ceremony_context`).
+
+    The successful ceremony of an old Sign request has no rows. See `tss.archive.list_participants`.
+    """
 
     ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="members", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="ceremonies")

@@ -9,6 +9,7 @@ from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
+from tss.models.shared_texts import SharedTextField
 from vaults.models import Group, Organisation, Vault
 
 
@@ -46,6 +47,9 @@ class State(models.TextChoices):
 
 
 OPEN_STATES = (State.AWAITING_APPROVAL, State.APPROVED, State.RUNNING)
+# The documents that are the same in many requests, and the members in which the intents of a group differ.
+SHARED_DOCUMENTS = ("manifest", "source_manifest", "policy", "new_policy")
+VARYING_IN_INTENT = ("description", "expires", "nonce", "not_before", "request_id", "sign")
 
 
 # A foreign key has `db_index=False` if another index starts with its column, because every Sign request has
@@ -89,14 +93,16 @@ class TssRequest(models.Model):
     # (R35).
     external_id = models.CharField(max_length=255, blank=True, default="", db_default="")
     signed_request = models.TextField(blank=True, default="", db_default="")
-    intent = models.TextField()  # The intent is canonical JSON.
+    intent = SharedTextField(varying=VARYING_IN_INTENT)  # The intent is canonical JSON.
     digest = models.CharField(max_length=64, unique=True)
     # These documents are canonical JSON, or "" if absent: the target group's future roster, the source
     # group's roster, the governing policy, and the policy that a PolicyChange would introduce.
-    manifest = models.TextField()
-    source_manifest = models.TextField(blank=True)
-    policy = models.TextField()
-    new_policy = models.TextField(blank=True)
+    manifest = SharedTextField()
+    source_manifest = SharedTextField(blank=True)
+    policy = SharedTextField()
+    new_policy = SharedTextField(blank=True)
+    # For an old Sign request, this replaces the rows of the timeline and of the participants (`tss.archive`).
+    archive = models.TextField(blank=True, default="", db_default="")
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
     expires_at = models.DateTimeField()
@@ -175,7 +181,10 @@ class TssRequest(models.Model):
 
 
 class RequestEvent(models.Model):
-    """An entry in a request's timeline, written in the same transaction as the change that it records."""
+    """An entry in a request's timeline, written in the same transaction as the change that it records.
+
+    The entries of an old Sign request have no rows. `tss.archive.list_events` returns them in either case.
+    """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="events", db_index=False)
     version = models.PositiveIntegerField()
@@ -192,3 +201,15 @@ class RequestEvent(models.Model):
 
     def __str__(self) -> str:
         return f"{self.request_id} {self.version} {self.kind}"
+
+
+class CompactionProgress(models.Model):
+    """The single row that names the last request that `tss.compaction` has visited."""
+
+    last_request_id = models.CharField(max_length=32, blank=True)
+
+    class Meta:
+        verbose_name_plural = "compaction progress rows"
+
+    def __str__(self) -> str:
+        return f"up to request {self.last_request_id or '(none)'}"

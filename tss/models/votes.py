@@ -7,6 +7,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from tss.models.requests import TssRequest
+from tss.models.shared_texts import SharedJSONField
 from vaults.models import Node
 
 
@@ -83,7 +84,7 @@ class Approval(models.Model):
     kind = models.CharField(max_length=7, choices=SignedBy.choices, default=SignedBy.NODE)
     decision = models.CharField(max_length=8, choices=Decision.choices)
     reason = models.CharField(max_length=500, blank=True)
-    signed = models.JSONField()
+    signed = SharedJSONField()
     # These are the Base64 envelopes of the early round (`tss.ceremonies.early_round`). They are cleared when
     # the request starts or ends.
     early = models.TextField(blank=True, default="", db_default="")

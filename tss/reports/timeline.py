@@ -2,6 +2,7 @@
 
 from django.db.models import Count, Max
 
+from tss.archive import list_events
 from tss.ceremonies import rounds
 from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
 from tss.reports.verification_documents import get_voter_names
@@ -39,7 +40,7 @@ def _list_event_entries(request: TssRequest, names: dict[str, str]) -> list[Time
             "version": event.version,
             "detail": event.detail,
         }
-        for event in request.events.order_by("version")
+        for event in list_events(request)
     ]
 
 

@@ -23,6 +23,8 @@ from tss.models import (
     TssRequest,
     Voter,
 )
+from tss.models.requests import SHARED_DOCUMENTS
+from tss.models.shared_texts import TextPacker
 from tss.representation import milliseconds
 from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
@@ -158,16 +160,30 @@ def _save_request(params: RequestParams, draft: Draft) -> TssRequest | None:
     request.protocol_minimum = count_minimum_voters(
         [_without_policy(vote, intent) for vote in request_voters.votes]
     )
-    # The database's unique constraints decide between concurrent callers, whichever of them checked first.
-    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
+    inserts = _build_inserts(request)
     cache_voters(request, voter_rows)
-    with preload(*push_events.new_request_queries(request), first=[insert]) as [inserted]:
+    with preload(*push_events.new_request_queries(request), first=inserts) as [_, inserted]:
         if inserted:
             _finish_creation(request, params, voter_rows, request_voters.nodes)
             return request
     if _has_open_request(params, draft):
         raise _another_open_error(params)
     return None
+
+
+def _build_inserts(request: TssRequest) -> tuple[RawSql, RawSql]:
+    """Return the INSERT of the shared documents, and the INSERT of the request with references to them.
+
+    The documents are sent even if this process has stored them before, because a rollback or a restored
+    database may have lost them. Postgres neither writes nor locks a document that it already has.
+    """
+    packer, documents = TextPacker(), {name: getattr(request, name) for name in SHARED_DOCUMENTS}
+    vars(request).update({name: packer.pack(text) for name, text in documents.items()})
+    # The database's unique constraints decide between concurrent callers, whichever of them checked first.
+    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
+    vars(request).update(documents)
+    packer.cache()
+    return insert_sql(packer.rows(), "ON CONFLICT DO NOTHING"), insert
 
 
 def _finish_creation(

@@ -15,6 +15,8 @@ from django.utils import timezone
 
 from quorate.audit import throttle
 from tss.models import OPEN_STATES, NodeBacklog, RequestType, State, TssRequest
+from tss.models.requests import SHARED_DOCUMENTS
+from tss.models.shared_texts import whole_length
 from vaults.models import Node
 from wire import open_request_limits as limits
 from wire.software_version import parse_version
@@ -131,10 +133,8 @@ def _measure_load(known: Collection[str]) -> limits.NodeLoad:
 
 
 def _documents_size() -> Expression:
-    return (
-        Length("intent")
-        + Length("manifest")
-        + Length("source_manifest")
-        + Length("policy")
-        + Length("new_policy")
-    )
+    # The intent of an open request is never packed.
+    size: Expression = Length("intent")
+    for name in SHARED_DOCUMENTS:
+        size += whole_length(name)
+    return size

@@ -36,6 +36,7 @@ _STATUS_FILTERS = {
 }
 # Matches the start of a request id or digest.
 _ID_PREFIX = re.compile(r"[0-9a-f]{6,64}")
+_ID_LENGTH = 32
 # The index of the notes' substrings needs three characters.
 _MIN_SUBSTRING_LENGTH = 3
 # Each word is a subquery. A longer text is searched only as a part of a note, or as a digest.
@@ -147,4 +148,9 @@ def _matches(rows: "QuerySet[TssRequest]", text: str) -> Iterator["QuerySet[TssR
         )
     # Pages and nodes show a digest in groups, so a pasted digest contains spaces.
     if _ID_PREFIX.fullmatch(prefix := "".join(text.lower().split())):
-        yield rows.filter(Q(digest__startswith=prefix) | Q(pk__startswith=prefix))
+        matches = Q(digest__startswith=prefix)
+        if prefix.isdecimal():
+            # Ids are digits, so the primary key finds this range in any collation, without an index for LIKE.
+            ids = prefix.ljust(_ID_LENGTH, "0"), prefix.ljust(_ID_LENGTH, "9")
+            matches |= Q(pk__range=ids, pk__startswith=prefix)
+        yield rows.filter(matches)

@@ -96,7 +96,8 @@ def test_n09_threshold_lowered_after_the_approvals(stack: Stack) -> None:
     for name in names:
         approve(stack, name, request_id)
     stack.wait_for(lambda: stack.request(vault_id, request_id)["state"] == "Approved", "the approvals")
-    text = stack.sql("SELECT manifest FROM tss_tssrequest WHERE id = %s", request_id)[0][0]
+    query = "SELECT text FROM tss_tssrequest JOIN tss_sharedtext ON key = manifest WHERE id = %s"
+    [(text,)] = stack.sql(query, request_id)
     lowered = replace(Manifest.parse(text.encode()), threshold=2).encode().decode()
     stack.sql("UPDATE tss_tssrequest SET manifest = %s WHERE id = %s", lowered, request_id)
     # In the group's row too, where the coordinator would find the difference.

@@ -1,0 +1,91 @@
+"""Compaction of old requests, which stores the same data in less space (docs/reference/request-storage.md).
+
+A worker visits each request once, in the order of the ids, which start with the time of creation. The signing
+path therefore maintains no index for it, and the requests of earlier releases need no long migration.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+
+from django.db import transaction
+
+from tss.archive import pack_archive
+from tss.models import (
+    OPEN_STATES,
+    Approval,
+    CeremonyState,
+    CompactionProgress,
+    Participant,
+    RequestEvent,
+    RequestType,
+    SharedText,
+    SignedBy,
+    State,
+    TssRequest,
+)
+from tss.models.requests import SHARED_DOCUMENTS, VARYING_IN_INTENT
+from tss.models.shared_texts import TextPacker
+from wire.intent import MAX_LIFETIME_MS
+
+# Every request has expired by this age, and the metrics no longer read its rows.
+MIN_AGE = timedelta(milliseconds=MAX_LIFETIME_MS) + timedelta(days=1)
+BATCH_SIZE = 100
+_VARYING_IN_APPROVAL = ("digest", "reason", "signature", "time")
+
+
+def compact_requests(now: datetime) -> Iterator[int]:
+    """Compact the requests that are old enough, one transaction for each batch, and yield the counts."""
+    old = TssRequest.objects.filter(pk__lt=f"{(now - MIN_AGE).astimezone(UTC):%Y%m%d%H%M%S}").order_by("pk")
+    position = CompactionProgress.objects.get_or_create(pk=1)[0].last_request_id
+    while requests := list(old.filter(pk__gt=position)[:BATCH_SIZE]):
+        if not _compact_batch(requests, position):
+            return
+        position = requests[-1].pk
+        yield len(requests)
+
+
+def _compact_batch(requests: Sequence[TssRequest], position: str) -> bool:
+    """Compact the requests that follow `position`. Return False if another worker was first."""
+    packer = TextPacker()
+    changes = {
+        request.pk: {name: packer.pack(getattr(request, name)) for name in SHARED_DOCUMENTS}
+        for request in requests
+    }
+    signs = [request for request in requests if _can_archive(request)]
+    events = RequestEvent.objects.filter(request__in=signs)
+    members = Participant.objects.filter(
+        ceremony__request__in=signs, ceremony__state=CeremonyState.SUCCEEDED
+    ).select_related("ceremony")
+    events_of = defaultdict[str, list[RequestEvent]](list)
+    members_of = defaultdict[str, list[Participant]](list)
+    for event in events:
+        events_of[event.request_id].append(event)
+    for member in members:
+        members_of[member.ceremony.request_id].append(member)
+    for request in signs:
+        changes[request.pk] |= {
+            "intent": packer.pack(request.intent, VARYING_IN_INTENT),
+            "archive": pack_archive(request, events_of[request.pk], members_of[request.pk], packer),
+        }
+    approvals = list(Approval.objects.filter(request__in=signs, kind=SignedBy.NODE).only("signed"))
+    for approval in approvals:
+        approval.signed = packer.pack_json(approval.signed, _VARYING_IN_APPROVAL)
+    # These rows are committed first, because a new request with the same text waits for their transaction.
+    SharedText.objects.bulk_create(packer.rows(), ignore_conflicts=True)
+    with transaction.atomic():
+        unchanged = CompactionProgress.objects.filter(last_request_id=position)
+        if not unchanged.update(last_request_id=requests[-1].pk):
+            return False
+        for request_id, columns in changes.items():
+            TssRequest.objects.filter(pk=request_id).update(**columns)
+        Approval.objects.bulk_update(approvals, ["signed"])
+        RequestEvent.objects.filter(pk__in=[event.pk for event in events]).delete()
+        Participant.objects.filter(pk__in=[member.pk for member in members]).delete()
+    return True
+
+
+def _can_archive(request: TssRequest) -> bool:
+    """Return whether the request is a Sign that has no archive, and whose rows can no longer change."""
+    is_final = request.state not in (*OPEN_STATES, State.FAILED)
+    return request.type == RequestType.SIGN and is_final and not request.archive
