@@ -5,10 +5,10 @@ committed in the order of their numbers, so it cannot miss a request. The reques
 index are added from the newest to the oldest. Every step is safe to repeat, even concurrently.
 """
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from quorate.audit import selectors as audit
-from quorate.audit.models import AuditRow
+from quorate.audit.models import AuditRow, PendingEvent
 from quorate.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.payment_status import prefetch_transfers
@@ -32,12 +32,18 @@ def index_next_requests() -> bool:
     return more_new or more_old
 
 
-def is_up_to_date(events: "QuerySet[AuditRow]") -> bool:
-    """Return whether the index has all old requests, and all requests that these audit events are about."""
+def is_up_to_date(visible: Q) -> bool:
+    """Return whether the index has all old requests, and those of the audit events that match `visible`.
+
+    It does not run the sequencer, so a search waits neither for its lock nor for a backlog.
+    """
     progress = SearchProgress.objects.filter(backfilled=True).first()
+    events = visible & Q(act__in=_INDEXED_EVENTS)
+    # The pending events are read first, so that an event is not missed while the sequencer moves it.
     return (
         progress is not None
-        and not events.filter(sequence__gt=progress.audit_sequence, act__in=_INDEXED_EVENTS).exists()
+        and not PendingEvent.objects.filter(events).exists()
+        and not AuditRow.objects.filter(events, sequence__gt=progress.audit_sequence).exists()
     )
 
 

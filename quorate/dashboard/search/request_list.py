@@ -9,8 +9,6 @@ from django.db import connection
 from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
-from quorate.audit.models import AuditRow
-from quorate.audit.sequencer import current_rows
 from quorate.dashboard.forms.date_range import DateRangeForm
 from quorate.dashboard.labels import TYPE_LABELS
 from quorate.dashboard.models import SearchTerm
@@ -115,10 +113,8 @@ def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
     )
 
 
-def _visible_events(viewer: Viewer) -> "QuerySet[AuditRow]":
-    if viewer.is_superuser:
-        return current_rows()
-    return current_rows().filter(organisation_id__in=[str(key) for key in viewer.organisations])
+def _visible_events(viewer: Viewer) -> Q:
+    return Q() if viewer.is_superuser else Q(organisation_id__in=[str(key) for key in viewer.organisations])
 
 
 def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> "QuerySet[TssRequest]":

@@ -201,3 +201,28 @@ def test_postgres_stores_a_hash_in_32_bytes():
     with connection.cursor() as cursor:
         cursor.execute("SELECT octet_length(previous_hash), octet_length(hash) FROM audit_auditrow")
         assert cursor.fetchall() == [(32, 32)]
+
+
+@on_both_databases
+@pytest.mark.parametrize(
+    ("altered", "subject"),
+    [({"subject": "a\u0308"}, "ä"), ({"time": 2**60}, "a"), ({"actor": "\u0958" * 120}, "a")],
+)
+def test_a_stored_event_that_cannot_be_hashed_does_not_stop_the_log(altered, subject, caplog):
+    record(*"ab")
+    PendingEvent.objects.filter(subject="a").update(**altered)
+    tasks.append()
+    assert (chained(), pending(), services.verify()) == (f"{subject}b", "", None)
+    assert "audit row 1 cannot be hashed" in caplog.text
+
+
+def test_a_role_that_may_only_read_can_verify_and_its_worker_reports_the_missing_privilege():
+    record("a")
+    tasks.append()
+    record("b")
+    with transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("SET LOCAL ROLE pg_read_all_data")
+        assert (services.verify(), chained(), pending()) == (None, "a", "b")
+        with pytest.raises(DatabaseError, match="permission denied"):
+            tasks.append()
+        transaction.set_rollback(True)

@@ -13,7 +13,8 @@ from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from quickstart import payments
-from quorate.audit.sequencer import current_rows
+from quorate.audit.models import PendingEvent
+from quorate.audit.sequencer import append_pending, current_rows
 from quorate.dashboard import tasks
 from quorate.dashboard.models import SearchTerm
 from quorate.dashboard.search import index, request_list, terms
@@ -167,6 +168,16 @@ def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one
     assert sorted(found(ann, "payroll")) == [oldest, *newer]
     assert SearchTerm.objects.filter(request=corrupt, term="märz").exists()
     assert INCOMPLETE not in search(ann, "payroll").text
+
+
+def test_a_search_reports_pending_audit_events_and_leaves_them_to_the_worker(site, ann):
+    build_index()
+    pay(site, 5)
+    backlog = PendingEvent.objects.count()
+    assert INCOMPLETE in search(ann, "payroll").text
+    assert PendingEvent.objects.count() == backlog > 0
+    append_pending()
+    assert INCOMPLETE in search(ann, "payroll").text
 
 
 def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(site, ann, monkeypatch):
