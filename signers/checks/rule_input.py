@@ -40,6 +40,7 @@ class RuleInput:
     this node approved the request, or 0 if it has not. `load_recent_payments` is a function that returns the
     payments that this node signed for the vault in the last 24 hours, except those of this request.
     `sum_recent_payments` takes the request's conflict keys, and returns a short list with the same total.
+    If it is None, limits add up the result of `load_recent_payments`.
     `requester` is a function that returns the API client whose signature this node has verified.
     `load_nonce_history` is a function that returns what this node has signed for the request's nonces.
     `is_service_signer` is a function that returns whether the coordinator's operator runs this node. `calls`
@@ -55,7 +56,7 @@ class RuleInput:
     load_nonce_history: Callable[[], NonceHistory] = NonceHistory
     is_service_signer: Callable[[], bool] = bool
     calls: tuple[AllowedCall, ...] = ()
-    sum_recent_payments: Callable[[Collection[str]], Sequence[SignedPayment]] = lambda _keys: ()
+    sum_recent_payments: Callable[[Collection[str]], Sequence[SignedPayment]] | None = None
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""

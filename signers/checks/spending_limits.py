@@ -308,6 +308,8 @@ class SpendingLimits(TomlTable):
 
 def _has_room_now(per_day: Amounts, request: RuleInput) -> bool:
     """Return whether the request fits into `per_day` beside the payments of the last 24 hours."""
+    if request.sum_recent_payments is None:
+        return _fits(per_day, request, request.load_recent_payments())
     conflict_keys = {key for payment in request.payments for key in payment.slots}
     return _fits(per_day, request, request.sum_recent_payments(conflict_keys))
 

@@ -286,11 +286,12 @@ _COMPACTION = (
     """DELETE FROM passkey_votes WHERE decision = 'approve'
         AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = passkey_votes.digest)""",
 )
-# This holds the running total of each vault's payments (`signers/store/spending.py`).
+# This holds the running total of each vault's payments (`signers/store/spending.py`). `oldest` is the time of
+# the vault's oldest payment when the total was saved, or 0 if it had none.
 _SPENDING_TOTALS = (
     "ALTER TABLE payments ADD COLUMN summed BIGINT NOT NULL DEFAULT 0",
     "CREATE INDEX payments_not_summed ON payments (vault_id) WHERE summed <> 1",
-    "CREATE TABLE spending_totals (vault_id TEXT PRIMARY KEY, paid TEXT NOT NULL)",
+    "CREATE TABLE spending_totals (vault_id TEXT PRIMARY KEY, paid TEXT NOT NULL, oldest BIGINT NOT NULL)",
 )
 # These keep the cost of a request independent of the number of vaults and wallets.
 _BY_VAULT = (

@@ -15,8 +15,7 @@ from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select, upsert
 
 DAY_MS = 24 * 3600 * 1000
-# The values of the column `summed`. An older release writes `_UNKNOWN` rows, and deletes rows without
-# updating the total. So a vault's total is computed anew when it has such a row.
+# The values of the column `summed`. An older release writes `_UNKNOWN` rows.
 _UNKNOWN, _IN_TOTAL, _CONFLICTING = 0, 1, 2
 
 _Paid = tuple[tuple[Asset, int], ...]
@@ -112,7 +111,7 @@ class SpendingLog:
         `conflict_keys` are those of the request that is being checked.
         """
         not_summed = self._find_not_summed(vault_id)
-        if any(row.summed == _UNKNOWN for row in not_summed):
+        if self._is_total_stale(vault_id, not_summed):
             return self.last_24_hours(vault_id, now, except_digest)
         related = self._find_related(vault_id, now - DAY_MS, except_digest, conflict_keys)
         merged = SignedPayment(now, frozenset(), _adjust(self._load_total(vault_id), (), related))
@@ -137,9 +136,23 @@ class SpendingLog:
         # SQLite uses a partial index only if the query repeats its condition literally.
         return self._select("vault_id = ? AND summed <> 1", vault_id)
 
+    def _is_total_stale(self, vault_id: str, not_summed: Iterable[_PaymentRow]) -> bool:
+        """Return whether an older release has added or deleted payments since the vault's total was saved.
+
+        An older release deletes payments by age, so any deletion changes the time of the oldest payment.
+        """
+        if any(row.summed == _UNKNOWN for row in not_summed):
+            return True
+        rows = self._database.rows("SELECT oldest FROM spending_totals WHERE vault_id = ?", (vault_id,))
+        return (int(rows[0][0]) if rows else 0) != self._oldest_time(vault_id)
+
+    def _oldest_time(self, vault_id: str) -> int:
+        sql = "SELECT MIN(time) FROM payments WHERE vault_id = ?"
+        return int(self._database.rows(sql, (vault_id,))[0][0] or 0)
+
     def _repair_total(self, vault_id: str) -> None:
-        """Compute the vault's total anew if an older release has recorded payments."""
-        if all(row.summed != _UNKNOWN for row in self._find_not_summed(vault_id)):
+        """Compute the vault's total anew if it is stale."""
+        if not self._is_total_stale(vault_id, self._find_not_summed(vault_id)):
             return
         sql = "UPDATE payments SET summed = ? WHERE vault_id = ?"
         self._database.execute(sql, (_IN_TOTAL, vault_id))
@@ -162,7 +175,8 @@ class SpendingLog:
         return _decode(rows[0][0]) if rows else ()
 
     def _save_total(self, vault_id: str, total: _Paid) -> None:
-        upsert(self._database, "spending_totals", "vault_id", {"vault_id": vault_id, "paid": _encode(total)})
+        row = {"vault_id": vault_id, "paid": _encode(total), "oldest": self._oldest_time(vault_id)}
+        upsert(self._database, "spending_totals", "vault_id", row)
 
 
 def _adjust(total: _Paid, added: Iterable[_PaymentRow], removed: Iterable[_PaymentRow]) -> _Paid:

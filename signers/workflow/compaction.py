@@ -1,6 +1,6 @@
 """The compaction of closed Sign requests to what replay protection and limits need for ever.
 
-A request is compacted `keep_requests_days` after its signed expiry, whatever the coordinator has reported.
+A closed request is compacted `keep_requests_days` after its signed expiry, however early it was closed.
 Until then it may be retried, count towards a daily limit, or cause a warning about a double payment. These
 facts remain:
 

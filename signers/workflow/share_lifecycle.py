@@ -329,7 +329,7 @@ class ShareLifecycle:
         """
         context = certificate.statement.context
         request = self._store.requests.get(context.digest.hex())
-        if request is None or request.verdict == REFUSED:
+        if request is None or request.is_compacted or request.verdict == REFUSED:
             return None
         intent = Intent.parse(request.intent.encode())
         target = intent.target

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from chains.decoders.effects import Asset
+from mpc.certificate import Certificate
 from signers.checks.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
@@ -189,6 +190,15 @@ def test_r10_the_id_of_a_compacted_request_names_no_other_request(keyed):
     assert keyed.store("a").request_ids.matching(first.intent.request_id) == {first.digest}
 
 
+def test_r26_a_certificate_that_names_a_compacted_request_retires_nothing(keyed):
+    """The holders of any group can certify a share set under any digest."""
+    request, certificate = signed_text(keyed), Certificate.parse(keyed.mailbox.certificates[0])
+    compact(keyed)
+    context = replace(certificate.statement.context, digest=bytes.fromhex(request.digest))
+    renamed = replace(certificate, statement=replace(certificate.statement, context=context))
+    assert not keyed.nodes["a"].runner._lifecycle._handle_left_out(request.intent.vault_id, renamed)
+
+
 def test_r13_a_rejection_outlives_compaction(keyed):
     request = keyed.ask.sign(TEXT)
     keyed.sync("a")
@@ -319,3 +329,29 @@ def test_r35_the_running_total_equals_the_sum_of_the_last_24_hours(store):
                 store.database.execute("UPDATE spending_totals SET paid = ?", total[0])
             if step % 8 == 7:
                 log.forget(generator.choice(list(requests)[-10:]), "v")
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        # Release 0.2.0 deletes expired payments, and inserts none, when it signs a request for a second time.
+        f"DELETE FROM payments WHERE time <= {DAY}",  # noqa: S608
+        "DELETE FROM spending_totals",
+    ],
+)
+def test_r35_a_running_total_that_does_not_match_its_payments_is_not_used(store, statement):
+    ether, log, now = Asset("chain 1", symbol="ETH", decimals=18), store.payments, 2 * DAY
+
+    def pay(digest, time, amount):
+        with store.database.exclusive_transaction():
+            log.add(digest, "v", [SignedPayment(time, frozenset(), ((ether, amount),))])
+
+    def amounts():
+        return [amount for each in log.sum_last_24_hours("v", now, "", ()) for _, amount in each.paid]
+
+    pay("expired", DAY, 100)
+    pay("retried", now - 1, 20)
+    store.database.execute(statement)
+    assert amounts() == [20]
+    pay("next", now, 3)
+    assert amounts() == [23]

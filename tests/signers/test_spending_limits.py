@@ -56,9 +56,7 @@ def verdict(
     """The action of the rule that fits, or why none does."""
     asked = intent("Sign", sign=batch)
     try:
-        wanted = RuleInput(
-            asked, book, MIDNIGHT + at, load_recent_payments=lambda: day, sum_recent_payments=lambda _: day
-        )
+        wanted = RuleInput(asked, book, MIDNIGHT + at, load_recent_payments=lambda: day)
         return rules(*entries).rule_for(wanted).action
     except RefusalError as refusal:
         return f"{refusal.code}: {refusal.message}"
