@@ -192,7 +192,7 @@ def test_the_pruning_task_compacts(signed, monkeypatch):
     assert reload_request(signed).archive
 
 
-def test_a_participant_can_accept_evidence_about_an_archived_ceremony(keyed, signed):
+def test_a_participant_can_submit_evidence_about_an_archived_ceremony(keyed, signed):
     ceremony = signed.ceremonies.get()
     reporter, cheat = keyed.participants(ceremony)
     first, second = (to_base64(cheat.envelope(ceremony, 0, body)) for body in (b"one", b"two"))
