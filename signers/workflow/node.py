@@ -365,6 +365,8 @@ class SignerNode:
         """Do the part of the node's periodic work that needs no request to the coordinator."""
         policy = self._current_policy()
         self.decisions.recheck_refused(policy)
+        # A passkey vote may have waited for a refusal to end, and no sync request follows once it has.
+        self.passkey_handler.apply_votes(policy)
         self._do_due_work(policy)
 
     def _do_due_work(self, policy: LocalPolicy) -> None:

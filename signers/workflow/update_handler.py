@@ -281,6 +281,8 @@ def _needs_another_sync(response: NodeSyncResponse) -> bool:
     """
     return (
         len(response.requests) >= MAX_PRESENTED_REQUESTS
+        # A response holds only a few Erase requests, and the next ones must come before later changes.
+        or bool(response.erasures)
         or any(each.documents.certificates or each.documents.decrees for each in response.requests)
         or any(closed.state == _AWAITING_APPROVAL for closed in response.closed)
         or (response.audit is not None and len(response.audit.digests) > MAX_LINKS // 2)

@@ -270,6 +270,19 @@ def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world
         assert (event.needs_sync, node.has_more) == (False, False)
 
 
+def test_r10_a_vote_that_waited_for_a_pin_is_followed_without_a_sync(passkey_world, device):
+    write_policies(passkey_world, ALONE, "a")
+    passkey_world.store("a").pins.remove(passkey_world.node_id("b"))
+    request = passkey_world.open_request()
+    passkey_world.sync("a")
+    passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
+    passkey_world.sync("a")
+    assert stored_decision(passkey_world, request) is None
+    passkey_world.pin("a", passkey_world.card("b"), "b")
+    passkey_world.nodes["a"].do_local_work()
+    assert stored_decision(passkey_world, request) is not None
+
+
 @pytest.mark.slow
 def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
     passkey_world: World, device: Authenticator

@@ -32,7 +32,7 @@ from tests.verifier.test_mutations import check
 from tss import proofs
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
-from tss.models import Erasure, TssRequest
+from tss.models import Erasure, NodeReport, TssRequest
 from tss.nodes import sync_response
 from tss.reports import verification_documents
 from tss.reports.explanation import explain_request
@@ -419,3 +419,28 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
         anchor.vault_id, CertificateVerifier(alice.store.anchors, alice.data_key, anchor), [withheld]
     )
     assert alice.anchor(anchor.vault_id) == anchor
+
+
+@pytest.mark.story
+@pytest.mark.parametrize("obstacle", ["page of proofs", "unknown epoch"])
+def test_an_erase_comes_with_the_first_response_because_a_later_one_may_be_too_late(
+    coordinator, monkeypatch, obstacle
+):
+    signing, erin = group(), coordinator.nodes["Erin"]
+    for _ in range(3):
+        erin.sync_once(0)
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    if obstacle == "unknown epoch":
+        # A node with more groups than fit into one request is asked for them page by page.
+        monkeypatch.setattr("tss.nodes.share_updates.MAX_EPOCHS", 1)
+        NodeReport.objects.update(epochs_digest="")
+    else:
+        monkeypatch.setattr(
+            sync_response,
+            "_add_new_requests",
+            lambda node, awaiting, response: response.certificates.append(proofs.to_base64(b"page")),
+        )
+    erin.sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
+    # Further Erase requests may be waiting, so even a busy node must sync again at once.
+    assert erin.updates.needs_sync

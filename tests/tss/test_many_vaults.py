@@ -14,6 +14,7 @@ from benchmarks.vault_seeding import seed_vaults
 from quorate.audit import throttle
 from signers.coordinator.transport import TransportError
 from signers.store import backup_records
+from signers.workflow.outbox import SyncOutbox
 from tests.tss.node_api_client import SYNC, sync_body
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.test_query_cost import MANY, analyse, copy
@@ -307,3 +308,13 @@ def signed_request(signer, body):
     now = time.time_ns() // 1_000_000
     headers = sign_request(signer.sign, node_id=signer.node_id, method="POST", path=SYNC, time=now, body=body)
     return http_views.build_node_request(SYNC, headers, body)
+
+
+def test_a_difference_in_a_full_report_is_cleared_when_the_node_reports_changes_again(site):
+    alice = site.nodes["Alice"]
+    settle(alice)
+    # An old copy of the node's store is started once, and then the current store again.
+    alice.transport.sync(SyncOutbox().body(alice.store) | {"epochs": {}}, 0)
+    assert ReportedSet.objects.exists()
+    settle(alice)
+    assert not ReportedSet.objects.exists()

@@ -5,17 +5,17 @@ restored from an older backup therefore receives the Erase with its next sync re
 """
 
 import uuid
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, Subquery
 from django.utils import timezone
 
 from quorate.audit import throttle
 from quorate.db import BoundQuery, CompiledQuery
 from tss import proofs
 from tss.builders.node_versions import supports_erase
-from tss.models import Erasure, SetStatement, ShareSet
+from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
 from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
 from wire.node_api_limits import MAX_EPOCHS
@@ -41,22 +41,28 @@ def current_erasures_query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
     return _CURRENT.bind(node=node.pk, groups=groups, now=timezone.now())
 
 
-def find_current_erasures(group_ids: Collection[str]) -> QuerySet[Erasure]:
-    """Select the Erase requests of these groups that nodes still accept, oldest first."""
-    return Erasure.objects.filter(group__in=group_ids, valid_until__gt=timezone.now()).order_by("pk")
+def find_pending_erasures(node: Node) -> list[tuple[Erasure, int | None]]:
+    """Return the current Erase requests that the node may lack, oldest first, each with the node's epoch.
+
+    The epoch is None if the node has not been asked yet. The Erase does not wait for the answer, because the
+    node would refuse it once it has learned of a later policy or Main share set.
+    """
+    copies = NodeEpoch.objects.filter(node=node, group=OuterRef("group")).exclude(epoch=0)
+    rows = Erasure.objects.filter(Exists(copies), valid_until__gt=timezone.now()).select_related("group")
+    return [(row, row.epoch) for row in rows.annotate(epoch=Subquery(copies.values("epoch"))).order_by("pk")]
 
 
 def list_erasures_for_node(
-    node: Node, epochs: Mapping[str, int], current: Iterable[tuple[uuid.UUID, int]]
+    node: Node, epochs: Mapping[str, int], current: Iterable[tuple[uuid.UUID, int]], *, partial: bool = False
 ) -> list[dict[str, Any]]:
     """Return the newest Erase of each group whose shares the node still uses, each at most once a minute.
 
-    `current` has the group id and the id of each current Erase, oldest first.
+    `current` has the group id and the id of each current Erase, oldest first. The node may also hold the
+    groups that `epochs` omits, if the report is `partial` or has the maximum number of groups.
     """
     erasures: list[dict[str, Any]] = []
     for group_id, erasure_id in dict(current).items():
-        # A node that reports the maximum number of groups may hold shares of groups that it did not report.
-        may_hold = str(group_id) in epochs or len(epochs) >= MAX_EPOCHS
+        may_hold = str(group_id) in epochs or partial or len(epochs) >= MAX_EPOCHS
         if not (may_hold and supports_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
             continue
         if not throttle.should_record((node.pk, "erasure", erasure_id)):

@@ -339,7 +339,7 @@ def _store_state(
     # Unchanged epochs are still compared occasionally, because the database may have been restored from a
     # dump.
     if throttle.should_record((node.pk, "epochs"), frozenset(cursor.epochs.items())):
-        reported_epochs.compare_epochs(node, cursor.epochs)
+        epoch_copies.check_vaults(node, reported_epochs.compare_epochs(node, cursor.epochs))
     if parse_version(node.software) < _CHANGES_SINCE:
         return None
     return epoch_copies.load_report(node).backups_position

@@ -406,7 +406,7 @@ def _add_share_updates(node: Node, cursor: SyncCursor, rows: list[Any], response
     if cursor.changes is None:
         updates = share_updates.find_for_full_report(node, cursor.epochs, rows, with_certificates=has_room)
     else:
-        updates = share_updates.find_for_due_groups(node, rows if has_room else [])
+        updates = share_updates.find_for_due_groups(node, rows, with_certificates=has_room)
     response.certificates = response.certificates or [to_base64(each) for each in updates.certificates]
     response.erasures, response.epochs_wanted = updates.erasures, updates.epochs_wanted
     response.urgent |= bool(updates.certificates or updates.erasures or updates.epochs_wanted)

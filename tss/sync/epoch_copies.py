@@ -89,6 +89,16 @@ def check_group(group_id: uuid.UUID, node_ids: Collection[str], *, informed: Col
             _add_unknown([(node_id, group_id)])
 
 
+def check_vaults(node: Node, vault_ids: Collection[uuid.UUID]) -> None:
+    """Mark the node's groups in these vaults for a check, because its full report differs from the database.
+
+    The node may return to the state of the copy, for example from an old backup to its current store. No
+    change would then clear the difference that the full report has recorded.
+    """
+    if vault_ids:
+        NodeEpoch.objects.filter(node=node, group__vault__in=vault_ids).update(check_at=_AT_ONCE)
+
+
 def due_groups_query(node: Node) -> BoundQuery:
     """Return the query for the id and epoch of the node's groups that are due. An unknown epoch is None."""
     return _DUE.bind(node=node.pk, now=timezone.now())
