@@ -61,8 +61,9 @@ class OutboxEvent(models.Model):
     def __str__(self) -> str:
         return f"{self.sequence} {self.type}"
 
+    # The type stubs describe a later Django, which has one more parameter.
     @classmethod
-    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any]) -> Self:
+    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any]) -> Self:  # type: ignore[override]
         """Build an event from its row, and complete its data from its template."""
         event = super().from_db(db, field_names, values)
         if "data" in field_names and event.template_key is not None:
