@@ -62,6 +62,8 @@ class TssRequestAdmin(ReadOnlyAdmin):
     organisation_path = "organisation"
     list_display = ("id", "page", "status", "vault", "created_at")
     list_filter = (("state", LabelledChoicesFilter), ("type", LabelledChoicesFilter))
+    # The column is packed. The request's page shows its content.
+    exclude = ("archive",)
     show_full_result_count = False
     # The count for each choice of a filter would need a scan of the whole table.
     show_facets = admin.ShowFacets.NEVER

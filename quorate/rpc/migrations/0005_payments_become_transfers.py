@@ -12,6 +12,7 @@ from django.db import migrations
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
+from tss.models.shared_texts import unpack_json
 from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.conflict_keys import EvmPayment, evm_payments
 from wire.intent import Intent
@@ -132,11 +133,9 @@ def _attempt_fields(record: Any, payment: EvmPayment, original: EvmCall) -> dict
 
 def _inclusion_fields(record: Any, *, cancels: bool) -> dict[str, Any]:
     """Return the transfer's fields for a mined transaction. Only the request's timeline has its block."""
-    event = record.request.events.filter(kind__in=("payment_mined", "payment_failed")).last()
-    block = re.match(r"block (\d+)", event.detail.get("reason", "")) if event else None
-    outcome = (
-        "Cancelled" if cancels else "Reverted" if event and event.kind == "payment_failed" else "Confirmed"
-    )
+    kind, reason = _find_inclusion_event(record.request)
+    block = re.match(r"block (\d+)", reason)
+    outcome = "Cancelled" if cancels else "Reverted" if kind == "payment_failed" else "Confirmed"
     fields = {
         "outcome": outcome,
         "included_hash": record.transaction_hash,
@@ -147,6 +146,23 @@ def _inclusion_fields(record: Any, *, cancels: bool) -> dict[str, Any]:
     if not cancels:
         fields |= {"state": "Mined", "transaction_hash": record.transaction_hash}
     return fields | ({"state": outcome} if record.mined_at < timezone.now() - _SURELY_FINAL else {})
+
+
+def _find_inclusion_event(request: Any) -> tuple[str, str]:
+    """Return the kind and reason of the last event that reports a mined transaction, or two empty strings."""
+    events = list(request.events.order_by("version").values("kind", "detail"))
+    # A request has an archive here only if a rollback was given up before it had unpacked the request.
+    if stored := getattr(request, "archive", ""):
+        if (archive := unpack_json(stored)) is None:
+            raise RuntimeError(
+                f"The timeline of request {request.pk} needs a row of tss_sharedtext that is missing or was "
+                "changed. Restore that row from a backup, then run this command again."
+            )
+        events = archive["events"] + events
+    for event in reversed(events):
+        if event["kind"] in ("payment_mined", "payment_failed"):
+            return event["kind"], event["detail"].get("reason", "")
+    return "", ""
 
 
 def _describe(call: EvmCall, policy: VaultPolicy, chain_id: int) -> dict[str, Any]:

@@ -248,3 +248,10 @@ def test_the_admin_table_has_the_consoles_labels_and_links(site, root):
     filtered = root.get(table + re.search(r'href="(\?[^"]+)">No longer possible', page)[1])
     assert [row.pk for row in filtered.context["cl"].result_list] == [ended.pk]
     assert '"field-status">No longer possible' in filtered.text
+
+
+def test_the_admin_does_not_show_the_packed_archive_of_a_request(coordinator, root):
+    request = coordinator.request()
+    TssRequest.objects.filter(pk=request.pk).update(archive="@packed")
+    page = root.get(reverse("admin:tss_tssrequest_change", args=[request.pk])).text
+    assert (request.digest in page, "@packed" in page) == (True, False)

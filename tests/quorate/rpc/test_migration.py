@@ -10,6 +10,7 @@ from django.utils import timezone
 from quorate.payments.models import Transfer
 from quorate.rpc.models import Asked
 from tests.quorate.payments.conftest import RECIPIENT
+from tss.compaction import compact_requests
 from tss.services import replace_request
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
@@ -94,3 +95,17 @@ def test_an_old_payment_and_its_cancellation_become_one_final_transfer(pipeline,
     transfer = Transfer.objects.get()
     assert (transfer.state, transfer.block_number, transfer.account.look_at) == ("Cancelled", 1, None)
     assert [each.cancels for each in transfer.attempts.all()] == [False, True]
+
+
+def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(pipeline, send):
+    send(1)
+    request = pipeline.sign()
+    pipeline.track()
+    pipeline.settle()
+    request.events.filter(kind="payment_mined").update(kind="payment_failed")
+    assert sum(compact_requests(timezone.now() + timedelta(days=9)))
+    assert not request.events.exists()
+    roll_back()
+    Asked.objects.update(mined_at=timezone.now() - timedelta(days=30))
+    migration.to_transfers(apps, None)
+    assert Transfer.objects.values_list("state", "block_number").get() == ("Reverted", 1)
