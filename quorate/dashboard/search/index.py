@@ -5,14 +5,16 @@ committed in the order of their numbers, so it cannot miss a request. The reques
 index are added from the newest to the oldest. Every step is safe to repeat, even concurrently.
 """
 
+from collections import defaultdict
+
 from django.db.models import Q, QuerySet
 
 from quorate.audit import selectors as audit
 from quorate.audit.models import AuditRow, PendingEvent
 from quorate.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
-from quorate.dashboard.payment_status import prefetch_transfers
 from quorate.dashboard.search.terms import request_terms
+from quorate.payments.models import Attempt
 from tss.models import TssRequest
 
 # A request gets its terms when it is created, and its transaction hashes when it succeeds.
@@ -73,9 +75,13 @@ def _index_old_requests(progress: SearchProgress) -> bool:
 
 def _store_terms(rows: "QuerySet[TssRequest]") -> list[str]:
     """Store the missing terms of the requests, and return the requests' ids in the order of `rows`."""
-    requests = list(rows.prefetch_related(prefetch_transfers()))
+    requests = list(rows)
+    attempts = Attempt.objects.filter(request__in=requests)
+    texts = defaultdict[str, list[str]](list)
+    for request_id, *own in attempts.values_list("request", "transfer__description", "transfer__external_id"):
+        texts[request_id] += own
     # Two workers that insert the same rows in the same order cannot deadlock.
-    pairs = sorted((request.pk, term) for request in requests for term in request_terms(request))
+    pairs = sorted((each.pk, term) for each in requests for term in request_terms(each, texts[each.pk]))
     terms = [SearchTerm(request_id=request_id, term=term) for request_id, term in pairs]
     SearchTerm.objects.bulk_create(terms, batch_size=1000, ignore_conflicts=True)
     return [request.pk for request in requests]

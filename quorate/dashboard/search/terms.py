@@ -7,7 +7,7 @@ start of a word matches neither.
 import logging
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import sha256
 
 from chains.addresses import evm_checksum_address
@@ -65,12 +65,9 @@ def identifier_term(text: str) -> str:
     return f"#{text.casefold().removeprefix('0x')}"[:MAX_TERM_LENGTH]
 
 
-def request_terms(request: TssRequest) -> set[str]:
-    """Return all terms of a request. Prefetch its transfers with `prefetch_transfers`."""
-    texts = [request.description, request.external_id]
-    for attempt in request.transfer_attempts.all():
-        texts += attempt.transfer.description, attempt.transfer.external_id
-    terms = set(word_terms(" ".join(texts)))
+def request_terms(request: TssRequest, transfer_texts: Iterable[str]) -> set[str]:
+    """Return all terms of a request. `transfer_texts` are the descriptions and ids of its transfers."""
+    terms = set(word_terms(" ".join((request.description, request.external_id, *transfer_texts))))
     if request.type == RequestType.SIGN:
         try:
             terms.update(_payload_terms(request))
@@ -136,12 +133,17 @@ def _address_terms(
 
 def _transaction_hashes(request: TssRequest, intent: Intent) -> Iterator[str]:
     """Yield the hashes by which block explorers know the request's transactions, once they are signed."""
-    stored = signatures.serialize_signatures(request)
-    if not stored or intent.sign is None:
+    if (batch := intent.sign) is None:
+        return
+    payloads = intent.decoded_payloads
+    parsed = [parse_transaction(batch.scheme, batch.hash, payload.data) for payload in payloads]
+    # The signatures take a query, which a request without a transaction does not need.
+    has_transaction = any(parsed) or any(isinstance(payload, BitcoinSpend) for payload in payloads)
+    if not has_transaction or not (stored := signatures.serialize_signatures(request)):
         return
     outputs = signatures.assemble_signed_payloads(request, stored)
     remaining = iter(stored)
-    for payload, output in zip(intent.decoded_payloads, outputs, strict=True):
+    for payload, transaction, output in zip(payloads, parsed, outputs, strict=True):
         own_signatures = [next(remaining)["signature"] for _ in payload.items]
         signed = bytes.fromhex(output.get("transaction", ""))
         if isinstance(payload, BitcoinSpend):
@@ -149,7 +151,7 @@ def _transaction_hashes(request: TssRequest, intent: Intent) -> Iterator[str]:
             spend = BitcoinTransaction.parse(signed) if signed else payload.psbt.transaction
             yield spend.txid[::-1].hex()
             continue
-        match parse_transaction(intent.sign.scheme, intent.sign.hash, payload.data):
+        match transaction:
             case EvmTransaction():
                 yield hash_message("keccak256", signed).hex()
             case SolanaMessage():

@@ -185,7 +185,7 @@ def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(site, ann, mo
     monkeypatch.setattr(index, "_EVENTS_PER_STEP", 2)
     ids = [pay(site, 5).pk for _ in range(3)]
     with monkeypatch.context() as patch:
-        patch.setattr(index, "request_terms", lambda request: 1 / 0)
+        patch.setattr(index, "request_terms", lambda *_: 1 / 0)
         with pytest.raises(ZeroDivisionError):
             index.index_next_requests()
     build_index()
