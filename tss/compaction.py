@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 
+from django.conf import settings
 from django.db import transaction
 
 from tss.archive import pack_archive
@@ -28,15 +29,15 @@ from tss.models.requests import SHARED_DOCUMENTS, VARYING_IN_INTENT
 from tss.models.shared_texts import TextPacker
 from wire.intent import MAX_LIFETIME_MS
 
-# Every request has expired by this age, and the metrics no longer read its rows.
-MIN_AGE = timedelta(milliseconds=MAX_LIFETIME_MS) + timedelta(days=1)
 BATCH_SIZE = 100
 _VARYING_IN_APPROVAL = ("digest", "reason", "signature", "time")
 
 
 def compact_requests(now: datetime) -> Iterator[int]:
     """Compact the requests that are old enough, one transaction for each batch, and yield the counts."""
-    old = TssRequest.objects.filter(pk__lt=f"{(now - MIN_AGE).astimezone(UTC):%Y%m%d%H%M%S}").order_by("pk")
+    # Every request of this age has expired, whatever its vault's policy.
+    min_age = timedelta(milliseconds=MAX_LIFETIME_MS, seconds=settings.QUORATE["COMPACTION_DELAY_S"])
+    old = TssRequest.objects.filter(pk__lt=f"{(now - min_age).astimezone(UTC):%Y%m%d%H%M%S}").order_by("pk")
     position = CompactionProgress.objects.get_or_create(pk=1)[0].last_request_id
     while requests := list(old.filter(pk__gt=position)[:BATCH_SIZE]):
         if not _compact_batch(requests, position):

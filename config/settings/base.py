@@ -218,6 +218,8 @@ QUORATE: dict[str, Any] = {
     # The messages of other ceremonies, and the records of wallet ceremonies, are deleted this long after the
     # end (docs/operators/retention.md).
     "MAILBOX_RETENTION_S": 7 * 24 * 3600,
+    # A request is compacted this long after the longest possible lifetime of seven days has passed.
+    "COMPACTION_DELAY_S": 24 * 3600,
     # The timeout for one complete webhook POST.
     "WEBHOOK_TIMEOUT_S": 15,
     # The number of webhook endpoints to which one worker process delivers concurrently.

@@ -187,7 +187,7 @@ def test_a_worker_with_an_outdated_position_writes_nothing(signed, monkeypatch):
 
 
 def test_the_pruning_task_compacts(signed, monkeypatch):
-    monkeypatch.setattr(compaction, "MIN_AGE", timedelta(minutes=-1))
+    monkeypatch.setattr(compaction, "MAX_LIFETIME_MS", -2 * 24 * 3600 * 1000)
     tasks.prune()
     assert reload_request(signed).archive
 
@@ -221,3 +221,11 @@ def test_the_reverse_migration_restores_what_earlier_releases_read(signed):
     shared_texts._cache.clear()
     assert rows() == before
     assert stored_texts(signed) == (signed.intent, signed.manifest, signed.source_manifest, signed.policy)
+
+
+def test_the_operator_can_postpone_compaction(signed, settings):
+    events = signed.events.count()
+    settings.QUORATE = settings.QUORATE | {"COMPACTION_DELAY_S": 3_153_600_000}
+    assert compact(days=99 * 365) == 0
+    assert signed.events.count() == events > 0
+    assert compact(days=101 * 365) > 0
