@@ -83,9 +83,12 @@ def _run(writers: Sequence[WriteSteps]) -> None:
                 steps.append((writer, writer.send(own)))
 
 
-def insert_sql(rows: Sequence[Model], suffix: str = "") -> RawSql:
-    """Return the INSERT for new instances of one model. `suffix` is SQL such as `RETURNING id`."""
-    start, placeholders, values = _insert_parts(rows)
+def insert_sql(rows: Sequence[Model], suffix: str = "", stored: Sequence[Mapping[str, Any]] = ()) -> RawSql:
+    """Return the INSERT for new instances of one model. `suffix` is SQL such as `RETURNING id`.
+
+    `stored` has a mapping for each row, with the values that are stored instead of the instance's attributes.
+    """
+    start, placeholders, values = _insert_parts(rows, stored)
     return RawSql(f"{start} VALUES {', '.join([f'({placeholders})'] * len(rows))} {suffix}", values)
 
 
@@ -109,14 +112,18 @@ def update_sql(
     return RawSql(f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE {conditions} {suffix}', values)  # noqa: S608
 
 
-def _insert_parts(rows: Sequence[Model]) -> tuple[str, str, list[Any]]:
+def _insert_parts(
+    rows: Sequence[Model], stored: Sequence[Mapping[str, Any]] = ()
+) -> tuple[str, str, list[Any]]:
     """Return the start of the INSERT, the placeholders of one row, and the values of all rows."""
     database = connections[DEFAULT_DB_ALIAS]
     start, names, converted = _insert_columns(type(rows[0]), database.vendor)
     values: list[Any] = []
-    for row in rows:
+    for row, replaced in zip(rows, stored or [{}] * len(rows), strict=True):
         row._state.adding, row._state.db = False, DEFAULT_DB_ALIAS  # as `save` leaves an instance
         own = [getattr(row, name) for name in names]
+        for name, value in replaced.items():
+            own[names.index(name)] = value
         for position, field in converted:
             own[position] = field.get_db_prep_save(own[position], database)
         values += own

@@ -62,18 +62,15 @@ def _insert_events(events: list[OutboxEvent]) -> WriteSteps:
 def _build_insert(events: list[OutboxEvent]) -> tuple[RawSql, dict[uuid.UUID, EventTemplate]]:
     """Return the INSERT that stores only the events' own fields, and the templates that it refers to."""
     templates: dict[uuid.UUID, EventTemplate] = {}
-    complete = [event.data for event in events]
+    stored = []
     for event in events:
-        event.data, shared = event_templates.split_data(event.data)
+        own, shared = event_templates.split_data(event.data)
+        stored.append({"data": own})
         if shared is not None:
             day = event_templates.day_of(event.created_at)
             event.template_key = key = event_templates.compute_key(str(event.organisation_id), day, shared)
             templates[key] = EventTemplate(key=key, day=day, data=shared)
-    insert = insert_sql(events, "RETURNING sequence")
-    # The callers of `emit` still hold these instances.
-    for event, data in zip(events, complete, strict=True):
-        event.data = data
-    return insert, templates
+    return insert_sql(events, "RETURNING sequence", stored), templates
 
 
 _EVENTS = WriteQueue(_insert_events, order=2, atomic=True)

@@ -177,11 +177,10 @@ def _build_inserts(request: TssRequest) -> tuple[RawSql, RawSql]:
     The documents are sent even if this process has stored them before, because a rollback or a restored
     database may have lost them. Postgres neither writes nor locks a document that it already has.
     """
-    packer, documents = TextPacker(), {name: getattr(request, name) for name in SHARED_DOCUMENTS}
-    vars(request).update({name: packer.pack(text) for name, text in documents.items()})
+    packer = TextPacker()
+    packed = {name: packer.pack(getattr(request, name)) for name in SHARED_DOCUMENTS}
     # The database's unique constraints decide between concurrent callers, whichever of them checked first.
-    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
-    vars(request).update(documents)
+    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id", stored=[packed])
     packer.cache()
     return insert_sql(packer.rows(), "ON CONFLICT DO NOTHING"), insert
 
