@@ -60,6 +60,10 @@ for entry in app.conf.beat_schedule.values():
             began = time.monotonic()
             app.tasks[entry["task"]]()
             took = time.monotonic() - began
+if "tss.tasks.compact" in app.tasks:
+    from tss.compaction import compact_next_batch
+    while compact_next_batch(timezone.now()):
+        pass
 """
 SIZES = """
 SELECT relname, 'heap', pg_relation_size(relid) FROM pg_stat_user_tables

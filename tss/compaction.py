@@ -5,7 +5,7 @@ path therefore maintains no index for it, and the requests of earlier releases n
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 from django.conf import settings
@@ -33,17 +33,17 @@ BATCH_SIZE = 100
 _VARYING_IN_APPROVAL = ("digest", "reason", "signature", "time")
 
 
-def compact_requests(now: datetime) -> Iterator[int]:
-    """Compact the requests that are old enough, one transaction for each batch, and yield the counts."""
+def compact_next_batch(now: datetime) -> int:
+    """Compact the next requests that are old enough in one transaction, and return their number.
+
+    The number is 0 if another worker was first.
+    """
     # Every request of this age has expired, whatever its vault's policy.
     min_age = timedelta(milliseconds=MAX_LIFETIME_MS, seconds=settings.QUORATE["COMPACTION_DELAY_S"])
     old = TssRequest.objects.filter(pk__lt=f"{(now - min_age).astimezone(UTC):%Y%m%d%H%M%S}").order_by("pk")
     position = CompactionProgress.objects.get_or_create(pk=1)[0].last_request_id
-    while requests := list(old.filter(pk__gt=position)[:BATCH_SIZE]):
-        if not _compact_batch(requests, position):
-            return
-        position = requests[-1].pk
-        yield len(requests)
+    requests = list(old.filter(pk__gt=position)[:BATCH_SIZE])
+    return len(requests) if requests and _compact_batch(requests, position) else 0
 
 
 def _compact_batch(requests: Sequence[TssRequest], position: str) -> bool:

@@ -5,12 +5,13 @@ import threading
 from celery import shared_task
 from django.utils import timezone
 
-from quorate.runtime import heartbeats, pruning
+from quorate.runtime import heartbeats, task_queue
 from tss import compaction, job_queue, retention, services
 from tss.ceremonies import driver
 from tss.services import scheduled_refresh
 from tss.sync import lost_wakeups
 
+_COMPACT_TASK = "tss.tasks.compact"
 _pruning = threading.Lock()
 
 
@@ -44,11 +45,17 @@ def repeat_wakeups() -> None:
 
 @shared_task(name="tss.tasks.prune")
 def prune() -> None:
-    """Delete the rows whose retention period has ended, and compact old requests."""
+    """Delete the rows whose retention period has ended."""
     # After an outage many of these tasks are queued, and they must not occupy all of the worker's threads.
     if _pruning.acquire(blocking=False):
         try:
             retention.prune()
-            pruning.run_in_turns({"requests": compaction.compact_requests(timezone.now())})
         finally:
             _pruning.release()
+
+
+@shared_task(name=_COMPACT_TASK)
+def compact() -> None:
+    """Compact a batch of old requests, and enqueue the next batch behind the other tasks."""
+    if compaction.compact_next_batch(timezone.now()) == compaction.BATCH_SIZE:
+        task_queue.enqueue_next_batch(_COMPACT_TASK)

@@ -58,7 +58,7 @@ def send_invitation(invitation_id: int) -> None:
 def index_requests() -> None:
     """Add a batch of requests to the search index, and enqueue the next batch behind the other tasks."""
     if index.index_next_requests():
-        task_queue.enqueue_unless_full(INDEX_TASK)
+        task_queue.enqueue_next_batch(INDEX_TASK)
 
 
 @shared_task(name="dashboard.tasks.prune")

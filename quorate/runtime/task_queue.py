@@ -18,6 +18,8 @@ logger = logging.getLogger(__name__)
 
 # With this many tasks in the queue, the workers are down or behind, and periodic tasks are skipped.
 _MAX_QUEUED_TASKS = 500
+# With this many tasks in the queue, a task that works through a backlog does not enqueue its next batch.
+_BUSY_QUEUE_TASKS = 10
 # A failure that took this long was a timeout, and other callers should not wait for the same broker.
 _SLOW_FAILURE_S = 1.0
 _breaker = CircuitBreaker(timeout_s=5.0)
@@ -29,9 +31,7 @@ def is_full() -> bool:
     The sender checks the length instead of setting an expiry, which would depend on the clock of the worker's
     machine.
     """
-    with current_app.producer_or_acquire() as producer:
-        queue = producer.channel.queue_declare(queue=current_app.conf.task_default_queue)
-    return bool(queue.message_count >= _MAX_QUEUED_TASKS)
+    return _count_queued_tasks() >= _MAX_QUEUED_TASKS
 
 
 def enqueue(task: str, *args: int | str) -> None:
@@ -51,15 +51,33 @@ def enqueue(task: str, *args: int | str) -> None:
 
 def enqueue_unless_full(task: str) -> None:
     """Enqueue a periodic task, unless the queue is full or the broker is down."""
-    try:
-        if is_full():
-            return
-    except (OperationalError, RedisError, OSError):
-        return
-    enqueue(task)
+    _enqueue_below(_MAX_QUEUED_TASKS, task)
+
+
+def enqueue_next_batch(task: str) -> None:
+    """Enqueue a periodic task again because it has a backlog, unless the workers are busy.
+
+    Beat keeps adding copies of the task, and each copy enqueues its successor. Without this limit, the copies
+    would pile up in front of the tasks that start ceremonies.
+    """
+    _enqueue_below(_BUSY_QUEUE_TASKS, task)
 
 
 def enqueue_on_commit(task: str, *args: int | str) -> None:
     """Enqueue `task` when the current transaction commits, or immediately outside a transaction."""
     # A partial would not work here: Django logs a failed hook by its __qualname__, which a partial lacks.
     transaction.on_commit(lambda: enqueue(task, *args), robust=True)
+
+
+def _enqueue_below(limit: int, task: str) -> None:
+    try:
+        if _count_queued_tasks() >= limit:
+            return
+    except (OperationalError, RedisError, OSError):
+        return
+    enqueue(task)
+
+
+def _count_queued_tasks() -> int:
+    with current_app.producer_or_acquire() as producer:
+        return int(producer.channel.queue_declare(queue=current_app.conf.task_default_queue).message_count)

@@ -57,3 +57,18 @@ def test_nothing_piles_up_while_no_worker_lives(monkeypatch: pytest.MonkeyPatch)
         finally:
             app.set_current()
     assert sent == [True, True, True, False, False, True]
+
+
+def test_the_batches_of_a_backlog_do_not_fill_the_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(task_queue, "_BUSY_QUEUE_TASKS", 3)
+    with Celery(broker="memory://") as alone:
+        alone.conf.task_default_queue = "a queue with a backlog"
+        alone.set_current()
+        try:
+            for _ in range(5):
+                task_queue.enqueue_next_batch("tss.tasks.compact")
+            with alone.connection() as connection:
+                queued = connection.SimpleQueue(alone.conf.task_default_queue).qsize()
+        finally:
+            app.set_current()
+    assert queued == 3

@@ -4,11 +4,13 @@ import json
 from datetime import timedelta
 
 import pytest
+from celery import current_app
 from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 from django.utils import timezone
 
 from quorate.dashboard.ceremony_progress import load_progress
+from quorate.runtime import task_queue
 from tests.tss.simulation import reload_request
 from tests.tss.test_signing import sign_params
 from tss import compaction, services, tasks
@@ -40,7 +42,7 @@ def signed(keyed):
 
 def compact(days=9):
     """Compact as a worker would after this many days, and forget what this process has cached."""
-    count = sum(compaction.compact_requests(timezone.now() + timedelta(days=days)))
+    count = compaction.compact_next_batch(timezone.now() + timedelta(days=days))
     shared_texts._cache.clear()
     return count
 
@@ -181,14 +183,19 @@ def test_a_request_that_is_visited_again_keeps_its_archive(signed):
 def test_a_worker_with_an_outdated_position_writes_nothing(signed, monkeypatch):
     before, stale = everything_shown(signed), [reload_request(signed)]
     monkeypatch.setattr(compaction, "BATCH_SIZE", 1)
-    assert list(compaction.compact_requests(timezone.now() + timedelta(days=9))) == [1, 1]
+    assert [compact(), compact(), compact()] == [1, 1, 0]
     assert not compaction._compact_batch(stale, "")
     assert everything_shown(signed) == before
 
 
-def test_the_pruning_task_compacts(signed, monkeypatch):
+def test_the_task_enqueues_itself_until_the_backlog_is_compacted(signed, monkeypatch):
+    queue = ["tss.tasks.compact"]
     monkeypatch.setattr(compaction, "MAX_LIFETIME_MS", -2 * 24 * 3600 * 1000)
-    tasks.prune()
+    monkeypatch.setattr(compaction, "BATCH_SIZE", 1)
+    monkeypatch.setattr(task_queue, "enqueue_next_batch", queue.append)
+    for task in queue:
+        current_app.tasks[task]()
+    assert queue == [tasks.compact.name] * 3
     assert reload_request(signed).archive
 
 

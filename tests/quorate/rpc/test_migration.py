@@ -10,7 +10,7 @@ from django.utils import timezone
 from quorate.payments.models import Transfer
 from quorate.rpc.models import Asked
 from tests.quorate.payments.conftest import RECIPIENT
-from tss.compaction import compact_requests
+from tss.compaction import compact_next_batch
 from tss.services import replace_request
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
@@ -103,7 +103,7 @@ def test_a_compacted_payment_stays_reverted_if_a_rollback_is_given_up(pipeline, 
     pipeline.track()
     pipeline.settle()
     request.events.filter(kind="payment_mined").update(kind="payment_failed")
-    assert sum(compact_requests(timezone.now() + timedelta(days=9)))
+    assert compact_next_batch(timezone.now() + timedelta(days=9))
     assert not request.events.exists()
     roll_back()
     Asked.objects.update(mined_at=timezone.now() - timedelta(days=30))
