@@ -181,14 +181,17 @@ class Installation:
         """Create the coordinator's database, an organisation, an API key and enrolment codes for the
         nodes.
         """
-        printed = program.run("-m", "quickstart.site_setup", environment=self._environment)
-        (self.folder / "setup.json").write_text(printed)
+        (self.folder / "setup.json").write_text(self.run_on_site(program, "-m", "quickstart.site_setup"))
+
+    def run_on_site(self, program: Program, *arguments: str) -> str:
+        """Run Python with the coordinator's environment variables, and return its output."""
+        return program.run(*arguments, environment=self._environment)
 
     def start_site(self, program: Program, client: Program | None = None, **settings: str) -> None:
         """Migrate and restart the coordinator as `program`. `client` selects whose API client is used."""
         for name in ("site", "worker", "beat"):
             self._end(name)
-        program.run("manage.py", "migrate", "--no-input", environment=self._environment)
+        self.run_on_site(program, "manage.py", "migrate", "--no-input")
         environment = self._environment | settings
         web = ("uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port))
         self.processes.start("site", program.argv("-m", *web, "--no-access-log"), environment)
@@ -214,7 +217,7 @@ class Installation:
         result.
         """
         for app, target in documented_downgrade_steps(before.version):
-            now.run("manage.py", "migrate", app, target, environment=self._environment)
+            self.run_on_site(now, "manage.py", "migrate", app, target)
         applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
         assert applied == before.migrations(), sorted(applied ^ before.migrations())
 
@@ -278,8 +281,7 @@ class Installation:
         assert (made["wallet_id"], len(made["signature"])) == (wallet["wallet_id"], 128), made
 
     def _manage(self, *arguments: str) -> dict[str, Any]:
-        printed = TODAY.run("manage.py", *arguments, environment=self._environment)
-        answer: dict[str, Any] = json.loads(printed)
+        answer: dict[str, Any] = json.loads(self.run_on_site(TODAY, "manage.py", *arguments))
         return answer
 
     def _end(self, name: str) -> None:

@@ -2,8 +2,9 @@
 
 A coordinator and three nodes of the release generate a key on Postgres. Then the coordinator is upgraded
 first and the nodes follow one by one, as docs/operators/upgrading.md says. Every mixed state generates keys,
-refreshes them and signs with every scheme. New features are used, everything is downgraded with the guide's
-commands, and then upgraded again. Finally, the current version opens the state folder of the released demo.
+refreshes them and signs with every scheme. New features are used and the requests are compacted. Everything
+is downgraded with the guide's commands, and then upgraded again. Finally, the current version opens the state
+folder of the released demo.
 
 Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """
@@ -40,6 +41,25 @@ from tests.services import ServiceError
 HOLDERS = ("alice", "bob", "carol")
 OLD_ECDSA = "sign-ecdsa/1"
 _DAY_MS = 86_400_000
+# These programs compact all requests, as the coordinator and a node would do a year from now.
+_COMPACT_COORDINATOR = """
+import datetime, django
+django.setup()
+from tss.compaction import compact_next_batch
+while compact_next_batch(datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=365)):
+    pass
+"""
+_COMPACT_NODE = """
+import logging, pathlib, sys
+from signers.store.spending import DAY_MS
+from signers.workflow.compaction import compact_batch
+from signers.workflow.node import open_store
+logging.basicConfig(stream=sys.stdout, level=logging.INFO)
+store = open_store(pathlib.Path(sys.argv[1]))
+while compact_batch(store, store.now() + 365 * DAY_MS, 30):
+    pass
+store.close()
+"""
 
 
 class Upgrade:
@@ -52,6 +72,7 @@ class Upgrade:
         # The ECDSA protocol of a quorum in which a released node may sign.
         self._released_ecdsa = OLD_ECDSA if before.version == "0.1.0" else SIGN_ECDSA
         self._policy_changes = 0
+        self._records: dict[str, list[Any]] = {}
 
     def run(self) -> None:
         for step in (
@@ -60,6 +81,7 @@ class Upgrade:
             self.the_nodes_follow,
             self.older_nodes_are_left_out,
             self.new_features_are_used,
+            self.requests_are_compacted,
             self.a_node_goes_back,
             self.the_site_goes_back,
             self.everything_is_upgraded_again,
@@ -131,6 +153,17 @@ class Upgrade:
             at.write_policy(name, "PolicyChange")
             at.wait_for("the policy", partial(self._policy_is_in_force, name))
 
+    def requests_are_compacted(self) -> None:
+        """the coordinator and alice's node compact all requests: same receipts and timelines, signatures"""
+        at = self._at
+        signs = "SELECT id FROM tss_tssrequest WHERE type = 'Sign' AND state = 'Succeeded'"
+        self._records = {request_id: self._read_record(request_id) for (request_id,) in at.sql(signs)}
+        at.run_on_site(TODAY, "-c", _COMPACT_COORDINATOR)
+        assert at.sql(f"{signs} AND archive = ''") == []
+        self._check_records()
+        assert "event=compacted" in TODAY.run("-c", _COMPACT_NODE, str(at.folder / "nodes" / "alice"))
+        self._sign(SIGN_ECDSA, "alice", "bob")
+
     def a_node_goes_back(self) -> None:
         """a store that today's node has used: the released node lists its requests and signs"""
         at = self._at
@@ -161,6 +194,7 @@ class Upgrade:
         at.take_migrations_back(self._before, TODAY)
         at.start_site(self._before)
         self._read_every_request()
+        at.run_on_site(self._before, "manage.py", "audit", "verify")
         self._all_of_it("gone back", self._released_ecdsa)
 
     def everything_is_upgraded_again(self) -> None:
@@ -168,6 +202,7 @@ class Upgrade:
         self._at.start_site(TODAY)
         self._start(TODAY, *HOLDERS)
         self._read_every_request()
+        self._check_records()
         self._at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         self._sign(SIGN_ECDSA)
 
@@ -199,6 +234,18 @@ class Upgrade:
         for (request_id,) in self._at.sql("SELECT id FROM tss_tssrequest"):
             assert api.get(f"/requests/{request_id}")["tss_request_id"] == request_id
             assert api.get(f"/requests/{request_id}/explain")["summary"]
+
+    def _read_record(self, request_id: str) -> list[Any]:
+        """Return the receipt of a Sign request, and the timeline entries that are kept for ever."""
+        entries = self._at.api.get(f"/requests/{request_id}/timeline")["entries"]
+        receipt = self._at.api.get(f"/requests/{request_id}/receipt")
+        return [receipt, *(entry for entry in entries if "version" in entry)]
+
+    def _check_records(self) -> None:
+        """Check that the compacted requests read as they did before, and verify the audit chain."""
+        for request_id, record in self._records.items():
+            assert self._read_record(request_id) == record, f"request {request_id} has changed"
+        self._at.run_on_site(TODAY, "manage.py", "audit", "verify")
 
     def _start(self, program: Program, *names: str) -> None:
         """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
