@@ -211,6 +211,73 @@ def test_a_node_that_is_told_to_sync_does_so_even_in_a_ceremony(monkeypatch):
     assert SimulatedRun(monkeypatch, StreamEvent(look=True), new_ceremony).until(1.5).syncs == [0, 0.5, 1]
 
 
+def test_a_node_with_items_that_need_a_sync_sends_them_even_in_a_ceremony(monkeypatch):
+    run = SimulatedRun(monkeypatch, on_event=new_ceremony)
+    run.node.has_more = True
+    assert run.until(1.5).syncs == [0, 0.5, 1]
+
+
+def test_a_heartbeat_event_does_not_cancel_the_sync_that_follows_progress(monkeypatch):
+    run = SimulatedRun(monkeypatch).until(1)
+    run.node.sync_once = lambda wait_ms: run.syncs.append(run.now) or len(run.syncs) == 2
+    assert run.until(30).syncs == [0, 25, 25]
+
+
+def test_a_round_that_arrives_while_the_node_computes_is_not_overdue(monkeypatch):
+    def compute(events):
+        if run.now == 0.5:
+            run.now += 3
+        else:
+            run.node.awaited = AwaitedEvents()
+        return True
+
+    run = SimulatedRun(monkeypatch)
+    run.node.awaited, run.node.handle_events = AwaitedEvents({("session", 1)}), compute
+    assert run.until(10).syncs == [0]
+
+
+def test_the_results_of_a_sync_are_submitted_before_the_node_waits_for_events(monkeypatch):
+    run, submitted = SimulatedRun(monkeypatch), []
+    run.sync_progresses, run.node.handle_events = True, submitted.append
+    run.loop.step()
+    assert submitted == [[]]
+
+
+def test_a_busy_node_does_its_local_work_although_no_event_arrives(monkeypatch):
+    def stay_silent(wait_s):
+        run.now += wait_s
+        return []
+
+    run = SimulatedRun(monkeypatch)
+    run.node.busy, run.node.handle_events = True, lambda events: False
+    run.loop._stream.take_events = stay_silent
+    assert run.until(6).local_work == [2, 4, 6]
+
+
+def test_local_work_follows_a_sync_that_brought_progress(monkeypatch):
+    run = SimulatedRun(monkeypatch, on_event=new_ceremony)
+    new_ceremony(run)
+    run.sync_progresses, run.node.handle_events = True, lambda events: False
+    assert run.until(10).local_work == [2]
+
+
+def test_other_requests_may_block_a_node_that_is_quiet_or_has_no_stream(monkeypatch):
+    run = SimulatedRun(monkeypatch).until(1)
+    assert run.loop.may_block
+    new_ceremony(run)
+    assert not run.until(2.5).loop.may_block
+    run.loop._stream = None
+    assert run.loop.may_block
+
+
+def test_a_node_syncs_after_each_new_stream_because_it_may_have_missed_events(monkeypatch):
+    run = SimulatedRun(monkeypatch).until(1)
+    stream, run.loop._stream = run.loop._stream, None
+    monkeypatch.setattr(event_loop, "StreamReader", lambda lines: stream)
+    monkeypatch.setattr(HttpTransport, "listen", lambda transport: iter(()))
+    assert run.until(5).syncs == [0, 1.5]
+
+
 def test_the_next_stream_uses_the_connection_of_the_last():
     ports = []
 
