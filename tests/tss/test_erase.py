@@ -32,8 +32,8 @@ from tests.verifier.test_mutations import check
 from tss import proofs
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
-from tss.models import Erasure, NodeReport, TssRequest
-from tss.nodes import sync_response
+from tss.models import Erasure, NodeEpoch, NodeReport, TssRequest
+from tss.nodes import share_updates, sync_response
 from tss.reports import verification_documents
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
@@ -444,3 +444,12 @@ def test_an_erase_comes_with_the_first_response_because_a_later_one_may_be_too_l
     assert shares(coordinator, "Erin", signing) == WAITING
     # Further Erase requests may be waiting, so even a busy node must sync again at once.
     assert erin.updates.needs_sync
+
+
+@pytest.mark.story
+def test_a_node_with_few_groups_gets_no_erase_of_a_group_that_it_may_not_hold(coordinator):
+    signing, erin = group(), Node.objects.get(pk=coordinator.nodes["Erin"].identity.node_id)
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    NodeEpoch.objects.update_or_create(node=erin, group=signing, defaults={"epoch": None})
+    updates = share_updates.find_for_due_groups(erin, [(signing.pk, None)], with_certificates=True)
+    assert (updates.erasures, updates.epochs_wanted) == ([], [str(signing.pk)])
