@@ -76,9 +76,13 @@ class CeremonyProgress:
 
     @property
     def rounds(self) -> tuple[str, ...]:
-        """Return the display name of each round."""
-        names = _ROUND_NAMES if self.ceremony.changes_shares else {}
-        return tuple(names.get(number, str(number + 1)) for number in range(self.ceremony.rounds))
+        """Return the display name of each round, such as "Round 2 (deal)"."""
+        return tuple(f"Round {number + 1}{self._purpose(number)}" for number in range(self.ceremony.rounds))
+
+    def _purpose(self, number: int) -> str:
+        """Return the suffix that names a round, or "" if the rounds of this ceremony have only numbers."""
+        name = _ROUND_NAMES.get(number) if self.ceremony.changes_shares else None
+        return f" ({name})" if name else ""
 
     @property
     def summary(self) -> str:
@@ -100,9 +104,9 @@ class CeremonyProgress:
                 f"Attempt {ceremony.attempt}: all rounds are complete, and the certificate is being verified."
             )
         silent = ", ".join(lane.name for lane in self.lanes if lane.cells[ceremony.round].state != RECEIVED)
-        name = self.rounds[ceremony.round]
+        name = self._purpose(ceremony.round)
         waits = f", waiting for {silent}" if silent else ""
-        return f"Attempt {ceremony.attempt}: round {ceremony.round + 1} of {ceremony.rounds} ({name}){waits}."
+        return f"Attempt {ceremony.attempt}: round {ceremony.round + 1} of {ceremony.rounds}{name}{waits}."
 
 
 def load_progress(ceremony: Ceremony) -> CeremonyProgress:
@@ -119,7 +123,7 @@ def load_progress(ceremony: Ceremony) -> CeremonyProgress:
             member.node_id,
             is_online(member.node),
             member.node_id in ceremony.blamed_node_ids,
-            member.node_id in ceremony.dealers,
+            ceremony.changes_shares and member.node_id in ceremony.dealers,
             tuple(
                 _round_status(
                     ceremony,

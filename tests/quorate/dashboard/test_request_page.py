@@ -22,6 +22,7 @@ from tests.quorate.dashboard.health_tiles import health_tiles
 from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, drive_ceremony, reload_request
+from tests.tss.test_signing import sign_params
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.requests.lifecycle import TRANSITIONS
 from tss.services import cancel_request
@@ -232,13 +233,24 @@ def test_the_ceremony_page_follows_real_messages(coordinator: SimulatedCoordinat
     done = get_live_fragment(ann, request, "ceremony_live")
     assert (done["state"], done["open"]) == (State.SUCCEEDED, False)
     assert done["parts"]["lanes"].count("q-cell-heard") == 12
+    assert ">Round 2 (deal)</th>" in done["parts"]["lanes"]
     assert done["parts"]["lanes"].count('class="q-bar q-bar-work"') == 12
     # After the retention time the mailbox is empty, and the page says so.
     opened.messages.all().delete()
     gone = ceremony_progress.load_progress(Ceremony.objects.get(pk=opened.pk))
     assert gone.ceremony.state == CeremonyState.SUCCEEDED
     assert gone.messages_deleted
-    assert "The messages of this attempt were deleted" in read_page(ann, "ceremony", request.id)
+    assert "The protocol messages of this attempt were deleted" in read_page(ann, "ceremony", request.id)
+
+
+def test_the_pages_of_a_signature_number_its_rounds_and_name_no_dealers(keyed, ann):
+    ceremony = keyed.started(**sign_params())
+    assert "round 1 of 2, waiting for" in ceremony_progress.load_progress(ceremony).summary
+    request = keyed.sign(ceremony)
+    page = read_page(ann, "ceremony", request.id)
+    assert '<th scope="col">Round 1</th><th scope="col">Round 2</th>' in page
+    assert "dealer" not in page
+    assert "<strong>Attempt started</strong>:" in read_page(ann, "request", request.id)
 
 
 def test_the_state_diagram_is_the_table(coordinator: SimulatedCoordinator, ann: Browser) -> None:
