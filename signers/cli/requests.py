@@ -240,8 +240,10 @@ def _find_request(store: NodeStore, text: str) -> RequestRecord:
     if len(digests) > 1:
         raise NodeError("ambiguous_request", f"{len(digests)} requests match {text}: give the whole digest")
     record = store.requests.get(digests.pop())
-    if record is None or record.is_compacted:
+    if record is None:
         raise NodeError("unknown_request", f"request {text} has ended, and {request_status.DETAILS_DELETED}")
+    if record.is_compacted:
+        raise NodeError("unknown_request", f"request {request_status.describe_compacted(record)}")
     return record
 
 

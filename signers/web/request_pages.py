@@ -55,7 +55,7 @@ class RequestPages:
             )
             return self._renderer.message(404, "Request not found", text)
         if record.is_compacted:
-            text = f"This request has ended, and {request_status.DETAILS_DELETED}."
+            text = f"Request {request_status.describe_compacted(record)}."
             return self._renderer.message(410, "Request has ended", text)
         if (
             method == "GET"

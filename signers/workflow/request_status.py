@@ -5,7 +5,7 @@ from dataclasses import replace
 from signers.checks.description_context import load_context, parse_documents
 from signers.checks.requesters import load_requester
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
-from signers.store.requests import ASK, COMPACTED, NOTICE, REFUSED, RULE, RequestRecord
+from signers.store.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.store.store import NodeStore
 from signers.workflow import double_payments, governance_status
 from signers.workflow.approval_notification import build_notification
@@ -107,6 +107,17 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
     if waits_for_holder(store, record):
         return "awaiting your approval"
     return f"your decision: {decision.decision}; {record.state}" if decision else record.state
+
+
+def describe_compacted(record: RequestRecord) -> str:
+    """Return a compacted request's id and outcome, and where its details are, to follow "request"."""
+    # The state is `OPEN` while the coordinator presents the request again, which the node refuses.
+    outcome = record.result or ("" if record.state == OPEN else record.state)
+    ended = f"has ended ({outcome})" if outcome else "has ended"
+    return (
+        f"{record.request_id or record.digest[:16]} {ended}, and {DETAILS_DELETED} because it is older than"
+        " keep_requests_days in policy.toml. Look it up in the coordinator's web console"
+    )
 
 
 def status_line(store: NodeStore, record: RequestRecord) -> str:

@@ -144,12 +144,13 @@ def test_only_closed_sign_requests_are_compacted_and_only_after_the_retention_pe
     ]
     assert store.history.get(store.history.digests()) == history != []
     assert "succeeded; this node no longer stores" in keyed.command("a", "requests", "--all").output
+    notice = f"{done.intent.request_id} has ended (succeeded), and this node no longer stores its details"
     for text in (done.intent.request_id, done.digest[:8]):
-        assert "no longer stores its details" in keyed.command("a", "show", text).output
+        assert notice in keyed.command("a", "show", text).output
     with closing(Browser(keyed)) as browser:
         browser.open()
         response, page = browser.get(f"/request/{done.digest}")
-    assert (response.status, "no longer stores its details" in page) == (410, True)
+    assert (response.status, notice in page, "web console" in page) == (410, True, True)
 
 
 def test_r20_a_compacted_request_never_runs_again_even_if_it_has_not_expired(keyed):
@@ -162,6 +163,7 @@ def test_r20_a_compacted_request_never_runs_again_even_if_it_has_not_expired(key
     keyed.sync("a", "b")
     record = stored_record(keyed, request)
     assert (record.code, record.intent, stored_decision(keyed, request)) == ("already_ended", "", None)
+    assert "has ended, and this node" in keyed.command("a", "show", request.digest).output
     keyed.mailbox.attempt(request)
     sync_until_ended(keyed, request)
     assert request.ceremony.reason == "already_ended"
