@@ -11,6 +11,7 @@ from mpc.certificate import Certificate
 from signers.checks.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
+from signers.store.approved_payments import RECENT_MS
 from signers.store.database import SqliteDatabase, open_database
 from signers.store.requests import ASK, RequestRecord
 from signers.store.rows import insert
@@ -246,6 +247,29 @@ def test_r35_nonces_and_external_ids_outlive_compaction(keyed):
     assert f"REPLACES request {paid.intent.request_id}" in description_of(keyed, "a", faster)
 
 
+def test_a_request_that_the_node_cannot_read_is_never_compacted(keyed):
+    request, store = signed_text(keyed), keyed.store("a")
+    store.database.execute("UPDATE requests SET intent = '{}' WHERE digest = ?", (request.digest,))
+    compact(keyed, days=4000)
+    assert not stored_record(keyed, request).is_compacted
+
+
+def test_r35_a_signed_request_cannot_back_another_intent_until_it_has_expired(store):
+    used = SignedRequestRecord("first", "message", keep_until=DAY)
+    assert store.signed_requests.add(used, 0)
+    compact_batch(store, DAY, 30)
+    assert not store.signed_requests.add(replace(used, digest="second"), DAY)
+    compact_batch(store, DAY + 1, 30)
+    assert store.signed_requests.get("first") is None
+
+
+def test_an_approved_payment_is_kept_for_as_long_as_it_causes_a_warning(store):
+    insert(store.database, "approved_payments", {"payment": "key", "digest": "first", "time": DAY})
+    for now, count in ((DAY + RECENT_MS - 1, 1), (DAY + RECENT_MS, 0)):
+        compact_batch(store, now, 30)
+        assert len(store.database.rows("SELECT * FROM approved_payments")) == count
+
+
 def test_an_interrupted_batch_changes_nothing(keyed, monkeypatch):
     request, store = signed_text(keyed), keyed.store("a")
     before = all_rows(store.database)
@@ -278,6 +302,15 @@ def test_the_running_node_compacts_by_its_policy_and_an_accepted_clock(
     with pytest.raises(StopIteration):
         node.run(lambda _: None)
     assert stored_record(keyed, request).is_compacted == is_compacted
+
+
+def test_the_first_batch_follows_the_first_accepted_time_without_a_pause(keyed):
+    request, policy = signed_text(keyed), keyed.nodes["a"].policy()
+    schedule = compaction.CompactionSchedule(keyed.store("a"))
+    schedule.run_if_due(policy)
+    schedule.confirm_time(now_ms() + 40 * DAY)
+    schedule.run_if_due(policy)
+    assert stored_record(keyed, request).is_compacted
 
 
 def test_requests_are_kept_for_as_long_as_double_payments_are_detected(world):
@@ -357,3 +390,13 @@ def test_r35_a_running_total_that_does_not_match_its_payments_is_not_used(store,
     assert amounts() == [20]
     pay("next", now, 3)
     assert amounts() == [23]
+
+
+def test_r35_compaction_does_not_hide_that_a_running_total_is_stale(store):
+    ether, log = Asset("chain 1", symbol="ETH", decimals=18), store.payments
+    with store.database.exclusive_transaction():
+        for digest, time, amount in (("deleted", DAY, 100), ("compacted", DAY + 1, 20), ("kept", DAY + 2, 3)):
+            log.add(digest, "v", [SignedPayment(time, frozenset(), ((ether, amount),))])
+        store.database.execute("DELETE FROM payments WHERE digest = 'deleted'")
+        log.forget("compacted", "v")
+    assert [each.paid for each in log.sum_last_24_hours("v", 2 * DAY + 1, "", ())] == [((ether, 3),)]
