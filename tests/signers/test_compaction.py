@@ -3,6 +3,7 @@
 import random
 from contextlib import closing, nullcontext
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -311,6 +312,25 @@ def test_the_first_batch_follows_the_first_accepted_time_without_a_pause(keyed):
     schedule.confirm_time(now_ms() + 40 * DAY)
     schedule.run_if_due(policy)
     assert stored_record(keyed, request).is_compacted
+
+
+@pytest.mark.parametrize(("has_backlog", "times"), [(False, [0, 60]), (True, [0, 1, 59, 60])])
+def test_the_node_pauses_between_batches_and_only_briefly_while_work_is_left(monkeypatch, has_backlog, times):
+    schedule, clock, batches = compaction.CompactionSchedule(None), [], []
+    monkeypatch.setattr(compaction, "time", SimpleNamespace(monotonic=lambda: clock[-1]))
+    monkeypatch.setattr(compaction, "compact_batch", lambda *_: batches.append(clock[-1]) or has_backlog)
+    schedule.confirm_time(DAY)
+    for now in (0, 0.5, 1, 59, 60):
+        clock.append(now)
+        schedule.run_if_due(SimpleNamespace(keep_requests_days=30))
+    assert batches == times
+
+
+def test_a_full_batch_reports_that_work_may_be_left(keyed, monkeypatch):
+    signed_text(keyed)
+    monkeypatch.setattr(compaction, "BATCH_REQUESTS", 1)
+    # The KeyGen and the Sign take one batch each.
+    assert [compact_batch(keyed.store("a"), now_ms() + 40 * DAY, 30) for _ in range(3)] == [True, True, False]
 
 
 def test_requests_are_kept_for_as_long_as_double_payments_are_detected(world):
