@@ -10,6 +10,7 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from tests.tss.request_helpers import active_set_hash, replace_holder
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
+from tests.tss.test_signing import sign_params
 from tss import services
 from tss.ceremonies import supervisor
 from tss.models import Evidence, EvidenceKind, TssRequest
@@ -218,6 +219,18 @@ def test_timeline_tells_everything_in_order(keyed: SimulatedCoordinator) -> None
     ]
     assert entries == sorted(entries, key=lambda entry: entry["time"])
     assert [entry["name"] for entry in entries if entry["kind"] == "approved"] == ["Holder A", "Holder B"]
+
+
+def test_the_attempt_of_a_sign_begins_after_its_last_approval(keyed: SimulatedCoordinator) -> None:
+    ceremony = keyed.started(**sign_params())
+    ceremony.started_at -= timedelta(seconds=1)
+    ceremony.save()
+    entries = build_timeline(reload_request(ceremony.request))["entries"]
+    assert [entry.get("state", entry["kind"]) for entry in entries[-3:]] == [
+        "Approved",
+        "Running",
+        "ceremony_began",
+    ]
 
 
 def test_intent_dossier_leads_from_the_key_gen_to_the_request(keyed: SimulatedCoordinator) -> None:

@@ -4,7 +4,7 @@ from django.db.models import Count, Max
 
 from tss.archive import list_events
 from tss.ceremonies import rounds
-from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
+from tss.models import Erasure, Message, RequestType, SetStatement, State, TssRequest
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds
 from tss.responses import Timeline, TimelineEntry
@@ -16,15 +16,15 @@ _NODE = "node:"
 def build_timeline(request: TssRequest) -> Timeline:
     """Return the request's events, ceremonies, complete rounds and share statements, oldest first."""
     names = get_voter_names(request)
+    events = _list_event_entries(request, names)
+    ceremonies = [*_list_ceremony_entries(request), *_list_round_entries(request)]
+    # The transaction that stores the last approval of a Sign reads the ceremony's start time first.
+    running_since = next((event["time"] for event in events if event["state"] == State.RUNNING), 0)
+    for entry in ceremonies:
+        entry["time"] = max(entry["time"], running_since)
     # The sort is stable, so events with the same time stay in version order.
     entries = sorted(
-        [
-            *_list_event_entries(request, names),
-            *_list_ceremony_entries(request),
-            *_list_round_entries(request),
-            *_list_statement_entries(request, names),
-        ],
-        key=lambda entry: entry["time"],
+        [*events, *ceremonies, *_list_statement_entries(request, names)], key=lambda entry: entry["time"]
     )
     return {"tss_request_id": request.id, "state": request.state, "entries": entries}
 
