@@ -136,6 +136,7 @@ class _Installation:
             time.sleep(1)
             if self.checkout.ask("spent") - before < 1000 * _IDLE_LOAD:
                 return
+        print(f"Warning: {self.checkout.path} with {len(self.vault_ids)} vaults did not become idle.")
 
 
 @dataclass(frozen=True)

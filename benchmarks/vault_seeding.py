@@ -53,6 +53,9 @@ _COLUMNS = """SELECT quote_ident(column_name) FROM information_schema.columns
 _MARK_VERIFIED = """INSERT INTO tss_provedset (node_id, group_id, share_set_id, decrees_until)
     SELECT node_id, group_id, tss_shareset.id, now() FROM tss_shareset JOIN vaults_holder USING (group_id)
     ON CONFLICT DO NOTHING"""
+# A node may have been stopped before it fetched the other nodes' statements of the real vault. Copies of that
+# flag would make it fetch them for every vault during the measurement.
+_MARK_EXCHANGED = "UPDATE tss_policystatement SET has_news = false WHERE vault_id = %(vault)s"
 
 
 @dataclass(frozen=True)
@@ -157,6 +160,8 @@ def _copy_rows(cursor: Any, real: SyntheticVault, copies: Sequence[SyntheticVaul
         cursor.execute(_COLUMNS, [table])
         if not (columns := ", ".join(column for (column,) in cursor.fetchall())):
             continue  # Release 0.2.0 has no policy statements.
+        if table == "tss_policystatement":
+            cursor.execute(_MARK_EXCHANGED, where)
         # The SQL contains only the names of tables and columns, and no outside input.
         cursor.execute(f"SELECT row_to_json({table})::text FROM {table} WHERE {condition}", where)  # noqa: S608
         rows = [_replace_all(row, texts) for (row,) in cursor.fetchall() for texts in replacements]
