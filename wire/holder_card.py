@@ -113,6 +113,12 @@ class HolderCard:
         # The id is derived from the keys, so a card cannot claim another node's id (R4).
         if claimed_id != card.node_id:
             raise WireError(fields.path("node_id"), "does not match the card's public keys")
-        if not verify_signature(card.signing_key, card.signed_bytes(), signature):
+        if not _is_signed_by_holder(card):
             raise WireError(outer.path("signature"), "is not a valid signature of this card by its holder")
         return card
+
+
+# The rosters of many vaults contain the same few cards.
+@lru_cache(maxsize=1024)
+def _is_signed_by_holder(card: HolderCard) -> bool:
+    return verify_signature(card.signing_key, card.signed_bytes(), card.signature)

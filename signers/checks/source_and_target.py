@@ -64,9 +64,11 @@ def verify_share_sets(
     record = certificate_chain.require_anchor(anchors, intent, data_key)
     offered = certificate_chain.parse_certificates(documents.certificates)
     verifier = CertificateVerifier(anchors, data_key, record.anchor, offered)
-    apply_new_changes(store, peers, vault_id, verifier, documents.decrees)
-    # The governance changes may have updated the anchor.
-    anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
+    anchor = record.anchor
+    if documents.decrees:
+        apply_new_changes(store, peers, vault_id, verifier, documents.decrees)
+        # The governance changes may have updated the anchor.
+        anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
     check_policy_is_current(intent, anchor)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)

@@ -237,7 +237,7 @@ class AnchorStore:
         Raises RefusalError anchor_tampered.
         """
         row = self._load_certificate_row(certificate_hash, data_key)
-        return _parse_certificate(row[2]) if row else None
+        return parse_certificate(row[2]) if row else None
 
     def group_of(self, certificate_hash: bytes) -> str:
         """Return the id of the group whose share set a certificate describes, or "" if its roster was not
@@ -257,7 +257,7 @@ class AnchorStore:
         """Return the certificate of the group's latest known share set, without verifying its MAC."""
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
         return next(
-            (_parse_certificate(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None
+            (parse_certificate(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None
         )
 
     def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
@@ -399,7 +399,7 @@ def first_anchor(intent: Intent, certificate: Certificate) -> TrustAnchor:
 
 
 @lru_cache(maxsize=64)
-def _parse_certificate(encoded: bytes) -> Certificate:
+def parse_certificate(encoded: bytes) -> Certificate:
     """Parse a certificate. The result is cached, because all requests of a vault use the same ones."""
     return Certificate.parse(encoded)
 

@@ -56,16 +56,22 @@ def expected_keys(statement: Statement) -> tuple[ExpectedKey, ...]:
     return tuple(ExpectedKey(result.curve, result.root_key, result.chain_code) for result in statement.curves)
 
 
-def open_share(record: ShareRecord, node_id: str, data_key: DataKey) -> KeyShare:
+def open_share(
+    record: ShareRecord, node_id: str, data_key: DataKey, *, verified: Certificate | None = None
+) -> KeyShare:
     """Decrypt the share of a certified set, and check it against the set's certificate.
+
+    A caller that has already verified that certificate passes it as `verified`. Otherwise the copy in
+    `record` is verified.
 
     Raises NodeError as `DataKey.open` does, or bad_share_set if they do not match.
     """
     encoded = data_key.open(share_associated_data(record, node_id), record.sealed)
     try:
         share = KeyShare.parse(encoded)
-        certificate = Certificate.parse(record.certificate)
-        certificate.verify()
+        certificate = verified or Certificate.parse(record.certificate)
+        if verified is None:
+            certificate.verify()
     except MPCError as error:
         raise NodeError("bad_share_set", f"the stored share set is not valid: {error}") from None
     if certificate.statement != share.statement:

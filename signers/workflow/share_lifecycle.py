@@ -9,6 +9,7 @@ from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.errors import NodeError, SessionAbort
 from signers.store import share_set_rules
+from signers.store.anchors import parse_certificate
 from signers.store.encryption import DataKey
 from signers.store.held_keys import expected_keys
 from signers.store.identity import NodeIdentity
@@ -388,6 +389,6 @@ def find_certified_share(store: NodeStore, group_id: str, certificate_hash: byte
     it.
     """
     for record in store.shares.final_of_group(group_id):
-        if Certificate.parse(record.certificate).hash() == certificate_hash:
+        if parse_certificate(record.certificate).hash() == certificate_hash:
             return record
     return None

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from mpc import schemes, sealing
+from mpc.certificate import Certificate
 from mpc.encoding import encode_fields
 from mpc.errors import MPCError, ProtocolAbort, TwoAnnouncements
 from mpc.keyshare import KeyShare
@@ -207,7 +208,7 @@ class SigningSessions:
             try:
                 context = signing_context(checked.intent, manifest, EARLY, signers)
                 self._store.bans.check(context)
-                share_session_id, share, pairs = self._open_share(source)
+                share_session_id, share, pairs = self._open_share(source, checked.source, context)
                 channel = _SignerChannel(context, manifest, share.index, self._identity)
                 session = _SigningSession(
                     digest, checked, share_session_id, context, channel, self._store.now()
@@ -253,7 +254,7 @@ class SigningSessions:
                 "too_many_sessions",
                 f"this node has reached its limit of {MAX_CEREMONIES} concurrent ceremonies",
             )
-        share_session_id, share, pairs = self._open_share(source)
+        share_session_id, share, pairs = self._open_share(source, checked.source, context)
         if context.paired and pairs is None:
             raise RefusalError(
                 "refresh_needed",
@@ -304,11 +305,13 @@ class SigningSessions:
                     session_id, SessionAbort("share_erased", "the key share used for signing is being erased")
                 )
 
-    def _open_share(self, source: GroupReference) -> tuple[str, KeyShare, Pairs | None]:
-        """Return the share of the set that signs (R27): its session id, the decrypted share and its pairwise
-        secrets.
+    def _open_share(
+        self, source: GroupReference, verified: Certificate | None, context: SigningContext
+    ) -> tuple[str, KeyShare, Pairs | None]:
+        """Return the session id, the decrypted share and the pairwise secrets of the set that signs (R27).
 
-        Raises RefusalError no_share if this node has no such share.
+        `verified` is the set's certificate from the request's checks. The pairwise secrets are decrypted only
+        for a protocol that needs them. Raises RefusalError no_share if this node has no such share.
         """
         set_key = source.group_id, source.certificate_hash
 
@@ -318,7 +321,7 @@ class SigningSessions:
 
         share_session_id = self._share_session_ids.get(set_key, find_session_id)
         opened = self._shares.get(share_session_id)
-        if opened is None:
+        if opened is None or (context.paired and opened[1] is None):
             record = find_certified_share(self._store, *set_key)
             if record is None:
                 raise RefusalError(
@@ -326,8 +329,8 @@ class SigningSessions:
                 )
             if len(self._shares) >= _MAX_OPEN_SHARES:
                 del self._shares[next(iter(self._shares))]
-            share = open_share(record, self._identity.node_id, self._data_key)
-            opened = share, self.pairwise_setup.open(record)
+            share = open_share(record, self._identity.node_id, self._data_key, verified=verified)
+            opened = share, self.pairwise_setup.open(record) if context.paired else None
             self._shares[record.session_id] = opened
         return share_session_id, *opened
 

@@ -24,7 +24,7 @@ from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen
 from tests.mpc.signing import SigningSession, signing_context
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.test_signing import ECDSA, sign
+from tests.signers.test_signing import ECDSA, TEXT, sign
 from tests.signers.world import GROUP, World
 
 pytestmark = pytest.mark.paired
@@ -118,6 +118,19 @@ def test_a_signature_does_not_wait_until_its_signers_are_idle(
     assert [
         name for name in world_with_pending_setup.names if is_pending(world_with_pending_setup, name)
     ] == ["b"]
+
+
+@pytest.mark.slow
+def test_pairwise_secrets_are_opened_only_for_ecdsa(
+    world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = world_with_pending_setup
+    monkeypatch.setattr(PairwiseSetup, "finish_one", lambda _: False)
+    for batch, still_pending in ((TEXT, True), (ECDSA, False)):
+        request = world.ask.sign(batch)
+        sign(world, request, "a", "c")
+        assert request.state == SUCCEEDED
+        assert is_pending(world, "a") == still_pending
 
 
 @pytest.mark.slow

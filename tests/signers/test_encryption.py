@@ -4,14 +4,17 @@ an error code says which failed (N15).
 
 import os
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 from nacl.pwhash import argon2id
 
+from mpc.certificate import Certificate
 from signers.errors import NodeError
 from signers.store import encryption
 from signers.store.encryption import AssociatedData, DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.held_keys import open_share
 from signers.store.identity import NodeIdentity
 from signers.store.shares import share_associated_data
 from tests.signers.world import CHEAP, SECRET, World
@@ -183,3 +186,16 @@ def test_n15_a_certificate_of_another_key_is_noticed(make_world: object) -> None
     foreign = second.store("a").shares.final()[0].certificate
     first.store("a").database.execute("UPDATE share_sets SET certificate = ?", (foreign,))
     assert code_of(first.nodes["a"].keys) == "bad_share_set"
+
+
+@pytest.mark.slow
+def test_a_share_opens_only_with_a_verified_certificate_of_its_own_set(world: World) -> None:
+    world.keygen()
+    node, (record,) = world.nodes["a"], world.store("a").shares.final()
+    certificate = Certificate.parse(record.certificate)
+    unsigned = replace(record, certificate=replace(certificate, activated=certificate.prepared).encode())
+    open_unsigned = partial(open_share, unsigned, node.identity.node_id, node.data_key)
+    assert code_of(open_unsigned) == "bad_share_set"
+    assert open_unsigned(verified=certificate).statement == certificate.statement
+    other_set = replace(certificate, statement=replace(certificate.statement, ssid=bytes(32)))
+    assert code_of(partial(open_unsigned, verified=other_set)) == "bad_share_set"

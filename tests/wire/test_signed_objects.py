@@ -80,6 +80,7 @@ def test_r4_ids_bind_both_keys() -> None:
 @pytest.mark.parametrize("field", ["signing_key", "encryption_key", "kind", "version"])
 def test_r7_a_card_changed_after_signing_is_refused(field: str) -> None:
     value = card("alice").to_json()
+    HolderCard.from_json(value)  # The cached result for the genuine card must not apply to the changed one.
     other = card("bob", kind="service", version=2).body()
     value["card"][field] = other[field]
     value["card"]["node_id"] = node_id(
