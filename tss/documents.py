@@ -11,6 +11,7 @@ from mpc.certificate import Certificate, Statement
 from mpc.dealing_rules import Source
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
+from quorate.db import CompiledQuery
 from tss.archive import list_participants
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import policies
@@ -21,6 +22,12 @@ from wire.intent import Intent
 from wire.manifest import Manifest
 from wire.required_approvals import RequiredVote, required_votes
 from wire.vote_checks import holder_cards
+
+_CERTIFICATE = CompiledQuery(
+    lambda certificate_hash: ShareSet.objects.filter(certificate_hash=certificate_hash).values_list(
+        "certificate", flat=True
+    )
+)
 
 
 @lru_cache(maxsize=512)
@@ -147,8 +154,10 @@ def load_certificate(certificate_hash: str) -> Certificate:
 
     Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
     """
-    encoded = ShareSet.objects.values_list("certificate", flat=True).get(certificate_hash=certificate_hash)
-    certificate = parse_certificate(bytes(encoded))
+    rows = _CERTIFICATE(certificate_hash=certificate_hash)
+    if not rows:
+        raise ShareSet.DoesNotExist(f"no share set has the certificate hash {certificate_hash}")
+    certificate = parse_certificate(bytes(rows[0]))
     if certificate.hash().hex() != certificate_hash:
         raise WireError("certificate", "does not match its hash")
     return certificate

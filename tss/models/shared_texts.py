@@ -13,6 +13,7 @@ from django.db import models
 from django.db.models import Expression, OuterRef, Subquery, lookups
 from django.db.models.functions import Coalesce, Length
 
+from quorate.db import CompiledQuery
 from tss.models import packing
 
 if TYPE_CHECKING:
@@ -24,7 +25,7 @@ else:
 
 logger = logging.getLogger(__name__)
 
-# A key determines its text, so an entry is never outdated. A vault needs about two entries to sign.
+# A key determines its text, so an entry is never outdated. A vault needs about three entries to sign.
 _cache: dict[str, str] = {}
 _MAX_CACHED = 8192
 
@@ -40,6 +41,9 @@ class SharedText(models.Model):
 
     def __str__(self) -> str:
         return self.key
+
+
+_TEXT = CompiledQuery(lambda key: SharedText.objects.filter(key=key).values_list("text", flat=True))
 
 
 class TextPacker:
@@ -99,7 +103,7 @@ def whole_length(field: str) -> Expression:
 
 
 def _load(key: str) -> str:
-    text = SharedText.objects.filter(key=key).values_list("text", flat=True).first()
+    text = next(iter(_TEXT(key=key)), None)
     if text is None or packing.compute_key(text) != key:
         raise ValueError("its row in tss_sharedtext is missing or was changed")
     return _remember(key, text)
