@@ -35,7 +35,8 @@ _STARTUP_TIMEOUT_S = 60.0
 # A script that seeds the database with copies of one request, and creates an API key to read them. Its
 # argument is a JSON object with the arguments of `seed`.
 PREPARE = """
-import dataclasses, django, json, sys
+import dataclasses, django, json, os, sys
+os.environ["DATABASE_TIMEOUT_S"] = "3600"  # One statement of the seeding can take minutes.
 django.setup()
 from benchmarks.seeding import seed
 from tests.tss.simulation import SimulatedCoordinator, SYSTEM

@@ -49,7 +49,8 @@ for each in made:
 print(json.dumps({each.node_id: bytes(each.signing).hex() for each in made}))
 """
 SEED = """
-import django, json, sys
+import django, os, sys
+os.environ["DATABASE_TIMEOUT_S"] = "3600"  # One statement of the seeding can take minutes.
 django.setup()
 from benchmarks.seeding import seed_signs
 from tss.models import TssRequest
