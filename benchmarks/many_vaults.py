@@ -1,12 +1,13 @@
 """Compares the cost of a signature with one vault and with 2,000 vaults, for several checkouts of Quorate.
 
-    .venv/bin/python -m benchmarks.many_vaults OLD NEW [--vaults 2000] [--runs 3] [--signatures 24]
+    .venv/bin/python -m benchmarks.many_vaults OLD NEW [--vaults 2000] [--runs 3] [--signatures 24] [--warm]
 
 Each checkout runs two coordinators with three nodes each: one has a single vault, and the other has many.
 Eight callers request single Ed25519 signatures, which are the cheapest and so show overhead most clearly.
-With many vaults they ask either one vault or each vault in turn, in which case no cache helps. The nodes
-first use the event stream and then long polling. Every node has reported a backup and a restore test of all
-its shares.
+With many vaults they ask either one vault or each vault in turn. In the second case each signature is the
+first of its vault, so no cache helps and the vault's shared documents must be stored. With `--warm`, every
+vault has signed once before the measurement. The nodes first use the event stream and then long polling.
+Every node has reported a backup and a restore test of all its shares.
 
 Only one vault comes from a real KeyGen, because 2,000 would take too long. The others are synthetic copies
 with their own keys, which sync and sign like real vaults (`benchmarks.vault_seeding`).
@@ -162,10 +163,14 @@ def main() -> None:
     parser.add_argument("--vaults", type=int, default=2000)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--signatures", type=int, default=24, help="the number of signatures in one turn")
+    parser.add_argument("--warm", action="store_true", help="let every vault sign once before measuring")
     options = parser.parse_args()
     with ExitStack() as stack, ThreadPoolExecutor() as pool:
         checkouts = [stack.enter_context(running(path, _PROGRAM)) for path in options.checkouts for _ in "ab"]
         installations = list(pool.map(_install, checkouts, cycle((1, options.vaults))))
+        for installation in installations if options.warm else ():
+            installation.wait_until_idle()
+            installation.checkout.ask("sign_all", installation.vault_ids)
         by_checkout = [
             _list_cases(*pair) for pair in zip(installations[::2], installations[1::2], strict=True)
         ]
