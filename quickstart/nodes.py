@@ -88,7 +88,11 @@ class DemoNode:
         # that cannot be decoded, so the default is version 1.
         policy = DEMO_POLICY.format(version=2 if signing else 1, types=json.dumps(types), action=action)
         policy += signing.format(action=action) or _SIGN_ANYTHING
-        (self.folder / "policy.toml").write_text(policy)
+        # A running node reloads the file, and would refuse one that is half written.
+        staged = self.folder / "policy.toml.new"
+        staged.touch(0o600)
+        staged.write_text(policy)
+        staged.replace(self.folder / "policy.toml")
 
     def pin(self, peers: "list[DemoNode]") -> None:
         """Pin the other nodes, as an operator would after comparing fingerprints in person (R5)."""
