@@ -103,9 +103,10 @@ def _erasure(request: TssRequest, erasure: ErasureProgress) -> FollowUp:
     else:
         replaced = {each.old for each in parse_intent(request.intent).replaces}
         nodes = Node.objects.filter(pk__in=set(erasure["not_erased"]) - replaced).order_by("name")
+        needed = erasure["worthless_after"]
         text += (
-            f" These shares can be used until {erasure['worthless_after']} are erased. Each node erases its "
-            f"share after the vault's grace period, so keep these nodes running: "
+            f" These shares can be used until {needed} {'is' if needed == 1 else 'are'} erased. Each node "
+            "erases its share after the vault's grace period, so keep these nodes running: "
             f"{', '.join(node.name for node in nodes)}."
         )
     text += " Each holder must destroy the backups that contain an old share."
