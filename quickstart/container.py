@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 from quickstart.nodes import DemoNode
+from quickstart.private_files import write_atomically
 from quickstart.processes import ROOT, python_command
 
 NAMES = ("alice", "bob", "carol")
@@ -26,11 +27,7 @@ def setup(folder: Path) -> None:
     result = subprocess.run(
         python_command("-m", "quickstart.site_setup"), cwd=ROOT, check=True, stdout=subprocess.PIPE
     )
-    partial = target.with_suffix(".new")
-    descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(descriptor, "wb") as file:
-        file.write(result.stdout)
-    partial.rename(target)
+    write_atomically(target, result.stdout.decode())
 
 
 def run_node(folder: Path, name: str, coordinator: str) -> None:

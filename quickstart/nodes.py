@@ -9,6 +9,7 @@ from typing import Any
 
 import product
 from quickstart import signer_command
+from quickstart.private_files import write_atomically
 from quickstart.processes import python_command
 from wire.intent import REQUEST_TYPES, SIGN
 
@@ -89,10 +90,7 @@ class DemoNode:
         policy = DEMO_POLICY.format(version=2 if signing else 1, types=json.dumps(types), action=action)
         policy += signing.format(action=action) or _SIGN_ANYTHING
         # A running node reloads the file, and would refuse one that is half written.
-        staged = self.folder / "policy.toml.new"
-        staged.touch(0o600)
-        staged.write_text(policy)
-        staged.replace(self.folder / "policy.toml")
+        write_atomically(self.folder / "policy.toml", policy)
 
     def pin(self, peers: "list[DemoNode]") -> None:
         """Pin the other nodes, as an operator would after comparing fingerprints in person (R5)."""

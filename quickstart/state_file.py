@@ -1,9 +1,10 @@
 """The demo's state file, quickstart.json, with the values that a user or script needs to use the demo."""
 
 import json
-import os
 from pathlib import Path
 from typing import Any
+
+from quickstart.private_files import write_atomically
 
 
 class DemoStateFile:
@@ -16,11 +17,4 @@ class DemoStateFile:
     def update(self, **values: Any) -> None:
         """Merge `values` into `data` and save the file."""
         self.data.update(values)
-        draft = self.path.with_suffix(".tmp")
-        descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "w") as file:
-            json.dump(self.data, file, indent=2)
-            file.write("\n")
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(self.path)
+        write_atomically(self.path, json.dumps(self.data, indent=2) + "\n")

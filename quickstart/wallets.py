@@ -15,6 +15,7 @@ import urllib3
 import product
 from quickstart.nodes import DemoNode
 from quickstart.output import DemoOutput
+from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessSupervisor
 from quickstart.state_file import DemoStateFile
 
@@ -143,7 +144,7 @@ class DemoWalletService:
         rules = _RULES.format(
             environment_id=environment_id, operations=json.dumps(operations), **output["issuer"]
         )
-        (self._node.folder / "wallets.toml").write_text(rules)
+        write_atomically(self._node.folder / "wallets.toml", rules)
         return environment_id, output["token"]
 
     def token(self, environment_id: str) -> str:
