@@ -168,9 +168,10 @@ def main() -> None:
     with ExitStack() as stack, ThreadPoolExecutor() as pool:
         checkouts = [stack.enter_context(running(path, _PROGRAM)) for path in options.checkouts for _ in "ab"]
         installations = list(pool.map(_install, checkouts, cycle((1, options.vaults))))
-        for installation in installations if options.warm else ():
-            installation.wait_until_idle()
-            installation.checkout.ask("sign_all", installation.vault_ids)
+        if options.warm:
+            for installation in installations:
+                installation.wait_until_idle()
+                installation.checkout.ask("sign_all", installation.vault_ids)
         by_checkout = [
             _list_cases(*pair) for pair in zip(installations[::2], installations[1::2], strict=True)
         ]
