@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from django.template.defaultfilters import pluralize
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
@@ -105,7 +106,7 @@ def _erasure(request: TssRequest, erasure: ErasureProgress) -> FollowUp:
         nodes = Node.objects.filter(pk__in=set(erasure["not_erased"]) - replaced).order_by("name")
         needed = erasure["worthless_after"]
         text += (
-            f" These shares can be used until {needed} {'is' if needed == 1 else 'are'} erased. Each node "
+            f" These shares can be used until {needed} {pluralize(needed, 'is,are')} erased. Each node "
             "erases its share after the vault's grace period, so keep these nodes running: "
             f"{', '.join(node.name for node in nodes)}."
         )

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import Unpack
 
 from django.conf import settings
+from django.template.defaultfilters import pluralize
 from django.utils import timezone
 
 from tss.ceremonies import attempts, rounds, startup
@@ -263,10 +264,12 @@ def _explain_erased(request: TssRequest) -> _StateExplanation:
     )
     if timezone.now() >= until:
         advice = "Nodes no longer accept this Erase request. Start the listed nodes and create a new request."
+    needed = progress["worthless_after"]
     usability = (
         "can no longer be used"
         if progress["worthless"]
-        else f"can still be used until {progress['worthless_after']} nodes in total have erased theirs"
+        else f"can still be used until {needed} {pluralize(needed, 'node has,nodes in total have')} "
+        f"erased {pluralize(needed, 'its share,theirs')}"
     )
     return f"The request succeeded: {count}. The remaining shares {usability}.", waiting, advice
 
@@ -281,7 +284,8 @@ def _explain_succeeded(request: TssRequest) -> _StateExplanation:
         _build_reason(
             "erasure",
             f"{progress['erased']} of {progress['participants']} old key shares (epoch {progress['epoch']}) "
-            f"have been erased; the rest become unusable once {progress['worthless_after']} have been erased",
+            f"have been erased; the rest become unusable once {progress['worthless_after']} "
+            f"{pluralize(progress['worthless_after'], 'has,have')} been erased",
             progress["not_erased"],
         )
         for progress in usable_sets

@@ -14,11 +14,13 @@ from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.test_pages import read_page
 from tests.quorate.dashboard.test_request_page import get_live_fragment
 from tests.tss.request_helpers import create_member, replace_holder
+from tests.tss.test_explain import explanation_of
 from tests.tss.test_signing import sign_params
 from tss.models import ShareBackup, ShareSet, TssRequest
 from tss.services import cancel_request
 from tss.voting.node_decisions import accept_refusal
 from vaults.models import Node
+from vaults.services import HolderChoice
 
 
 def as_text(html):
@@ -173,3 +175,11 @@ def test_the_number_of_queries_does_not_grow_with_the_holders(coordinator, ann):
 
     many = [*coordinator.signers, *coordinator.join("Dora", "Erin", "Frida")]
     assert count_queries(many) == count_queries(many[:2])
+
+
+def test_one_erased_share_of_a_3_of_3_group_is_described_in_the_singular(keyed, ann):
+    holders = [HolderChoice(signer.node_id) for signer in keyed.signers]
+    keyed.succeeded(type="Reshare", holders=holders, threshold=3)
+    refresh = keyed.succeeded(type="Refresh")
+    assert "These shares can be used until 1 is erased." in progress_html(ann, refresh)
+    assert explanation_of(refresh)["waiting_for"][0]["message"].endswith("once 1 has been erased")
