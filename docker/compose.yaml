@@ -12,7 +12,7 @@ x-hardened: &hardened
 
 x-coordinator: &coordinator
   <<: *hardened
-  image: quorate:0.3.0
+  image: quorate:0.4.0
   environment: &environment
     DJANGO_SETTINGS_MODULE: config.settings.production
     # The proxy's host name. 127.0.0.1 is for the health check and for nodes in the coordinator's network.
@@ -118,7 +118,7 @@ services:
   # The service signer is an ordinary node. Set it up once (docs/operators/containers.md), then start it with this profile.
   service-signer:
     <<: *hardened
-    image: quorate:0.3.0
+    image: quorate:0.4.0
     profiles: [service-signer]
     command: ["quorate", "service-signer"]
     environment:
@@ -143,7 +143,7 @@ services:
 
   demo-alice: &demo_node
     <<: *hardened
-    image: quorate:0.3.0
+    image: quorate:0.4.0
     profiles: [demo]
     command: ["python", "-m", "quickstart.container", "node", "/demo", "alice"]
     volumes: ["demo:/demo"]
