@@ -19,6 +19,8 @@ _NETWORKS: Mapping[int, tuple[str, str]] = {
 }
 _NAMES = {f"chain {number}": name for number, (name, _) in _NETWORKS.items()}
 _COINS = {f"chain {number}": coin for number, (_, coin) in _NETWORKS.items()}
+# Release 0.3.0 named the coins of these chains. This list never grows.
+_FIRST_COINS = frozenset(f"chain {number}" for number in (1, 10, 56, 100, 137, 8453, 42161, 43114))
 # The names under which people can choose a test network.
 TEST_NETWORKS: Mapping[str, str] = {
     "chain 11155111": "Sepolia",
@@ -59,6 +61,11 @@ def canonical_name(name: str) -> str:
 def native_symbol(chain: str) -> str:
     """Return the symbol of the chain's native coin, or "" if the chain is not listed."""
     return _COINS.get(chain, "")
+
+
+def coin_since(chain: str) -> int:
+    """Return the first version of policy.toml whose limits count the chain's coin under its symbol, or 0."""
+    return 4 if native_symbol(chain) and chain not in _FIRST_COINS else 0
 
 
 # The listed chains, in the order in which forms offer them.

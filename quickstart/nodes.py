@@ -17,7 +17,7 @@ from wire.intent import REQUEST_TYPES, SIGN
 DEMO_POLICY = """\
 # DEMO POLICY, written by the quickstart. With action = "auto", the node approves requests without asking.
 # Never use these rules for a key that holds funds.
-version = {version}
+version = 4
 demo = true
 passkey_alone = ["KeyGen", "Refresh"]
 
@@ -28,6 +28,7 @@ organisations = ["*"]
 minimum_threshold = 2
 action = "{action}"
 """
+# People who experiment often send payloads that cannot be decoded.
 _SIGN_ANYTHING = "bare_digests = true\n"
 
 
@@ -85,9 +86,7 @@ class DemoNode:
         `signing` is an optional template of rules that replace this for Sign requests.
         """
         types = [type for type in REQUEST_TYPES if not signing or type != SIGN]
-        # From version 2 on, automatic rules refuse blind signing. People who experiment often send payloads
-        # that cannot be decoded, so the default is version 1.
-        policy = DEMO_POLICY.format(version=2 if signing else 1, types=json.dumps(types), action=action)
+        policy = DEMO_POLICY.format(types=json.dumps(types), action=action)
         policy += signing.format(action=action) or _SIGN_ANYTHING
         # A running node reloads the file, and would refuse one that is half written.
         write_atomically(self.folder / "policy.toml", policy)

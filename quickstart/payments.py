@@ -27,8 +27,10 @@ _RULE = """
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 to = ["payroll"]
 most = {{ USDC = "20000", ETH = "0.01" }}
+per_day = {{ USDC = "100000", ETH = "0.1" }}
 action = "{action}"
 """
 

@@ -24,8 +24,10 @@ _RULE = """
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 to = ["supplier"]
 most = {{ ETH = "2" }}
+per_day = {{ ETH = "10" }}
 action = "{action}"
 """
 _TIMEOUT_S = 120

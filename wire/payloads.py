@@ -61,7 +61,7 @@ class DecodedPayload(Protocol):
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the effects with the amounts that release 0.2.0 found (see `chains.decoders`)."""
+        """Return the effects that release 0.2.0 found (see `chains.decoders`)."""
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         """Return the signed transaction or wallet signature, as result fields of the API.
@@ -108,7 +108,8 @@ class DecodedMessage:
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return registry.decode_effects(self.scheme, self.hash, self.item.message, legacy=True)
+        effects = registry.decode_effects(self.scheme, self.hash, self.item.message, legacy=True)
+        return with_signer(effects, lambda: self._signer)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return build_signed_output(self.scheme, self.hash, self.item.message, *signatures)
@@ -137,7 +138,8 @@ class DecodedTypedData:
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return tuple(eip712_effects.decode_effects(self.typed_data, self._signer, legacy=True))
+        effects = eip712_effects.decode_effects(self.typed_data, self._signer, legacy=True)
+        return with_signer(effects, lambda: self._signer)
 
     @cached_property
     def _signer(self) -> str:

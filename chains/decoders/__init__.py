@@ -7,7 +7,9 @@ Everything that can leave an account is reported as a payment to a named party, 
 fee. Bytes that a chain accepts in a non-canonical form are decoded as the chain decodes them, or are reported
 as unknown.
 
-With `legacy=True`, a decoder returns the amounts that release 0.2.0 found, including its mistakes. These
-amounts serve only to count the approvals that a node of that release demands (`wire.required_approvals`).
-They are never used for rules or for display.
+With `legacy=True`, a decoder returns the effects that release 0.2.0 found, including its mistakes. They count
+the approvals that a node of that release demands (`wire.required_approvals`), and keep rules of that time
+from approving more (`RuleInput.as_of`). They are never displayed, and never allow anything.
+
+A decoder that learns a new form sets `since` in its effects, so that existing rules do not approve it.
 """

@@ -8,6 +8,8 @@ people and rules must see its address.
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 
+from chains import evm_networks
+
 # The recipient of fees. The amount of such a payment is the maximum that can be charged.
 NETWORK = "the network"
 # The token allowance that permits any amount.
@@ -52,7 +54,18 @@ class Asset:
 
 
 @dataclass(frozen=True)
-class PaymentEffect:
+class _KnownEffect:
+    """The base class of the effects that an automatic rule can approve.
+
+    A decoder sets `since` for every form that release 0.3.0 could not decode. It is the first version of
+    policy.toml whose rules may approve that form without a person.
+    """
+
+    since: int = field(default=0, compare=False, repr=False, kw_only=True)
+
+
+@dataclass(frozen=True)
+class PaymentEffect(_KnownEffect):
     """A payment or a network fee.
 
     `to` is a full address or `NETWORK`, and `payer` is "" for the signing key. `deadline` is the last time at
@@ -74,7 +87,7 @@ class PaymentEffect:
 
 
 @dataclass(frozen=True)
-class AllowanceEffect:
+class AllowanceEffect(_KnownEffect):
     """An allowance that lets `spender` take an asset from now on.
 
     `amount` is None for everything. `more` means that the amount is added to the existing allowance. `owner`
@@ -132,7 +145,7 @@ class Party:
 
 
 @dataclass(frozen=True)
-class OperationEffect:
+class OperationEffect(_KnownEffect):
     """A known operation that is not a plain payment, such as wrapping, staking or closing an account.
 
     * `action` is a lower-case verb phrase that the amount can follow, such as "stake". It is never free text.
@@ -173,7 +186,7 @@ class OperationEffect:
 
 
 @dataclass(frozen=True)
-class DetailEffect:
+class DetailEffect(_KnownEffect):
     """A signed detail that moves nothing, such as a suffix of call data. It is shown, and rules ignore it.
 
     `label` is a lower-case noun phrase. `value` is hex, an address or a number, and is never free text.
@@ -216,7 +229,7 @@ class Login:
 
 
 @dataclass(frozen=True)
-class TextEffect:
+class TextEffect(_KnownEffect):
     """Untrusted text that is signed. It is shown to approvers and has no known effect on a chain.
 
     `is_memo` means that the text is part of a transaction, and not a message of its own.
@@ -250,6 +263,20 @@ Action = (
     | UnknownEffect
 )
 Effect = Action | TextEffect
+
+
+def as_of_version(effect: Effect, version: int) -> Effect:
+    """Return the effect without the forms and coins that are newer than this version of policy.toml."""
+    if isinstance(effect, _KnownEffect) and effect.since > version:
+        return UnknownEffect("a form that only a later release decodes")
+    if (
+        isinstance(effect, PaymentEffect | OperationEffect)
+        and effect.asset
+        and evm_networks.coin_since(effect.asset.chain) > version
+    ):
+        # Without its symbol, the coin has the name that the address book gives it, if any.
+        return replace(effect, asset=replace(effect.asset, symbol=""))
+    return effect
 
 
 def with_signer(effects: Iterable[Effect], find_signer: Callable[[], str]) -> tuple[Effect, ...]:

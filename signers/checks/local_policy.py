@@ -2,11 +2,12 @@
 
 The file has these entries (signers/checks/policy.example.toml is a full example):
 
-* `version`: 3. An automatic Sign rule needs `requesters`, and `per_day` or `texts_only`; a passkey rule must
-  name its recipients. Version 2 requires none of this. In version 1, rules have no spending limits and
-  automatic rules also sign what cannot be decoded, as they did when such files were written.
-* `demo`: true lifts R11 for a first run on one machine. It is refused unless the coordinator's address is
-  loopback.
+* `version`: 4. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
+  and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
+  also sign what cannot be decoded. A file never approves more without a person than it did in the release
+  that introduced its version.
+* `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
+  `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
   default is none, and Export and Erase are never allowed.
 * `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
@@ -33,6 +34,7 @@ A rule has these entries:
   `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from dataclasses import fields as dataclass_fields
 from itertools import product
@@ -42,8 +44,8 @@ from typing import Annotated, Any, Self
 from chains.amounts import Amounts
 from chains.decoders.effects import UnknownEffect
 from signers.checks.fee_limits import DEFAULT_FEES
-from signers.checks.rule_input import RuleInput
-from signers.checks.rule_refusals import explain_call_or_login, explain_refusal
+from signers.checks.rule_input import LATEST_VERSION, LEGACY_VERSION, RuleInput
+from signers.checks.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
 from signers.checks.signing_conditions import SigningConditions
 from signers.checks.spending_limits import ANYBODY, SpendingLimits
 from signers.checks.toml_file import TomlTable, id_list, parse_toml_document, read_toml, table_list, text_list
@@ -55,6 +57,7 @@ from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, 
 from wire.record import integer, text
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
+BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
 # R11: only these types may be approved automatically. They give no share to a node that is not already a
 # certified holder in that role, lower no threshold and change no rule.
@@ -221,9 +224,9 @@ class LocalRule(SigningConditions, SpendingLimits):
 class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
-    LATEST = 3
+    LATEST = LATEST_VERSION
 
-    version: Annotated[int, integer(low=1, high=3)] = 1
+    version: Annotated[int, integer(low=1, high=LATEST_VERSION)] = 1
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
@@ -285,9 +288,7 @@ class LocalPolicy(TomlTable):
         """
         intent = request.intent
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
-        candidates = [rule for rule in applicable if self._decodes_enough(rule, request)]
-        # An automatic rule that must not decide asks the holder, unless a later rule matches.
-        candidates += [replace(rule, action=ASK) for rule in candidates if rule.needs_holder(request)]
+        candidates = self._list_candidates(applicable, request)
         rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)
         if rule is None and candidates:
             raise explain_refusal(candidates, request)
@@ -329,6 +330,8 @@ class LocalPolicy(TomlTable):
                 f"no rule in policy.toml allows this {intent.type} request in vault {intent.vault_id}, and"
                 " requests are denied by default",
             )
+        for version in range(max(self.version, LEGACY_VERSION), LATEST_VERSION) if intent.sign else ():
+            rule = self._restrict_to_version(rule, applicable, request, version)
         # An Erase is measured by the Main group's threshold, so that the minimum does not protect a weak
         # group from being erased.
         threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
@@ -340,6 +343,45 @@ class LocalPolicy(TomlTable):
             )
         return rule
 
+    def _list_candidates(self, rules: Sequence[LocalRule], request: RuleInput) -> list[LocalRule]:
+        """Return those of `rules` that may decide the request if their limits allow it, in order."""
+        candidates = [rule for rule in rules if self._decodes_enough(rule, request)]
+        # An automatic rule that must not decide asks the holder, unless a later rule matches.
+        return candidates + [replace(rule, action=ASK) for rule in candidates if rule.needs_holder(request)]
+
+    def _restrict_to_version(
+        self, rule: LocalRule, applicable: Sequence[LocalRule], request: RuleInput, version: int
+    ) -> LocalRule:
+        """Return `rule`, at least as strict as the rule that matches with the decoding of an older `version`.
+
+        Better decoding can make a rule match, and can also let a request fall past a stricter rule. Taking
+        the stricter of both results keeps an upgrade from approving more. Raises RefusalError.
+        """
+        older = request.as_of(version)
+        if version > LEGACY_VERSION and older.effects == request.effects:
+            return rule
+        # Release 0.2.0 rejects `calls`, so the holder wrote these for a later release's decoding.
+        called = request.with_calls(rule.calls)
+        if version == LEGACY_VERSION and called.operations and called.has_only_allowed_calls:
+            return rule
+        allowed = [each for each in applicable if each.bare_digests or not older.is_forbidden]
+        candidates = self._list_candidates(allowed, older)
+        former = next((each for each in candidates if each.limits_allow(older)), None)
+        if former is None:
+            # That release refused the request, so only a person may approve it now.
+            manual = (each for each in self._list_candidates(applicable, request) if not each.pays_unattended)
+            former = next((each for each in manual if each.limits_allow(request)), None)
+            if former is None:
+                raise explain_older_version(candidates, older, self.version)
+            if SIGN in self.passkey_alone:
+                former = replace(former, action=ON_NODE)
+        return replace(
+            rule,
+            action=max(rule.action, former.action, key=BY_STRICTNESS.index),
+            delay=max(rule.delay, former.delay),
+            minimum_threshold=max(rule.minimum_threshold, former.minimum_threshold),
+        )
+
     def _decodes_enough(self, rule: LocalRule, request: RuleInput) -> bool:
         """Return whether the request is decoded well enough for this rule to decide it (R34).
 
@@ -350,10 +392,14 @@ class LocalPolicy(TomlTable):
             return True
         if request.changes_owners:
             return False
-        if self.version == 1:
+        if self.version == 1 or self._is_demo_rule(rule):
             # Version 1 is older than payloads, so its rules were never meant to cover them.
             return rule.bare_digests or not batch.payloads
         return request.with_calls(rule.calls).is_fully_decoded
+
+    def _is_demo_rule(self, rule: LocalRule) -> bool:
+        """Return whether the rule may sign anything, because people experiment with all kinds of payload."""
+        return self.demo and self.version >= 4 and rule.bare_digests
 
     def check(self, fields: FieldReader) -> None:
         """Validate the rules against the file's version after parsing. Raises WireError."""
@@ -361,9 +407,10 @@ class LocalPolicy(TomlTable):
             if self.version == 1 and rule.names_of_set_limits:
                 raise WireError(
                     f"rule[{position}].{rule.names_of_set_limits[0]}",
-                    "requires version = 2 or 3 at the top of the file",
+                    "requires version = 2 or higher at the top of the file",
                 )
-            if self.version >= 3 and (problem := next(iter(rule.find_missing_safeguards().items()), None)):
+            problem = next(iter(rule.find_missing_safeguards().items()), None)
+            if problem and self.version >= 3 and not self._is_demo_rule(rule):
                 raise WireError(f"rule[{position}].{problem[0]}", problem[1])
 
 

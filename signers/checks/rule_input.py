@@ -15,6 +15,8 @@ from chains.decoders.effects import (
     OperationEffect,
     OwnerChangeEffect,
     PaymentEffect,
+    UnknownEffect,
+    as_of_version,
 )
 from chains.decoders.memos import is_memo
 from chains.decoders.smart_accounts import USE_PAYMASTER
@@ -28,8 +30,12 @@ from wire.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
 from wire.conflict_keys import payload_conflict_keys
 from wire.intent import Intent
 from wire.operations import explain_unlisted, operation_spending
+from wire.payloads import DecodedPayload, DecodedUserOperation
 from wire.spending import total_spent
 from wire.summaries.effects import is_fully_decoded
+
+# The newest version of policy.toml, and the version of release 0.2.0, whose decoding is `legacy_effects`.
+LATEST_VERSION, LEGACY_VERSION = 4, 2
 
 
 @dataclass(frozen=True)
@@ -45,6 +51,7 @@ class RuleInput:
     `load_nonce_history` is a function that returns what this node has signed for the request's nonces.
     `is_service_signer` is a function that returns whether the coordinator's operator runs this node. `calls`
     is the allowlist of the rule that is being matched, by which contract calls count as operations.
+    `version` is set by `as_of`.
     """
 
     intent: Intent
@@ -57,6 +64,11 @@ class RuleInput:
     is_service_signer: Callable[[], bool] = bool
     calls: tuple[AllowedCall, ...] = ()
     sum_recent_payments: Callable[[Collection[str]], Sequence[SignedPayment]] | None = None
+    version: int = LATEST_VERSION
+
+    def as_of(self, version: int) -> "RuleInput":
+        """Return the facts as the release that introduced this version of policy.toml decoded them."""
+        return replace(self, version=version)
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""
@@ -80,7 +92,22 @@ class RuleInput:
 
     @property
     def _decoded_effects(self) -> Iterator[Effect]:
-        return (effect for decoded in self.intent.decoded_payloads for effect in decoded.effects)
+        return (effect for decoded in self.intent.decoded_payloads for effect in self._decode(decoded))
+
+    def _decode(self, payload: DecodedPayload) -> Sequence[Effect]:
+        """Return the effects of one payload as of `version`."""
+        if self.version == LATEST_VERSION:
+            return payload.effects
+        if self.version > LEGACY_VERSION:
+            return [as_of_version(effect, self.version) for effect in payload.effects]
+        if isinstance(payload, DecodedUserOperation):
+            return [UnknownEffect("a user operation")]
+        return payload.legacy_effects
+
+    @property
+    def is_forbidden(self) -> bool:
+        """Return whether the request could give an account away, so that a rule needs `bare_digests`."""
+        return any(isinstance(effect, UnknownEffect) and effect.forbidden for effect in self.effects)
 
     @property
     def has_only_allowed_calls(self) -> bool:
@@ -117,7 +144,8 @@ class RuleInput:
         return (
             total_spent(self.effects, self.book)
             if all(
-                isinstance(effect, PaymentEffect | OperationEffect | DetailEffect) or is_memo(effect)
+                isinstance(effect, PaymentEffect | OperationEffect | DetailEffect)
+                or (is_memo(effect) and self.version > LEGACY_VERSION)
                 for effect in self.effects
             )
             else None
@@ -159,11 +187,13 @@ class RuleInput:
     @cached_property
     def fees(self) -> tuple[Amounts | None, ...]:
         """Return the maximum fee of each transaction; None for a coin that the address book does not name."""
-        return tuple(maximum_fee(decoded.effects, self.book) for decoded in self.intent.decoded_payloads)
+        return tuple(maximum_fee(self._decode(each), self.book) for each in self.intent.decoded_payloads)
 
     @property
     def unknown_safes(self) -> tuple[str, ...]:
         """Return the paying Safes that the address book does not list: any contract can pose as a Safe."""
+        if self.version == LEGACY_VERSION:
+            return ()
         safes = (
             (effect.asset.chain if isinstance(effect, PaymentEffect) else effect.chain, safe)
             for effect in self.effects
@@ -186,7 +216,7 @@ class RuleInput:
             SignedPayment(
                 self.now,
                 frozenset(payload_conflict_keys(self.intent, decoded)),
-                tuple(self._list_spending(decoded.effects)),
+                tuple(self._list_spending(self._decode(decoded))),
             )
             for decoded in self.intent.decoded_payloads
         )

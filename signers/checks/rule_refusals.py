@@ -105,6 +105,17 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
     )
 
 
+def explain_older_version(rules: Sequence[SpendingLimits], older: RuleInput, version: int) -> RefusalError:
+    """Return the RefusalError for a request that `rules` would allow in a file of a newer `version`."""
+    if rules and (refusal := explain_refusal(rules, older)).code == NOT_NOW:
+        return refusal
+    return _no_rule(
+        f"this request, because it has a memo, an operation, a form or a coin that rules of version {version}"
+        f" do not know: review the rules and write version = {older.version + 1} or higher, or add a rule"
+        ' with action = "ask"'
+    )
+
+
 def _describe_recipient(book: AddressBook, chain: str, to: str, token: str, memos: tuple[str, ...]) -> str:
     if entry := book.find_recipient(chain, to, token, memos):
         return f"{entry.name} ({to})"

@@ -21,7 +21,7 @@ from chains.decoders.effects import (
 from signers.checks.call_rules import RuleCall, explain_login_refusal, parse_logins
 from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.requesters import api_keys_codec
-from signers.checks.rule_input import RuleInput
+from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.toml_file import TomlTable, table_list, text_list
 from signers.store.spending import DAY_MS, SignedPayment
 from wire.address_book import AddressBook
@@ -237,6 +237,8 @@ class SpendingLimits(TomlTable):
 
     def allows_all_fees(self, request: RuleInput) -> bool:
         """Return whether every transaction of the request is within the fee limit."""
+        if request.version == LEGACY_VERSION and self.fee is None:
+            return True  # Release 0.2.0 had no default limits.
         return all(map(self.allows_fee, request.fees))
 
     def max_amount(self, symbol: str) -> int:

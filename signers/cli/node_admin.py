@@ -25,6 +25,16 @@ from wire.address_book import AddressBook
 from wire.intent import SIGN
 from wire.quorum_overlap import overlap_warning
 
+# What the automatic and passkey rules of a file below each version do not approve.
+_NEW_IN_VERSION = {
+    3: (
+        "automatic and passkey rules approve only what they did in release 0.2.0. Unlike in 0.3.0, a person"
+        " must approve payments with a memo, operations such as staking and deposits, user operations, call"
+        " data suffixes, batches of Safe 1.5.0 and the other forms that 0.3.0 first decoded."
+    ),
+    4: "automatic and passkey rules do not approve the forms and coins that release 0.4.0 first decodes.",
+}
+
 
 @click.command()
 @click.option(
@@ -123,9 +133,16 @@ def policy(context: CliContext) -> None:
     if local_policy.version == 1 and local_policy.rules:
         click.echo(
             "WARNING: With version = 1, no rule limits payments, and automatic rules also sign messages that"
-            " cannot be decoded (blind signing). Use version = 3, in which rules can have `requesters`, `to`,"
+            " cannot be decoded (blind signing). Use version = 4, in which rules can have `requesters`, `to`,"
             " `most`, `per_day`, `fee` and `hours`."
         )
+    if any(rule.pays_unattended for rule in local_policy.rules) or SIGN in local_policy.passkey_alone:
+        for version, what in _NEW_IN_VERSION.items():
+            if local_policy.version < version:
+                click.echo(
+                    f"NOTE: With version = {local_policy.version}, {what} To change that, review the rules"
+                    f" and write version = {version}."
+                )
     if local_policy.demo:
         click.echo("DEMO POLICY: This node automatically approves requests that a person should review.")
     for position, rule in enumerate(local_policy.rules):

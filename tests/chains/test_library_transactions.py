@@ -1,6 +1,7 @@
 """Transactions of web3.js, spl-token, tronweb and cosmjs: descriptions, rules and spending tiers (R34)."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -8,7 +9,8 @@ from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
 from signers.checks.rule_input import RuleInput
 from tests.chains.library_transactions import BOOK, COSMOS, HUB, MESSAGES, PATH, SOLANA, TRON, library_batch
-from tests.signers.test_spending_limits import MIDNIGHT, verdict
+from tests.signers import test_spending_limits
+from tests.signers.test_spending_limits import MIDNIGHT
 from tests.wire.builders import EXPECTED, intent, policy
 from tests.wire.test_approval_summary import rows, summarize
 from verifier import quorate_read as reader
@@ -17,6 +19,7 @@ from wire.required_approvals import tier_approvals
 from wire.summaries.effects import describe_effect
 from wire.vault_policy import SpendingTier
 
+verdict = partial(test_spending_limits.verdict, version=4)
 MOST = {"SOL": "10", "USDC": "30", "PYUSD": "30", "TRX": "200", "USDT": "30", "ATOM": "10"}
 RULE = {"to": sorted({each.name for each in BOOK.payees}), "most": MOST}
 TIERS = policy(

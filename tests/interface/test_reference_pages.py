@@ -72,8 +72,8 @@ def test_the_policy_reference_has_every_key_with_its_default():
     assert keys.keys() - required - defaults.keys() == {key for key in parsed if parsed[key] is None}
     of_rule = {each.name: defaults.pop(each.name) for each in fields(LocalRule) if each.name in defaults}
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask"}
-    explicit = parse_policy(defaults | {"version": 3, "rule": [rule | of_rule]}, "")
-    assert explicit == parse_policy({"version": 3, "rule": [rule]}, "")
+    explicit = parse_policy(defaults | {"version": 4, "rule": [rule | of_rule]}, "")
+    assert explicit == parse_policy({"version": 4, "rule": [rule]}, "")
 
 
 @pytest.mark.parametrize(
@@ -88,6 +88,6 @@ def test_the_documented_rules_are_accepted_and_reachable(page):
     examples = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
     assert examples
     for example in examples:
-        policy = parse_policy({"version": 3} | tomllib.loads(example), "https://quorate.example.com")
+        policy = parse_policy({"version": 4} | tomllib.loads(example), "https://quorate.example.com")
         assert policy.rules
         assert not policy.find_unreachable_rules("")

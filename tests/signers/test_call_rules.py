@@ -99,7 +99,7 @@ def title(content):
 def decide(content, rule, book=BOOK, **options):
     describe(content, book)
     tier(content, rule.get("calls", ()), book)
-    return verdict(batch_of(content), rule, book=book, **options)
+    return verdict(batch_of(content), rule, book=book, version=3, **options)
 
 
 def through_safe(safe, contract, data, value=0, operation=0):

@@ -137,7 +137,7 @@ def test_r35_the_last_check_stops_a_race_between_a_filler_and_a_payment(keyed, o
     ("entries", "version", "message"),
     [
         ({"fill_gaps": True}, 2, "fill_gaps: needs `per_day`"),
-        (ONLY_FILLERS, 1, "requires version = 2 or 3"),
+        (ONLY_FILLERS, 1, "requires version = 2 or higher"),
         ({"types": ["Refresh"], "fill_gaps": True}, 3, 'whose `types` include "Sign"'),
     ],
 )

@@ -52,12 +52,13 @@ def verdict(
     at: int = 0,
     day: Sequence[SignedPayment] = (),
     book: AddressBook = BOOK,
+    version: int = 2,
 ) -> str:
-    """The action of the rule that fits, or why none does."""
+    """The action of the rule that fits, or why none does. The rules need no safeguards in any version."""
     asked = intent("Sign", sign=batch)
     try:
         wanted = RuleInput(asked, book, MIDNIGHT + at, load_recent_payments=lambda: day)
-        return rules(*entries).rule_for(wanted).action
+        return replace(rules(*entries), version=version).rule_for(wanted).action
     except RefusalError as refusal:
         return f"{refusal.code}: {refusal.message}"
 

@@ -20,6 +20,7 @@ _RULES = f"""
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 to = ["*"]
 most = {{{{ {COIN} = "{RULE_LIMIT}.1", {TOKEN} = "{RULE_LIMIT}" }}}}
 per_day = {{{{ {COIN} = "{FUNDS}", {TOKEN} = "{FUNDS}" }}}}
