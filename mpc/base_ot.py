@@ -14,6 +14,7 @@ CSPRNG, and both points are uniform for either choice.
 import hashlib
 from dataclasses import dataclass
 
+from mpc.bits import Bits, from_rows, np, to_rows, unpack
 from mpc.curves import SECP256K1, Point
 from mpc.encoding import HASH_SIZE, encode_field, encode_fields
 from mpc.errors import PointAtInfinity
@@ -64,28 +65,34 @@ class _BatchHashes:
         self._point = transfer.first("quorate/base-ot-point/v1", 2)
         self._seed = transfer.first("quorate/base-ot-seed/v1", 3)
 
-    def point(self, number: int, choice: int, other: bytes) -> Point:
-        """Return H_choice(`other`), where `other` is the other point of transfer `number`."""
-        fields = encode_field(bytes([number, choice])) + encode_field(other)
+    def point(self, label: bytes, other: bytes) -> Point:
+        """Return H_choice(`other`). `label` is two bytes: the transfer's number and the choice."""
+        fields = encode_field(label) + encode_field(other)
         return point_from_uniform(hashlib.sha512(self._point + fields).digest())
 
-    def seed(self, number: int, choice: int, pair: bytes, secret: bytes) -> bytes:
-        """Return the seed of transfer `number` for `choice`, from both points and the shared `secret`."""
-        fields = encode_field(bytes([number, choice])) + encode_field(pair) + encode_field(secret)
+    def seed(self, label: bytes, pair: bytes, secret: bytes) -> bytes:
+        """Return the seed for `label`, from both points of the transfer and the shared `secret`."""
+        fields = encode_field(label) + encode_field(pair) + encode_field(secret)
         return hashlib.sha256(self._seed + fields).digest()
 
 
 def choose(transfer: OtContext, seed: bytes) -> bytes:
     """Return the receiver's message, two points for each transfer, derived from the secret `seed`."""
     secrets, hashes = _derive_receiver_secrets(transfer, seed), _BatchHashes(transfer)
-    points = []
-    for number, (scalar, uniform) in enumerate(zip(secrets.scalars, secrets.others, strict=True)):
-        choice = _choice_bit(secrets.choices, number)
-        other = point_from_uniform(uniform)
-        hashed = hashes.point(number, choice, other.encoded)
-        chosen = SECP256K1.subtract(SECP256K1.base_multiply(scalar), hashed)
-        points += [other.encoded, chosen.encoded] if choice else [chosen.encoded, other.encoded]
-    return b"".join(points)
+    bits, points = unpack(secrets.choices), []
+    for label, opposite, scalar, uniform in zip(
+        _labels(bits), _labels(bits ^ np.uint8(1)), secrets.scalars, secrets.others, strict=True
+    ):
+        other = point_from_uniform(uniform).encoded
+        chosen = SECP256K1.subtract(SECP256K1.base_multiply(scalar), hashes.point(label, other)).encoded
+        # H takes variable time, and anybody can compute both hashes of a pair. If only the needed one were
+        # computed, its time would show the choice.
+        hashes.point(opposite, chosen)
+        points += [chosen, other]
+    pairs = from_rows(points, POINT_SIZE).reshape(TRANSFERS, 2, POINT_SIZE)
+    # Each choice becomes a mask of 0 or 255, which swaps the two points without a branch.
+    swaps = (pairs ^ pairs[:, ::-1]) & np.negative(bits).reshape(TRANSFERS, 1, 1)
+    return (pairs ^ swaps).tobytes()
 
 
 def receive(transfer: OtContext, seed: bytes, offer: bytes, sender: Point) -> OtReceiverSeeds:
@@ -95,13 +102,8 @@ def receive(transfer: OtContext, seed: bytes, offer: bytes, sender: Point) -> Ot
     """
     secrets, hashes = _derive_receiver_secrets(transfer, seed), _BatchHashes(transfer)
     seeds = tuple(
-        hashes.seed(
-            number,
-            _choice_bit(secrets.choices, number),
-            _point_pair(offer, number),
-            diffie_hellman(scalar, sender),
-        )
-        for number, scalar in enumerate(secrets.scalars)
+        hashes.seed(label, _point_pair(offer, number), diffie_hellman(secrets.scalars[number], sender))
+        for number, label in enumerate(_labels(unpack(secrets.choices)))
     )
     return OtReceiverSeeds(secrets.choices, seeds)
 
@@ -119,14 +121,14 @@ def send(transfer: OtContext, secret: bytes, offer: bytes) -> OtSenderSeeds:
         pair = _point_pair(offer, number)
         encoded = pair[:POINT_SIZE], pair[POINT_SIZE:]
         for choice, seeds in enumerate((zeros, ones)):
-            point = SECP256K1.parse_point(encoded[choice])
-            hashed = hashes.point(number, choice, encoded[1 - choice])
+            label, point = bytes([number, choice]), SECP256K1.parse_point(encoded[choice])
+            hashed = hashes.point(label, encoded[1 - choice])
             try:
                 exchanged = diffie_hellman(secret, SECP256K1.add(point, hashed))
             except PointAtInfinity:
                 # Such a receiver only makes its own seed public. It still cannot compute the other seed.
                 exchanged = bytes(HASH_SIZE)
-            seeds.append(hashes.seed(number, choice, pair, exchanged))
+            seeds.append(hashes.seed(label, pair, exchanged))
     return OtSenderSeeds(tuple(zeros), tuple(ones))
 
 
@@ -139,8 +141,9 @@ def _derive_receiver_secrets(transfer: OtContext, seed: bytes) -> _OtReceiverSec
     return _OtReceiverSecrets(stream[:CHOICES_SIZE], scalars, tuple(drawn[TRANSFERS:]))
 
 
-def _choice_bit(choices: bytes, number: int) -> int:
-    return choices[number // 8] >> (7 - number % 8) & 1
+def _labels(bits: Bits) -> list[bytes]:
+    """Return each transfer's number and bit as two bytes, without making a Python integer of the bit."""
+    return to_rows(np.column_stack([np.arange(TRANSFERS, dtype=np.uint8), bits]))
 
 
 def _point_pair(offer: bytes, number: int) -> bytes:

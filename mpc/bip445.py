@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import NamedTuple
 
+from mpc.bits import xor
 from mpc.curves import SECP256K1, Point
 from mpc.errors import (
     EncodingError,
@@ -179,7 +180,7 @@ def nonce_gen(
     """
     rand = rand_
     if secshare is not None:
-        rand = bytes(left ^ right for left, right in zip(secshare, _hash("BIP0445/aux", rand_), strict=True))
+        rand = xor(secshare, _hash("BIP0445/aux", rand_))
     m_prefixed = b"\x00" if msg is None else b"\x01" + len(msg).to_bytes(8, "big") + msg
     fields = (
         rand,

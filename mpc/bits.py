@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 else:
 
     class _LazyNumpy:
-        """A proxy that imports numpy on first use. Only ECDSA needs numpy, and the import slows start-up."""
+        """A proxy that imports numpy on first use. Many processes never need it, and it slows start-up."""
 
         def __getattr__(self, name: str) -> Any:
             import numpy
@@ -29,7 +29,7 @@ else:
 
 _TRANSPOSE_SWAPS = ((7, 0x00AA00AA00AA00AA), (14, 0x0000CCCC0000CCCC), (28, 0x00000000F0F0F0F0))
 
-__all__ = ["Bits", "from_rows", "np", "to_rows", "transpose", "unpack"]
+__all__ = ["Bits", "from_rows", "np", "to_rows", "transpose", "unpack", "xor"]
 
 
 def from_rows(rows: Sequence[bytes], size: int) -> Bits:
@@ -59,3 +59,8 @@ def transpose(matrix: Bits) -> Bits:
 def unpack(data: bytes) -> Bits:
     """Return an array with one element, 0 or 1, for each bit of `data`."""
     return np.unpackbits(np.frombuffer(data, np.uint8))
+
+
+def xor(left: bytes, right: bytes) -> bytes:
+    """Return the exclusive or of two strings of equal length, without making Python integers of them."""
+    return (np.frombuffer(left, np.uint8) ^ np.frombuffer(right, np.uint8)).tobytes()

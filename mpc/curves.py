@@ -12,6 +12,7 @@ object handling, is not constant-time.
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from functools import reduce
+from hmac import compare_digest
 from typing import Any, Literal
 
 import nacl.bindings as sodium
@@ -248,8 +249,9 @@ class _Ed25519(Curve):
     _neutral = b"\x01" + bytes(31)
 
     def parse_scalar(self, data: bytes) -> bytes:
-        canonical = len(data) == SCALAR_SIZE and data == self._reduce(data + bytes(32))
-        if not canonical or data == bytes(SCALAR_SIZE):
+        # `==` would stop at the first byte that differs.
+        canonical = len(data) == SCALAR_SIZE and compare_digest(data, self._reduce(data + bytes(32)))
+        if not canonical or compare_digest(data, bytes(SCALAR_SIZE)):
             raise InvalidScalar("scalar", "is not in [1, order - 1]")
         return data
 
@@ -258,7 +260,7 @@ class _Ed25519(Curve):
 
     def scalar_add(self, left: bytes, right: bytes) -> bytes:
         total = bytes(sodium.crypto_core_ed25519_scalar_add(left, right))
-        if total == bytes(SCALAR_SIZE):
+        if compare_digest(total, bytes(SCALAR_SIZE)):
             raise InvalidScalar("scalar", "the sum is 0")
         return total
 

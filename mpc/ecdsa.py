@@ -15,6 +15,7 @@ hashes, and covers a fresh nonce from every signer (R20). docs/reference/protoco
 transcript, and docs/reference/security.md lists the security assumptions.
 """
 
+import hmac
 import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -326,7 +327,9 @@ class EcdsaSigning:
                 product = SECP256K1.add(gamma, SECP256K1.base_multiply(share))
             except (InvalidScalar, PointAtInfinity):
                 product = None
-            if product is None or hash_point(product) != diffie_hellman(bob_secrets.factors[item], point):
+            if product is None or not hmac.compare_digest(
+                hash_point(product), diffie_hellman(bob_secrets.factors[item], point)
+            ):
                 raise BannedParticipant(
                     transfer.sender, "gamma_check", "the products do not match the announced points"
                 )

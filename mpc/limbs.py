@@ -45,19 +45,38 @@ def combine(rows: Limbs, factors: Sequence[int]) -> Limbs:
     return product
 
 
+def inner_residues(vector: Limbs, rows: Limbs) -> Limbs:
+    """Return a row that is congruent to the sum of vector[j] * rows[j], for each scalar position in `rows`.
+
+    The result is exact for up to 2^11 rows with limbs below 2^17.
+    """
+    sums, matrix = _long_products(vector, rows).astype(np.int64), _reduction_matrix(2 * LIMBS + 1)
+    # The sums have up to 48 bits, too many to be multiplied in doubles. Each is cut into three limbs, and
+    # each higher limb takes the matrix's rows from one place further up.
+    low, middle, high = sums & 0xFFFF, sums >> 16 & 0xFFFF, sums >> 32
+    reduced: Limbs = low @ matrix[2:] + middle @ matrix[1:-1] + high @ matrix[:-2]
+    return reduced
+
+
 def inner_products(vector: Limbs, rows: Limbs) -> list[int]:
-    """Return the unreduced sum of vector[j] * rows[j] over all j, for each scalar position in a row."""
+    """Return the sums of `inner_residues` as unreduced integers. Use only public values."""
+    return integers(_long_products(vector, rows))
+
+
+def _long_products(vector: Limbs, rows: Limbs) -> Limbs:
+    """Return the sum of vector[j] * rows[j] in 31 uncarried limbs, for each scalar position in `rows`."""
     # For each scalar position, this gives the 16 by 16 products of all pairs of limbs.
     limbs = (vector.T @ rows).reshape(LIMBS, -1, LIMBS).transpose(1, 0, 2)
     # Shift each row one place further right than the row above, so that limbs of equal weight share a column.
     padded = np.zeros((len(limbs), LIMBS, 2 * LIMBS))
     padded[:, :, :LIMBS] = limbs
     shifted = padded.reshape(len(limbs), -1)[:, : LIMBS * (2 * LIMBS - 1)]
-    return integers(shifted.reshape(len(limbs), LIMBS, -1).sum(axis=1))
+    sums: Limbs = shifted.reshape(len(limbs), LIMBS, -1).sum(axis=1)
+    return sums
 
 
 def integers(rows: Limbs) -> list[int]:
-    """Return the unreduced integer value of each row. For a few rows this is faster than `encode`."""
+    """Return the unreduced integer value of each row. Use only public values."""
     totals = []
     for row in rows.astype(np.int64).tolist():
         total = 0

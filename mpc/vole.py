@@ -13,11 +13,12 @@ A third pad carries a random scalar under the same bit, which masks a random lin
 products for the consistency check. One such scalar suffices, because the order is close to 2^256. The
 combination must depend on everything that was sent for the transfers (ePrint 2026/976).
 
-This arithmetic uses numpy and Python integers, so it is not constant-time. Except for Alice's scalars, all of
-its secrets are used for one product only.
+Secrets are only ever bytes or rows of `mpc.limbs`, because the time that Python takes to compute with an
+integer depends on its value.
 """
 
 import hashlib
+import hmac
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
@@ -27,14 +28,12 @@ from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1
 from mpc.encoding import HASH_SIZE, encode_fields
 from mpc.errors import BannedParticipant
-from mpc.limbs import LIMBS, Limbs, combine, decode, differences, encode, inner_products, integers, residues
+from mpc.limbs import LIMBS, Limbs, combine, decode, differences, encode, inner_residues
 from mpc.ot_extension import PAD_SIZE, Columns, Correlation, pads, request, sender_pads
 from mpc.transfer import OtContext
 from mpc.universal_hash import HASH_SIZE as MASK_SIZE
 
 ORDER = SECP256K1.order
-
-_BLINDED_SIZE = SCALAR_SIZE + 8
 
 Scalars = tuple[bytes, bytes]
 Random = Callable[[int], bytes]
@@ -89,8 +88,7 @@ class Products:
         choices = random(self.choices_size * items)
         columns, message = request(transfer, nonce, seeds, choices, random(MASK_SIZE))
         bits = unpack(choices).reshape(items, self.transfers)
-        factors = integers(bits @ gadget(self.transfers))
-        return BobSecrets(columns, tuple(_encode_scalar(factor) for factor in factors)), message
+        return BobSecrets(columns, _encode_scalars(bits @ gadget(self.transfers))), message
 
     def multiply(
         self,
@@ -108,14 +106,18 @@ class Products:
         zeros, ones = (
             b"".join(each) for each in sender_pads(binding, correlation, self._item_transfers(item))
         )
-        mask, *values = (_blind_scalar(value, random) for value in (random(SCALAR_SIZE), *inputs))
-        added = b"".join([each.to_bytes(_BLINDED_SIZE, "big") for each in (*values, mask)])
-        corrections = differences(zeros, ones, residues(added, _BLINDED_SIZE))
-        first, second = self._challenges(transfer, correlation.transcript, item, corrections)
-        opened = mask + first * values[0] + second * values[1]
-        combined, (left, right) = self._sums(decode(zeros, PAD_SIZE), first, second)
-        proof = _check_digest(transfer, item, combined)
-        return (_encode_scalar(-left), _encode_scalar(-right)), corrections + _encode_scalar(opened) + proof
+        added = b"".join([*inputs, random(SCALAR_SIZE)])
+        # These values are not used. The published vectors (docs/vectors.json) fix the sequence of all draws.
+        for _ in range(3):
+            random(8)
+        corrections = differences(zeros, ones, decode(added))
+        challenges = self._challenges(transfer, correlation.transcript, item, corrections)
+        # The last row holds Alice's scalars and her mask, whose check value she opens.
+        rows = decode(zeros + added, PAD_SIZE)
+        checks = encode(_check_values(rows, challenges))
+        proof = _check_digest(transfer, item, checks[:-SCALAR_SIZE])
+        left, right = _encode_scalars(-self._gadget_sums(rows[:-1]))
+        return (left, right), corrections + checks[-SCALAR_SIZE:] + proof
 
     def complete(self, transfer: OtContext, wanted: BobSecrets, item: int, message: bytes) -> Scalars:
         """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
@@ -124,34 +126,29 @@ class Products:
         two scalars in all transfers (test 69).
         """
         corrections, proof = message[: self.corrections_size], message[-HASH_SIZE:]
-        opened = int.from_bytes(message[self.corrections_size : -HASH_SIZE], "big")
-        first, second = self._challenges(transfer, wanted.columns.transcript, item, corrections)
+        opened = decode(message[self.corrections_size : -HASH_SIZE])
+        challenges = self._challenges(transfer, wanted.columns.transcript, item, corrections)
         used = self._item_transfers(item)
         bits = unpack(wanted.columns.choices)[used].reshape(-1, 1)
         own_pads = pads(_pad_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
         shares = decode(b"".join(own_pads), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
-        combined, (left, right) = self._sums(shares, first, second)
-        if _check_digest(transfer, item, combined + bits * decode(_encode_scalar(-opened))) != proof:
+        checks = encode(_check_values(shares, challenges) - bits * opened)
+        if not hmac.compare_digest(_check_digest(transfer, item, checks), proof):
             raise BannedParticipant(
                 transfer.sender,
                 "product_check",
                 "the participant used different scalars in different transfers",
             )
-        return _encode_scalar(left), _encode_scalar(right)
+        left, right = _encode_scalars(self._gadget_sums(shares))
+        return left, right
 
     def _item_transfers(self, item: int) -> slice:
         """Return the slice of the batch's transfers that belongs to `item`."""
         return slice(item * self.transfers, (item + 1) * self.transfers)
 
-    def _sums(self, rows: Limbs, first: int, second: int) -> tuple[Limbs, list[int]]:
-        """Return the check values and the gadget sums for `rows`, which hold three scalars for each transfer.
-
-        A check value is the random linear combination of one row. The gadget sums are the inner products of
-        the first two columns of scalars with the gadget vector.
-        """
-        factors = rows[:, : 2 * LIMBS]
-        combined = combine(factors, (first, second)) + rows[:, 2 * LIMBS :]
-        return combined, inner_products(gadget(self.transfers), factors)
+    def _gadget_sums(self, rows: Limbs) -> Limbs:
+        """Return the inner products of the gadget vector with the first two columns of scalars."""
+        return inner_residues(gadget(self.transfers), rows[:, : 2 * LIMBS])
 
     def _challenges(
         self, transfer: OtContext, transcript: bytes, item: int, corrections: bytes
@@ -169,19 +166,19 @@ def _pad_binding(transfer: OtContext, challenge: bytes, item: int) -> bytes:
     return transfer.hash("quorate/product-pads/v1", challenge, item.to_bytes(2, "big"))
 
 
-def _blind_scalar(value: bytes, random: Random) -> int:
-    """Return a secret scalar as an integer, plus a random multiple of the order."""
-    # The 64-bit multiplier has its top bit set, so the length of the result, and the time that Python takes
-    # to compute with it, do not depend on the scalar's leading zeros.
-    return int.from_bytes(value, "big") + ORDER * (int.from_bytes(random(8), "big") | 1 << 63)
+def _check_values(rows: Limbs, challenges: tuple[int, int]) -> Limbs:
+    """Return the random linear combination of each row's first two scalars, masked with its third scalar."""
+    values: Limbs = combine(rows[:, : 2 * LIMBS], challenges) + rows[:, 2 * LIMBS :]
+    return values
 
 
-def _encode_scalar(value: int) -> bytes:
-    return (value % ORDER).to_bytes(SCALAR_SIZE, "big")
+def _encode_scalars(rows: Limbs) -> tuple[bytes, ...]:
+    encoded = encode(rows)
+    return tuple(encoded[at : at + SCALAR_SIZE] for at in range(0, len(encoded), SCALAR_SIZE))
 
 
-def _check_digest(transfer: OtContext, item: int, rows: Limbs) -> bytes:
-    return transfer.hash("quorate/product-check/v1", item.to_bytes(2, "big"), encode(rows))
+def _check_digest(transfer: OtContext, item: int, checks: bytes) -> bytes:
+    return transfer.hash("quorate/product-check/v1", item.to_bytes(2, "big"), checks)
 
 
 # An alias for the name in release 0.2.0.

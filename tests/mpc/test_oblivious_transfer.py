@@ -23,7 +23,7 @@ from mpc.base_ot import (
     send,
 )
 from mpc.bits import unpack
-from mpc.curves import SCALAR_SIZE, SECP256K1
+from mpc.curves import SCALAR_SIZE, SECP256K1, Point
 from mpc.ecdsa_messages import VERSIONS
 from mpc.errors import BannedParticipant
 from mpc.limbs import Limbs, differences
@@ -85,6 +85,22 @@ def test_choices_are_even_and_the_points_do_not_show_them() -> None:
         assert abs(counted - total / 2) < 5 * (total / 4) ** 0.5
 
 
+def test_the_receiver_hashes_the_same_points_as_the_sender(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Hashing to the curve takes variable time, so the set of its inputs must follow from the message."""
+    hashed, point = [], base_ot._BatchHashes.point
+
+    def record(hashes: base_ot._BatchHashes, label: bytes, other: bytes) -> Point:
+        hashed.append(label + other)
+        return point(hashes, label, other)
+
+    monkeypatch.setattr(base_ot._BatchHashes, "point", record)
+    offer = choose(BASE, seeded(0))
+    by_receiver = sorted(hashed)
+    hashed.clear()
+    send(BASE, SECRET, offer)
+    assert by_receiver == sorted(hashed)
+
+
 def test_74_seeds_belong_to_one_session_and_direction() -> None:
     seed = seeded(0)
     offer = choose(BASE, seed)
@@ -96,7 +112,7 @@ def test_a_receiver_whose_points_cancel_learns_one_seed_only() -> None:
     """One sum is neutral, so everybody knows its seed; the other follows from a hash of that very point."""
     offer = bytearray(choose(BASE, seeded(0)))
     other = bytes(offer[POINT_SIZE : 2 * POINT_SIZE])
-    offer[:POINT_SIZE] = SECP256K1.negate(base_ot._BatchHashes(BASE).point(0, 0, other)).encoded
+    offer[:POINT_SIZE] = SECP256K1.negate(base_ot._BatchHashes(BASE).point(bytes(2), other)).encoded
     assert len(offer) == OFFER_SIZE
     made = send(BASE, SECRET, bytes(offer))
     assert made.zeros[0] != made.ones[0] != OFFERED.ones[0]

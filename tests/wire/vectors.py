@@ -67,7 +67,7 @@ ABOUT = [
     "drawn: each participant's random values in order. KeyGen: dealing seed, receiving seed, nonce.",
     "FROST: 32 bytes for each item.",
     "ECDSA: for each item 64 bytes for r and 64 for phi; salt, nonce, 64 bytes for the scalar of E; x, its",
-    "mask; then for each item a_3, and three times 8 bytes that blind the arithmetic and change no result.",
+    "mask; then for each item a_3, and three times 8 bytes that change no result.",
     "sha256:...: stands for a body of more than 2 KiB.",
 ]
 
