@@ -5,7 +5,8 @@ the selected tests run. `bin/stories` runs this program with --stories: it runs 
 runs the tests marked embedded again on SQLite.
 
 All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
-in parallel with the other tests, and their output is printed at the end.
+in parallel with the other tests, and their output is printed at the end. So are the files in ../shared for
+whose lack tests were skipped; with CI=true, such tests fail.
 """
 
 import argparse
@@ -21,6 +22,7 @@ from pathlib import Path
 import psutil
 
 from bin._bootstrap import ROOT
+from tests import shared_files
 from tests.lanes import Lane, Stage, StageResult, run
 from tests.services import ServiceError, provide_postgres, provide_redis
 
@@ -59,15 +61,20 @@ def main(arguments: list[str]) -> int:
             if not env.get("REDIS_URL"):
                 env["REDIS_URL"] = services.enter_context(provide_redis()).url
             env["QUORATE_STATE"] = services.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
+            skips = Path(env["QUORATE_STATE"]) / "missing-files.jsonl"
+            env[shared_files.LOG_VARIABLE] = str(skips)
             lanes = _stories(env, chosen) if options.stories else _lanes(env, options.quick, chosen)
             results = run(lanes)
+            missing = shared_files.read_log(skips)
     except ServiceError as error:
         print(f"bin/test: {error}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
         print("bin/test: interrupted", file=sys.stderr)
         return 130
-    return _report("bin/stories" if options.stories else "bin/test", results, time.monotonic() - began)
+    return _report(
+        "bin/stories" if options.stories else "bin/test", results, time.monotonic() - began, missing
+    )
 
 
 def _memory_backed_folder() -> Path | None:
@@ -134,10 +141,12 @@ def _files_with_marker(marker: str) -> list[str]:
     return [str(file) for file in files if f"pytest.mark.{marker}" in file.read_text()]
 
 
-def _report(command: str, results: dict[str, StageResult], seconds: float) -> int:
+def _report(command: str, results: dict[str, StageResult], seconds: float, missing: dict[str, str]) -> int:
     print()
     for name, (passed, duration) in results.items():
         print(f"{'ok    ' if passed else 'FAILED'} {duration:7.1f} s  {name}")
+    if missing:
+        print(f"\n{shared_files.explain(missing)}\n")
     failed = [name for name, (passed, _) in results.items() if not passed]
     verdict = f"failed: {', '.join(failed)}" if failed else "every stage passed"
     print(f"{command}: {verdict} ({seconds:.0f} s)", flush=True)

@@ -30,7 +30,7 @@ from mpc.curves import SECP256K1
 from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
-from tests.mpc.vectors import load
+from tests.shared_files import load
 from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.sign_batch import MAX_MESSAGE_BYTES
 from wire.summaries.effects import describe_effect
@@ -67,9 +67,9 @@ def effect_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
 # the BIPs
 
 
-@pytest.mark.parametrize("cases", load("psbt/psbt.json"))
-def test_psbts_are_what_their_bips_call_them(cases: list[dict[str, str]]) -> None:
+def test_psbts_are_what_their_bips_call_them() -> None:
     """BIP 174, 370 and 371."""
+    cases = load("vectors/psbt/psbt.json")
     assert len(cases) == 73
     for case in cases:
         data = base64.b64decode(case["base64"])
@@ -86,16 +86,16 @@ def test_psbts_are_what_their_bips_call_them(cases: list[dict[str, str]]) -> Non
 LOCK_TIMES = [0, 10000, 10000, 10000, 1657048460, 1657048460]
 
 
-@pytest.mark.parametrize("cases", load("psbt/psbt.json"))
-def test_the_lock_time_suits_all_inputs(cases: list[dict[str, str]]) -> None:
+def test_the_lock_time_suits_all_inputs() -> None:
     """The six cases of BIP 370, "Determining Lock Time"."""
+    cases = load("vectors/psbt/psbt.json")
     first = next(at for at, case in enumerate(cases) if case["says"] == "Case: Fallback locktime of 0")
     parsed = [Psbt.parse(base64.b64decode(case["base64"])) for case in cases[first : first + 6]]
     assert [each.transaction.lock_time for each in parsed] == LOCK_TIMES
 
 
-@pytest.mark.parametrize("vectors", load("bip341/wallet-test-vectors.json"))
-def test_taproots_outputs_and_digests(vectors: dict[str, Any]) -> None:
+def test_taproots_outputs_and_digests() -> None:
+    vectors = load("vectors/bip341/wallet-test-vectors.json")
     keys = [each for each in vectors["scriptPubKey"] if each["given"]["scriptTree"] is None]
     for case in keys:
         key = b"\x02" + bytes.fromhex(case["given"]["internalPubkey"])
@@ -135,6 +135,18 @@ def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version
     theirs = PSBT.from_base64(finished["psbt"])
     assert (theirs.version, theirs.inputs[0].bip32_derivations) == (version, {})
     assert finalize_psbt(theirs).serialize().hex() == finished["transaction"]
+
+
+@pytest.mark.parametrize("sighash_type", [None, 1])
+def test_every_input_of_a_mixed_payment_has_the_digest_of_another_library(sighash_type: int | None) -> None:
+    """Legacy, BIP 143 and BIP 341 digests, with other amounts and sequences at each position."""
+    coins = [Coin(BTC + at, kind, f"0/{at}") for at, kind in enumerate([*PATHS, *PATHS])]
+    psbt = payment(ROOT, coins, [(7 * BTC, PAYEE), Coin(BTC - 5000, place="1/9")])
+    for at, scope in enumerate(psbt.inputs):
+        scope.sequence, scope.sighash_type = 0xFFFFFFFD - at, sighash_type
+    for scheme, positions, default in ((ECDSA, (0, 1, 2, 4, 5, 6), 1), (BIP340, (3, 7), 0)):
+        digests = [item.message for item in decode_spend(psbt, scheme).signing_items]
+        assert digests == [psbt.sighash(at, sighash_type or default) for at in positions]
 
 
 def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:

@@ -1,8 +1,5 @@
 """Tests of decoding the effects of a signature from the bytes that are signed (R34)."""
 
-import gzip
-import json
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,11 +14,10 @@ from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction, usdc_transfer
+from tests.shared_files import load
 from wire.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect, summarize_effects
 
-# Of ethers.js, testcases/transactions.json.gz; they are no part of the project.
-VECTORS = Path(__file__).parents[3] / "shared" / "vectors" / "evm" / "transactions.json.gz"
 FEE = "Pay a fee of at most 0.004 ETH."
 TO, OTHER = int.from_bytes(PAYEE), int.from_bytes(b"\x11" * 20)
 OTHER_TEXT = "0x" + "11" * 20
@@ -52,11 +48,10 @@ def multi_send_entry(operation: int, to: int, value: int, data: bytes) -> bytes:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
 def test_every_transaction_of_ethers_is_read_as_it_was_made_and_signed() -> None:
     forms = {"Legacy": 0, "Eip155": 0, "Berlin": 1, "London": 2, "Cancun": 3}
     number = 0
-    for case in json.loads(gzip.decompress(VECTORS.read_bytes())):
+    for case in load("vectors/evm/transactions.json.gz"):
         key = PrivateKey(bytes.fromhex(case["privateKey"][2:])).public_key
         for form, type in forms.items():
             if not case[f"unsigned{form}"]:

@@ -1,6 +1,5 @@
 """Tests of EIP-712 typed data: its digest and its decoded effects (R34)."""
 
-import gzip
 import json
 import re
 from typing import Any
@@ -26,12 +25,11 @@ from tests.chains.eip712_builders import (
     typed_document,
 )
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, abi_call
-from tests.mpc.vectors import FOLDER, load
+from tests.shared_files import load
 from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedToken
 from wire.summaries.effects import describe_effect, is_fully_decoded
 
 PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
-ETHERS = FOLDER / "evm" / "typed-data.json.gz"
 
 
 def effects(document: dict[str, Any], signer: str = OWNER_TEXT) -> list[Effect]:
@@ -101,9 +99,7 @@ def test_every_kind_of_value_is_shown_and_signed() -> None:
 
 
 def test_every_message_of_ethers_gives_its_encoding_and_digest() -> None:
-    if not ETHERS.exists():
-        pytest.skip("the vectors are no part of the project")
-    cases = json.loads(gzip.decompress(ETHERS.read_bytes()))
+    cases = load("vectors/evm/typed-data.json.gz")
     for case in cases:
         document = {name: case[name] for name in ("types", "domain", "primaryType")}
         parsed = TypedData.parse(encode_document(document | {"message": case["data"]}))
@@ -445,16 +441,16 @@ NOT_COMPLETE = "permit/testsv2/eip712-permit-avalanche_c_chain-yetiswap"
 
 def test_people_read_the_facts_that_the_registry_wants() -> None:
     """Who, how much, to whom, until when."""
-    for files in load("erc7730/tests.json"):
-        less = set()
-        for path, file in files.items():
-            name = path.removeprefix("registry/").removesuffix(".tests.json")
-            if name == NOT_COMPLETE:
-                assert refusal(file["tests"][0]["data"]) == "the typed data lacks the field version"
-            elif any(missing(test, file.get("dataProvider", {}).get("tokens", {})) for test in file["tests"]):
-                less.add(name)
-        assert len(files) == 39
-        assert less == set(ONLY_A_CALL)
+    files = load("vectors/erc7730/tests.json")
+    less = set()
+    for path, file in files.items():
+        name = path.removeprefix("registry/").removesuffix(".tests.json")
+        if name == NOT_COMPLETE:
+            assert refusal(file["tests"][0]["data"]) == "the typed data lacks the field version"
+        elif any(missing(test, file.get("dataProvider", {}).get("tokens", {})) for test in file["tests"]):
+            less.add(name)
+    assert len(files) == 39
+    assert less == set(ONLY_A_CALL)
 
 
 def missing(test: dict[str, Any], tokens: dict[str, dict[str, Any]]) -> list[str]:

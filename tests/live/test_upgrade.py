@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from quickstart.processes import ROOT
 from signers.workflow.node import open_store
 from tests.campaigns.releases import RELEASES, TODAY, Installation, extract, unpack
 from tests.campaigns.upgrade import check_demo
+from tests.shared_files import FOLDER, require
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 # Made by `bin/upgrade --release VERSION --save-state FILE`: a SQLite database and two nodes with a key.
 STATES = Path(__file__).parent / "released"
-# The whole folder of a finished demo, where the machine has one beside the checkout.
-DEMOS = sorted((ROOT.parent / "shared" / "released").glob("state-*.tar.gz"))
+# Each archive is the whole folder of a finished demo. Without any, the pattern names the missing file.
+DEMOS = sorted(path.name for path in FOLDER.glob("released/state-*.tar.gz")) or ["state-*.tar.gz"]
 
 
 def tables(folder: Path) -> set[tuple[str, str]]:
@@ -43,9 +43,9 @@ def test_a_stored_key_signs(version: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.story
-@pytest.mark.parametrize("archive", DEMOS, ids=lambda path: path.name)
-def test_a_stored_demo_goes_on(archive: Path, tmp_path: Path) -> None:
-    extract(archive, tmp_path)
+@pytest.mark.parametrize("archive", DEMOS)
+def test_a_stored_demo_goes_on(archive: str, tmp_path: Path) -> None:
+    extract(require(f"released/{archive}"), tmp_path)
     demo = ("-P", "-m", "quickstart", "--exit", "--port", "0", "--state", str(tmp_path / "state"))
     assert "steps are not repeated" in TODAY.run(*demo)
     check_demo(tmp_path / "state")

@@ -20,7 +20,7 @@ from mpc.bip445 import (
 from mpc.curves import SECP256K1
 from mpc.errors import InvalidParameters
 from mpc.signing import Tweak
-from tests.mpc.vectors import FOLDER, load
+from tests.shared_files import cases, load, require
 
 # What the reference says of a bad argument, and which of ours is named.
 FIELDS = {
@@ -43,14 +43,16 @@ FIELDS = {
 INEXPRESSIBLE = "The tweaks and is_xonly arrays must have the same length."
 
 
-def cases(name: str, kind: str) -> list[Any]:
-    return [
-        pytest.param(group, case, id=f"{group['tg_id']}-{case['tc_id']}")
-        for document in load(f"bip445/{name}_vectors.json")
-        for group in document["test_groups"]
-        for case in group[kind]
-        if case.get("error", {}).get("message") != INEXPRESSIBLE
-    ]
+def group_cases(name: str, kind: str) -> list[Any]:
+    def extract(document: dict[str, Any]) -> list[Any]:
+        return [
+            pytest.param(group, case, id=f"{group['tg_id']}-{case['tc_id']}")
+            for group in document["test_groups"]
+            for case in group[kind]
+            if case.get("error", {}).get("message") != INEXPRESSIBLE
+        ]
+
+    return cases(f"vectors/bip445/{name}_vectors.json", extract, arguments=2)
 
 
 def select_by_indices(group: dict[str, Any], case: dict[str, Any], what: str) -> tuple[bytes, ...]:
@@ -87,7 +89,7 @@ def signature_of(group: dict[str, Any], case: dict[str, Any]) -> bytes:
 
 
 @pytest.mark.parametrize(
-    "case", [case for each in load("bip445/nonce_gen_vectors.json") for case in each["valid_tests"]]
+    "case", cases("vectors/bip445/nonce_gen_vectors.json", lambda document: document["valid_tests"])
 )
 def test_nonce_gen(case: dict[str, Any]) -> None:
     names = ("rand_", "secshare", "pubshare", "thresh_pk", "msg", "extra_in")
@@ -96,17 +98,17 @@ def test_nonce_gen(case: dict[str, Any]) -> None:
 
 
 def test_nonce_agg() -> None:
-    for document in load("bip445/nonce_agg_vectors.json"):
-        for case in document["valid_tests"]:
-            assert nonce_agg(select_by_indices(document, case, "pubnonce")).hex().upper() == case["expected"]
-        for case in document["error_tests"]:
-            with pytest.raises(InvalidContribution) as caught:
-                nonce_agg(select_by_indices(document, case, "pubnonce"))
-            assert (caught.value.signer, caught.value.field) == (case["error"]["signer_index"], "pubnonce")
+    document = load("vectors/bip445/nonce_agg_vectors.json")
+    for case in document["valid_tests"]:
+        assert nonce_agg(select_by_indices(document, case, "pubnonce")).hex().upper() == case["expected"]
+    for case in document["error_tests"]:
+        with pytest.raises(InvalidContribution) as caught:
+            nonce_agg(select_by_indices(document, case, "pubnonce"))
+        assert (caught.value.signer, caught.value.field) == (case["error"]["signer_index"], "pubnonce")
 
 
 @pytest.mark.parametrize(
-    ("group", "case"), cases("sign_verify", "valid_tests") + cases("tweak", "valid_tests")
+    ("group", "case"), group_cases("sign_verify", "valid_tests") + group_cases("tweak", "valid_tests")
 )
 def test_sign_and_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
     psig = signature_of(group, case)
@@ -118,18 +120,18 @@ def test_sign_and_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("group", "case"), cases("sign_verify", "sign_error_tests") + cases("tweak", "error_tests")
+    ("group", "case"), group_cases("sign_verify", "sign_error_tests") + group_cases("tweak", "error_tests")
 )
 def test_sign_errors(group: dict[str, Any], case: dict[str, Any]) -> None:
     check_error(case["error"], lambda: signature_of(group, case))
 
 
-@pytest.mark.parametrize(("group", "case"), cases("sign_verify", "verify_fail_tests"))
+@pytest.mark.parametrize(("group", "case"), group_cases("sign_verify", "verify_fail_tests"))
 def test_partial_signatures_that_fail(group: dict[str, Any], case: dict[str, Any]) -> None:
     assert verifies(group, case) is False
 
 
-@pytest.mark.parametrize(("group", "case"), cases("sign_verify", "verify_error_tests"))
+@pytest.mark.parametrize(("group", "case"), group_cases("sign_verify", "verify_error_tests"))
 def test_verify_errors(group: dict[str, Any], case: dict[str, Any]) -> None:
     check_error(case["error"], lambda: verifies(group, case))
 
@@ -173,8 +175,8 @@ def test_a_signature_takes_one_partial_signature_of_each_signer() -> None:
 
 
 def test_the_verifier_that_releases_signatures_follows_bip340() -> None:
-    path = FOLDER / "bip340/test-vectors.csv"
-    for case in csv.DictReader(path.read_text().splitlines()) if path.exists() else ():
+    path = require("vectors/bip340/test-vectors.csv")
+    for case in csv.DictReader(path.read_text().splitlines()):
         public_key, message, signature = (
             bytes.fromhex(case[name]) for name in ("public key", "message", "signature")
         )

@@ -6,19 +6,19 @@ import hashlib
 import random
 from dataclasses import replace
 from itertools import combinations
-from typing import Any
 
 import pytest
 from coincurve import PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from embit import bip32
+from embit.util.key import verify_schnorr
 
 from mpc.bip445 import tweaked_key, xbytes
 from mpc.signing import SIGN_BIP340, SIGN_ED25519, SIGN_ED25519_COBO, Signature, SigningItem, Tweak
 from mpc.xpub import COBO, ExtendedPublicKey
 from tests.mpc.ceremony import Ceremony, run_keygen
 from tests.mpc.signing import sign
-from tests.mpc.vectors import load
+from tests.shared_files import load
 
 ITEMS = (SigningItem(b""), SigningItem(b"child", (0, 7)), SigningItem(b"grandchild" * 500, (2**31 - 1, 1, 2)))
 
@@ -96,8 +96,17 @@ def test_a_taproot_output_key_signs(path: tuple[int, ...]) -> None:
         assert PublicKeyXOnly(output).verify(signature.signature, b"spend")
 
 
-@pytest.mark.parametrize("vector", load("bip341/wallet-test-vectors.json"))
-def test_published_taproot_keys(vector: dict[str, Any]) -> None:
+def test_a_verifier_without_libsecp256k1_accepts_bip340_signatures() -> None:
+    """The signers compute with libsecp256k1. This verifier of embit is plain Python."""
+    base, message = run_keygen(2, 3, curves=("secp256k1",)), hashlib.sha256(b"spend").digest()
+    items = [SigningItem(message, (0, 7), tweaks) for tweaks in ((), (Tweak(message, x_only=True),))]
+    for signature in sign(base, SIGN_BIP340, (1, 3), *items):
+        assert verify_schnorr(signature.public_key, signature.signature, message)
+        assert not verify_schnorr(signature.public_key, signature.signature, bytes(32))
+
+
+def test_published_taproot_keys() -> None:
+    vector = load("vectors/bip341/wallet-test-vectors.json")
     for case in vector["scriptPubKey"]:
         internal = bytes.fromhex(case["given"]["internalPubkey"])
         tweak = Tweak(bytes.fromhex(case["intermediary"]["tweak"]), x_only=True)

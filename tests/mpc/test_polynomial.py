@@ -19,7 +19,7 @@ from mpc.polynomial import (
     public_shares,
 )
 from tests.mpc.ceremony import interpolate_secret
-from tests.mpc.vectors import load
+from tests.shared_files import cases
 
 CURVES = pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
 
@@ -60,25 +60,23 @@ TRANSCRIBED_SHAMIR = [
 ]
 
 
-def _shamir_vectors() -> list[ShamirVector]:
-    vectors = list(TRANSCRIBED_SHAMIR)
-    for name in ("ed25519-sha512", "secp256k1-sha256"):
-        for document in load(f"rfc9591/frost-{name}.json"):
-            inputs = document["inputs"]
-            one, two, three = (each["participant_share"] for each in inputs["participant_shares"])
-            vectors.append(
-                ShamirVector(
-                    document["config"]["group"],
-                    inputs["group_secret_key"],
-                    inputs["share_polynomial_coefficients"][0],
-                    inputs["group_public_key"],
-                    (one, two, three),
-                )
-            )
-    return vectors
+def _shamir_vectors(document: dict[str, Any]) -> list[ShamirVector]:
+    inputs = document["inputs"]
+    one, two, three = (each["participant_share"] for each in inputs["participant_shares"])
+    secret, (coefficient,) = inputs["group_secret_key"], inputs["share_polynomial_coefficients"]
+    curve, public = document["config"]["group"], inputs["group_public_key"]
+    return [ShamirVector(curve, secret, coefficient, public, (one, two, three))]
 
 
-@pytest.mark.parametrize("vector", _shamir_vectors(), ids=lambda vector: vector.curve)
+@pytest.mark.parametrize(
+    "vector",
+    [
+        *TRANSCRIBED_SHAMIR,
+        *cases("vectors/rfc9591/frost-ed25519-sha512.json", _shamir_vectors),
+        *cases("vectors/rfc9591/frost-secp256k1-sha256.json", _shamir_vectors),
+    ],
+    ids=lambda vector: vector.curve,
+)
 def test_rfc9591_shares(vector: ShamirVector) -> None:
     curve = curve_named(vector.curve)
     coefficients = [bytes.fromhex(vector.secret), bytes.fromhex(vector.coefficient)]
@@ -134,7 +132,7 @@ TRANSCRIBED_DKG: dict[str, Any] = {
 
 @pytest.mark.parametrize(
     "vector",
-    [TRANSCRIBED_DKG, *(document["inputs"] for document in load("zf-frost/secp256k1/vectors_dkg.json"))],
+    [TRANSCRIBED_DKG, *cases("vectors/zf-frost/secp256k1/vectors_dkg.json", lambda file: [file["inputs"]])],
 )
 def test_zcash_foundation_dkg_shares_fit_their_commitments(vector: dict[str, Any]) -> None:
     commitments = {

@@ -15,11 +15,11 @@ from mpc.rfc9591 import (
     sign,
     verify_signature_share,
 )
-from tests.mpc.vectors import load
+from tests.shared_files import load
 
 
-@pytest.mark.parametrize("vector", load("rfc9591/frost-ed25519-sha512.json"))
-def test_published_run(vector: dict[str, Any]) -> None:
+def test_published_run() -> None:
+    vector = load("vectors/rfc9591/frost-ed25519-sha512.json")
     inputs = vector["inputs"]
     shares = {
         each["identifier"]: bytes.fromhex(each["participant_share"]) for each in inputs["participant_shares"]

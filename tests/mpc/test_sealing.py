@@ -2,11 +2,12 @@
 
 import nacl.bindings as sodium
 import pytest
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from nacl.exceptions import RuntimeError as SodiumError
 
 from mpc.errors import DecryptionFailed, InvalidPoint
 from mpc.sealing import OVERHEAD, hkdf_sha256, is_usable, public_key, seal, unseal
-from tests.mpc.vectors import load
 
 PRIVATE, EPHEMERAL = bytes(range(32)), bytes(range(32, 64))
 CONTEXT = b"ssid, dealer 1, recipient 2"
@@ -30,19 +31,16 @@ RFC5869 = [
 ]
 
 
-def _hkdf_vectors() -> list[tuple[str, str, str, int, str]]:
-    vectors = list(RFC5869)
-    for document in load("wycheproof/hkdf_sha256_test.json"):
-        for test in (test for group in document["testGroups"] for test in group["tests"]):
-            if test["result"] == "valid":
-                vectors.append((test["ikm"], test["salt"], test["info"], test["size"], test["okm"]))
-    return vectors
-
-
 def test_hkdf_gives_the_published_outputs() -> None:
-    for secret, salt, info, size, expected in _hkdf_vectors():
+    for secret, salt, info, size, expected in RFC5869:
         output = hkdf_sha256(bytes.fromhex(secret), bytes.fromhex(salt), bytes.fromhex(info), size)
         assert output.hex() == expected
+
+
+@pytest.mark.parametrize("size", [1, 32, 33, 8160])
+@pytest.mark.parametrize("salt", [b"", b"salt", bytes(range(100))], ids=len)
+def test_hkdf_agrees_with_openssl(salt: bytes, size: int) -> None:
+    assert hkdf_sha256(PRIVATE, salt, CONTEXT, size) == HKDF(SHA256(), size, salt, CONTEXT).derive(PRIVATE)
 
 
 def test_it_opens_for_its_recipient() -> None:

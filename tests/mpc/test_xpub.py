@@ -4,9 +4,10 @@ implementations.
 
 import hashlib
 import hmac
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 from embit import bip32 as independent
@@ -18,7 +19,7 @@ from mpc.curves import ED25519, SECP256K1, Curve
 from mpc.errors import EncodingError, InvalidParameters, InvalidScalar, MPCError, PointAtInfinity
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import COBO, HARDENED, ExtendedPublicKey, parse_path
-from tests.mpc.vectors import load
+from tests.shared_files import cases
 
 # BIP 32, Test vectors: (parent, child number, child) for the non-hardened steps of vectors 1 and 2.
 STEPS = [
@@ -87,30 +88,30 @@ INVALID = [
 ]
 
 
-def _steps() -> list[tuple[str, int, str]]:
-    steps = list(STEPS)
-    for document in load("bip32/bip32_vectors.json"):
-        for vector in document["valid"]:
-            for parent, child in pairwise(vector["chains"]):
-                number = child["path"].rsplit("/", 1)[1]
-                if not number.endswith("'"):
-                    steps.append((parent["xpub"], int(number), child["xpub"]))
-    return steps
+def _steps(document: dict[str, Any]) -> Iterator[tuple[str, int, str]]:
+    for vector in document["valid"]:
+        for parent, child in pairwise(vector["chains"]):
+            number = child["path"].rsplit("/", 1)[1]
+            if not number.endswith("'"):
+                yield parent["xpub"], int(number), child["xpub"]
 
 
-def _invalid() -> list[str]:
-    files = [each["key"] for document in load("bip32/bip32_vectors.json") for each in document["invalid"]]
-    return [text for _, text in INVALID] + files
+BIP32_VECTORS = "vectors/bip32/bip32_vectors.json"
+PUBLISHED_STEPS = [*STEPS, *cases(BIP32_VECTORS, _steps, arguments=3)]
+PUBLISHED_INVALID = [
+    *(text for _, text in INVALID),
+    *cases(BIP32_VECTORS, lambda document: (each["key"] for each in document["invalid"])),
+]
 
 
-@pytest.mark.parametrize(("parent", "number", "child"), _steps())
+@pytest.mark.parametrize(("parent", "number", "child"), PUBLISHED_STEPS)
 def test_bip32_published_steps(parent: str, number: int, child: str) -> None:
     key = ExtendedPublicKey.parse(parent, "secp256k1")
     assert key.encode() == parent
     assert key.child(number).encode() == child
 
 
-@pytest.mark.parametrize("text", _invalid())
+@pytest.mark.parametrize("text", PUBLISHED_INVALID)
 def test_52_bip32_invalid_keys_are_refused(text: str) -> None:
     with pytest.raises(EncodingError):
         ExtendedPublicKey.parse(text, "secp256k1")

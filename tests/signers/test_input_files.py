@@ -25,7 +25,7 @@ from signers.store.encryption import parse_password, read_key_file, read_passwor
 from signers.store.identity import NodeIdentity
 from signers.vertex_api.settings import load_settings
 from signers.wallets.rules import load_rules
-from tests.sample_files import sample_file_params
+from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
 from tests.signers.test_cli import run, run_ok
 from tests.signers.test_private_key_formats import MNEMONIC, SECRET, pkcs8
@@ -197,9 +197,8 @@ def test_files_that_one_command_reads(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("files", sample_file_params("card-utf16.json", "anchor-utf8-bom.json"))
-def test_files_that_people_really_have(tmp_path: Path, files: list[Path]) -> None:
-    card, anchor = map(str, files)
+def test_files_that_people_really_have(tmp_path: Path) -> None:
+    card, anchor = str(require("inputs/card-utf16.json")), str(require("inputs/anchor-utf8-bom.json"))
     run_ok(tmp_path / "n1", "init")
     assert "is saved as UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output
     assert f"vault {ID}" in run_ok(tmp_path / "n1", "anchor", "pin", anchor, "--checked-how", "x")

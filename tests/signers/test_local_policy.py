@@ -17,7 +17,7 @@ from signers.errors import NodeError, RefusalError
 from signers.vertex_api.settings import VertexSettings
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.sample_files import sample_file_params
+from tests.shared_files import require
 from tests.signers.builders import ORGANISATION
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
@@ -309,12 +309,9 @@ def test_a_narrow_rule_for_signing_stands_before_the_wide_one(
     assert idle(SIGN | wide, SIGN | narrow).keys() == {1}
 
 
-@pytest.mark.parametrize(
-    "files",
-    sample_file_params("policy-vault-id-upper-case.toml", "policy-utf8-bom.toml", "request-good.json"),
-)
-def test_rules_that_people_really_have(files: list[Path]) -> None:
-    capitals, with_mark, request = files
+def test_rules_that_people_really_have() -> None:
+    capitals = require("inputs/policy-vault-id-upper-case.toml")
+    with_mark, request = require("inputs/policy-utf8-bom.toml"), require("inputs/request-good.json")
     asked = Intent.parse(canonical_bytes(json.loads(request.read_text())["intent"]))
     assert local_policy.load_policy(capitals, REMOTE).rule_for(RuleInput(asked)).action == "ask"
     assert local_policy.load_policy(with_mark, REMOTE).rules[0].delay == 3600

@@ -9,7 +9,7 @@ import pytest
 
 from signers.errors import NodeError
 from signers.store.encryption import PASSWORD, Keyring, UnlockSecret, parse_password, read_password_file
-from tests.sample_files import private_copy, sample_file_params
+from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup
 from tests.signers.world import CHEAP
 from verifier import quorate_recover
@@ -99,15 +99,12 @@ def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "files",
-    sample_file_params(
-        "alice-made-with-latin1-password-file.quorate",
-        "backup-password-typed-utf8.txt",
-        "alice-crlf.quorate",
-        "passwords-utf8-bom.txt",
-    ),
+    ("backup", "password"),
+    [
+        ("alice-made-with-latin1-password-file.quorate", "backup-password-typed-utf8.txt"),
+        ("alice-crlf.quorate", "passwords-utf8-bom.txt"),
+    ],
 )
-def test_backups_that_people_really_have(files: list[Path], tmp_path: Path) -> None:
-    latin1, typed, crlf, with_mark = files
-    assert decrypt_backup(latin1, read_password_file(private_copy(typed, tmp_path)))
-    assert decrypt_backup(crlf, read_password_file(private_copy(with_mark, tmp_path)))
+def test_backups_that_people_really_have(backup: str, password: str, tmp_path: Path) -> None:
+    private_copy = write_password_file(tmp_path, require(f"inputs/{password}").read_bytes())
+    assert decrypt_backup(require(f"inputs/{backup}"), read_password_file(private_copy))

@@ -4,7 +4,6 @@ a private key.
 
 import json
 from base64 import b64encode
-from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -29,7 +28,7 @@ from signers.errors import NodeError
 from signers.hd_keys import derive_ed25519_seed, parse_hardened_path
 from signers.private_key_formats import parse_private_key
 from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
-from tests.sample_files import sample_file_params
+from tests.shared_files import require
 from tests.signers.test_cli import as_key_file, run
 from tests.signers.world import VAULT, World
 
@@ -241,24 +240,18 @@ def test_import_bring_shows_the_key_and_says_where_it_is_already(world: World) -
 
 
 @pytest.mark.parametrize(
-    ("chain", "files"),
+    ("chain", "names"),
     [
-        (chain, files)
-        for chain, *names in (
-            ("EVM", "evm-xprv.key", "evm-xpub-is-public.key", "private-key-0x-crlf.txt"),
-            (
-                "SVM",
-                "solana-address-is-public.key",
-                "solana-exported-by-quorate.key",
-                "ed25519-seed-rfc8032.hex",
-            ),
-        )
-        for files in sample_file_params(*names)
+        ("EVM", ("evm-xprv.key", "evm-xpub-is-public.key", "private-key-0x-crlf.txt")),
+        (
+            "SVM",
+            ("solana-address-is-public.key", "solana-exported-by-quorate.key", "ed25519-seed-rfc8032.hex"),
+        ),
     ],
 )
-def test_keys_that_people_really_have(chain: str, files: list[Path]) -> None:
+def test_keys_that_people_really_have(chain: str, names: tuple[str, ...]) -> None:
     on = get_wallet_chain(chain, imported=True)
-    texts = [path.read_bytes().decode() for path in files]
+    texts = [require(f"inputs/{name}").read_bytes().decode() for name in names]
     if chain == "EVM":
         for text in (texts[0], texts[2]):
             assert (

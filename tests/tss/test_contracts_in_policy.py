@@ -14,6 +14,7 @@ from signers.workflow import request_status, restore_upload
 from tests.chains.erc7730.builders import CONTRACT, document
 from tests.chains.erc7730.test_registry import ARCHIVE
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
+from tests.shared_files import require
 from tests.signers.test_cli import run_ok
 from tests.signers.test_spending_limits import make_batch
 from tests.signers.world import ASK_POLICY
@@ -229,9 +230,8 @@ def test_includes_are_resolved_before_the_descriptor_is_hashed():
 
 
 @pytest.mark.story
-@pytest.mark.skipif(not ARCHIVE.exists(), reason="the registry's files are not available")
 def test_a_real_descriptor_describes_a_real_call_on_the_nodes_page(site):
-    with tarfile.open(ARCHIVE) as archive:
+    with tarfile.open(require(ARCHIVE)) as archive:
         descriptor, cases = (
             archive.extractfile(next(each for each in archive if each.name.endswith(f"aave/{name}")))
             .read()

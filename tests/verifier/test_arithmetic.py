@@ -6,7 +6,7 @@ other.
 
 import hashlib
 import json
-from itertools import pairwise, product
+from itertools import product
 from math import prod
 from typing import Any
 
@@ -20,8 +20,7 @@ from nacl.signing import SigningKey
 
 from mpc.curves import ED25519 as FAST_ED25519
 from mpc.curves import SECP256K1 as FAST_SECP256K1
-from tests.mpc.test_xpub import STEPS
-from tests.mpc.vectors import load
+from tests.mpc.test_xpub import PUBLISHED_STEPS
 from tests.wire.test_passkeys import authenticator
 from verifier import quorate_verify
 from verifier.quorate_verify import (
@@ -299,18 +298,7 @@ def test_a_sharing_has_exactly_its_degree(curve: Curve) -> None:
     assert not is_sharing(curve, quadratic[:3], 3)
 
 
-def bip32_steps() -> list[tuple[str, int, str]]:
-    steps = list(STEPS)
-    for document in load("bip32/bip32_vectors.json"):
-        for vector in document["valid"]:
-            for parent, child in pairwise(vector["chains"]):
-                number = child["path"].rsplit("/", 1)[1]
-                if not number.endswith("'"):
-                    steps.append((parent["xpub"], int(number), child["xpub"]))
-    return steps
-
-
-@pytest.mark.parametrize(("parent", "number", "child"), bip32_steps())
+@pytest.mark.parametrize(("parent", "number", "child"), PUBLISHED_STEPS)
 def test_bip32_published_steps(parent: str, number: int, child: str) -> None:
     key = HDKey.from_string(parent)
     own = ExtendedKey(key.key.sec(), key.chain_code, key.depth, key.fingerprint, key.child_number)

@@ -4,7 +4,6 @@ agree (R34).
 
 import base64
 import copy
-import gzip
 import json
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
@@ -46,7 +45,6 @@ from tests.chains.test_effects import (
     OTHER,
     SAFE,
     TO,
-    VECTORS,
     multi_send_entry,
     safe_exec_call,
 )
@@ -54,7 +52,7 @@ from tests.chains.test_eip712 import PERMIT2, permit2
 from tests.chains.test_solana import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
 from tests.chains.test_tron import COINS
 from tests.chains.test_tron import TOKENS as TETHERS
-from tests.mpc.vectors import load
+from tests.shared_files import load
 from tests.wire.builders import policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
@@ -64,7 +62,6 @@ from wire.payloads import DecodedPsbt
 from wire.summaries.effects import describe_effect
 from wire.vault_policy import SpendingTier
 
-TYPED = VECTORS.with_name("typed-data.json.gz")
 RULES = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
 NAMES = reader.Book.of(RULES.to_json())
 ETHEREUM, SOLANA = ("ecdsa", "keccak256"), ("ed25519", "none")
@@ -246,9 +243,8 @@ def test_r34_both_refuse_arguments_in_any_other_form() -> None:
             decode_with_both(transaction(USDC, data + end), *ETHEREUM)
 
 
-@pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
 def test_both_read_the_transactions_of_ethers_alike() -> None:
-    cases = json.loads(gzip.decompress(VECTORS.read_bytes()))
+    cases = load("vectors/evm/transactions.json.gz")
     forms = ("unsignedLegacy", "unsignedEip155", "unsignedBerlin", "unsignedLondon", "unsignedCancun")
     # Each form of every fifth: Keccak is slow in Python.
     messages = [case[form] for case in cases[::5] for form in forms if case[form]]
@@ -336,9 +332,8 @@ def decode_typed_data_with_both(document: Any) -> bool:
     return found is not None
 
 
-@pytest.mark.skipif(not TYPED.exists(), reason="the vectors are not there")
 def test_both_read_the_typed_data_of_ethers_alike() -> None:
-    for case in json.loads(gzip.decompress(TYPED.read_bytes()))[::8]:
+    for case in load("vectors/evm/typed-data.json.gz")[::8]:
         members = {name: case[name] for name in ("types", "domain", "primaryType")}
         assert decode_typed_data_with_both({**members, "message": case["data"]})
 
@@ -439,8 +434,8 @@ def decode_psbt_with_both(data: bytes, scheme: str) -> bool:
     return found is not None
 
 
-@pytest.mark.parametrize("cases", load("psbt/psbt.json"))
-def test_psbts_are_what_their_bips_call_them(cases: list[dict[str, str]]) -> None:
+def test_psbts_are_what_their_bips_call_them() -> None:
+    cases = load("vectors/psbt/psbt.json")
     for case in cases:
         data = base64.b64decode(case["base64"])
         if case["kind"] == "invalid":

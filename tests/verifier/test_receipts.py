@@ -3,7 +3,6 @@ R9, R34).
 """
 
 import copy
-import gzip
 import json
 from hashlib import sha512
 from typing import Any
@@ -25,8 +24,8 @@ from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.chains.misdecoded_transactions import TIERS, UNDERSTATED
 from tests.chains.psbt_builders import Coin, payment
 from tests.chains.test_bitcoin import BTC
-from tests.chains.test_effects import VECTORS
 from tests.chains.test_solana import TRANSFER, TWO
+from tests.shared_files import load
 from tests.verifier.sample_vault import Document, Vault, imported_vault, node_id
 from tests.wire.builders import EXPECTED, VAULT, intent, policy
 from verifier import quorate_read, quorate_verify
@@ -262,10 +261,9 @@ def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
     )
 
 
-@pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
 def test_the_ids_of_ethers_transactions() -> None:
     forms, number = ("Legacy", "Eip155", "Berlin", "London", "Cancun"), 0
-    for case in json.loads(gzip.decompress(VECTORS.read_bytes()))[::100]:
+    for case in load("vectors/evm/transactions.json.gz")[::100]:
         for form in forms:
             if case[f"unsigned{form}"]:
                 message, whole = (bytes.fromhex(case[each + form][2:]) for each in ("unsigned", "signed"))

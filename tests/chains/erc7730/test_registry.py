@@ -1,4 +1,4 @@
-"""The test cases of the public ERC-7730 registry, run through the `decode` command, where they exist."""
+"""The test cases of the public ERC-7730 registry, run through the `decode` command."""
 
 import json
 import re
@@ -9,12 +9,11 @@ from click.testing import CliRunner
 
 from signers.cli import main
 from signers.offline.directory import load_descriptor
-from tests.mpc.vectors import FOLDER
+from tests.shared_files import require
 from vaults.descriptor_input import import_files
 from wire.summaries.descriptor_previews import outline_descriptors
 
-ARCHIVE = FOLDER / "erc7730" / "registry.tar.gz"
-pytestmark = pytest.mark.skipif(not ARCHIVE.exists(), reason="the registry's files are not available")
+ARCHIVE = "vectors/erc7730/registry.tar.gz"
 _ADDRESS = r"0x[0-9a-fA-F]{40}"
 # These cases are not described, each for a reason.
 REFUSED = {
@@ -27,7 +26,7 @@ REFUSED = {
 @pytest.fixture(scope="module")
 def registry(tmp_path_factory):
     folder = tmp_path_factory.mktemp("registry")
-    with tarfile.open(ARCHIVE) as archive:
+    with tarfile.open(require(ARCHIVE)) as archive:
         archive.extractall(folder, filter="data")
     return folder
 

@@ -1,0 +1,92 @@
+"""Tests of what happens to tests whose files in `../shared` are missing, in a small project of their own."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from bin._bootstrap import ROOT
+from tests import run, shared_files
+from tests.lanes import StageResult
+
+pytestmark = pytest.mark.slow
+
+NAME = "vectors/bip445/example.json"
+EXAMPLE = f"""
+import pytest
+from tests.shared_files import cases, load, require
+
+@pytest.fixture(scope="module")
+def path():
+    return require("{NAME}")
+
+def test_fixture(path):
+    assert path.exists()
+
+def test_loop():
+    for left, right in load("{NAME}"):
+        assert left == right
+
+@pytest.mark.parametrize(("left", "right"), cases("{NAME}", list, arguments=2))
+def test_parameters(left, right):
+    assert left == right
+
+def test_other_reason():
+    pytest.skip("not about a file")
+"""
+
+
+@pytest.fixture
+def clone(tmp_path: Path) -> Path:
+    tests = tmp_path / "clone" / "tests"
+    tests.mkdir(parents=True)
+    shutil.copy(shared_files.__file__, tests)
+    (tests / "__init__.py").touch()
+    (tests / "test_example.py").write_text(EXAMPLE)
+    return tests.parent
+
+
+def run_pytest(clone: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "pytest", "-p", "tests.shared_files", *options]
+    environment = {"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **variables}
+    return subprocess.run(command, cwd=clone, env=environment, capture_output=True, text=True, check=False)
+
+
+def test_a_test_without_its_file_is_skipped_and_the_source_is_named(clone: Path) -> None:
+    result = run_pytest(clone)
+    assert (result.returncode, "= 4 skipped in" in result.stdout) == (0, True)
+    for text in ("3 tests were skipped", str(clone.parent / "shared"), NAME, "siv2r/bip-frost-signing"):
+        assert text in result.stdout
+
+
+def test_in_ci_a_missing_file_is_a_failure(clone: Path) -> None:
+    result = run_pytest(clone, CI="true")
+    assert (result.returncode, "= 1 failed, 1 skipped, 2 errors in" in result.stdout) == (1, True)
+    assert f"{NAME}, which is required with CI=true" in result.stdout
+
+
+def test_with_the_file_every_case_runs(clone: Path) -> None:
+    file = clone.parent / "shared" / NAME
+    file.parent.mkdir(parents=True)
+    file.write_text("[[1, 1], [2, 2]]")
+    result = run_pytest(clone, CI="true")
+    assert (result.returncode, "= 4 passed, 1 skipped in" in result.stdout) == (0, True)
+    assert NAME not in result.stdout
+
+
+def test_bin_test_adds_up_the_skips_of_its_stages(clone: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    log = clone / "log"
+    for options in (("-k", "loop"), ("-k", "not loop", "-p", "xdist.plugin", "--numprocesses=1")):
+        run_pytest(clone, *options, **{shared_files.LOG_VARIABLE: str(log)})
+    assert run._report("bin/test", {"pytest": StageResult(True, 1)}, 1, shared_files.read_log(log)) == 0
+    assert "3 tests were skipped" in capsys.readouterr().out
+
+
+def test_no_test_finds_the_folder_by_itself() -> None:
+    own = {Path(__file__), Path(shared_files.__file__)}
+    files = [path for path in (ROOT / "tests").rglob("*.py") if path not in own]
+    assert [path for path in files if re.search(r'/ "shared["/]|"\.\./shared', path.read_text())] == []
