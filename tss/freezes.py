@@ -5,15 +5,18 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Any
 
-from django.db.models import OuterRef, QuerySet, Subquery
+from django.db.models import Max, OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
 from quorate.db import BoundQuery, CompiledQuery
 from quorate.webhooks import outbox
-from tss.models import Freeze, ShareSet
-from tss.proofs import load_certificate_chain, to_base64
+from tss.documents import parse_intent
+from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
+from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
 from vaults.errors import wrong_state
 from vaults.models import Group, Holder, Node, Vault
+from wire.freeze import SignedFreeze
+from wire.intent import Intent
 
 _VAULT_FREEZES = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
@@ -33,14 +36,33 @@ def _select_node_freezes(node: Any) -> "QuerySet[Freeze, tuple[int, datetime]]":
 _NODE_FREEZES = CompiledQuery(_select_node_freezes)
 
 
-def lift_freezes(vault: Vault, requested_at: datetime) -> None:
-    """Lift the freezes that are older than `requested_at`, the creation time of an approved PolicyChange.
-
-    Call it in the transaction that changes the policy.
-    """
-    active = Freeze.objects.filter(vault=vault, lifted_at=None, time__lt=requested_at)
-    if active.update(lifted_at=timezone.now()):
+def lift_freezes(vault: Vault, change: Intent) -> None:
+    """Lift the freezes that an approved PolicyChange lifts, in the transaction that changes the policy."""
+    nodes = [freeze.card.node_id for freeze in list_active_freezes(vault.pk) if freeze.is_lifted_by(change)]
+    if Freeze.objects.filter(vault=vault, node__in=nodes).update(lifted_at=timezone.now()):
         emit_freeze_event(vault, "quorate.vault.unfrozen", "", None)
+
+
+def list_active_freezes(vault_id: uuid.UUID) -> list[SignedFreeze]:
+    """Return the signed statements of the vault's active freezes, oldest first."""
+    return [SignedFreeze.from_json(row.word) for row in vault_freezes_query(vault_id)()]
+
+
+def is_reported_by_nodes(vault: Vault) -> bool:
+    """Return whether a node has refused a request as `frozen` since the vault's policy last changed.
+
+    A node can have a freeze that the coordinator never received, or that it lost in a restore.
+    """
+    changes = TssRequest.objects.filter(vault=vault, type=RequestType.POLICY_CHANGE, state=State.SUCCEEDED)
+    since = changes.aggregate(latest=Max("updated_at"))["latest"] or vault.created_at
+    return Refusal.objects.filter(request__vault=vault, code="frozen", request__created_at__gt=since).exists()
+
+
+def were_lifted_by_name(vault: Vault) -> bool:
+    """Return whether a policy change of the vault names freezes, which nodes before 0.4.0 cannot read."""
+    return Freeze.objects.filter(vault=vault).exists() and any(
+        parse_intent(change.intent).lifts for change in load_governance_changes(vault.pk)
+    )
 
 
 def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":

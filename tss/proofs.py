@@ -15,7 +15,7 @@ from django.db.models import prefetch_related_objects
 
 from quorate.db import BoundQuery, CompiledQuery
 from tss.approval_cache import get_approvals
-from tss.documents import parse_intent
+from tss.documents import parse_intent, parse_manifest
 from tss.errors import ItemRefused
 from tss.models import RequestType, ShareSet, State, TssRequest
 from wire.intent import Intent
@@ -72,7 +72,7 @@ def build_documents(request: TssRequest, verified: VerifiedHistory = NOTHING_VER
         if parse_intent(request.intent).source
         else []
     )
-    return _assemble_documents(request, governance_changes, verified)
+    return _assemble_documents(request, add_confirmation(governance_changes), verified)
 
 
 def build_historic_documents(request: TssRequest) -> dict[str, Any]:
@@ -169,6 +169,26 @@ def load_governance_changes(
         if _succeeded_at(request) >= since and not _is_in_place_recovery(parse_intent(request.intent))
     ]
     return sorted(changes, key=lambda request: (_succeeded_at(request), request.pk))
+
+
+def add_confirmation(changes: list[TssRequest]) -> list[TssRequest]:
+    """Return the changes, followed by the request that created the Main group's current share set.
+
+    That request is added only if the group's holders or threshold differ from those of the last change.
+
+    A node that already knows the new holders accepts a change of the old ones only with this proof that the
+    new holders act under it (`signers/checks/governance_changes.py`). Older nodes skip the request.
+    """
+    if not changes or changes[-1].type != RequestType.POLICY_CHANGE:
+        return changes
+    sets = ShareSet.objects.filter(group=changes[-1].source_group_id, active=True)
+    current = sets.select_related("ceremony__request").first()
+    if current is None:
+        return changes
+    old, new = parse_manifest(changes[-1].source_manifest), parse_manifest(current.manifest)
+    if (old.threshold, old.node_ids) == (new.threshold, new.node_ids):
+        return changes
+    return [*changes, current.ceremony.request]
 
 
 def _succeeded_at(request: TssRequest) -> datetime:

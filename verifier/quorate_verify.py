@@ -387,6 +387,8 @@ def intent_shape(value: Any, what: str) -> None:
     members = dict(TYPE_FIELDS.get(str(kind), {}))
     if kind == "Erase" and "remaining_recovery" in value:
         members["remaining_recovery"] = hexadecimal(32)
+    if kind == "PolicyChange" and value.get("lifts"):
+        members["lifts"] = list_of(hexadecimal(32), limit=1024)
     record(**INTENT_FIELDS, **members)(value, what)
 
 
@@ -1503,7 +1505,8 @@ def required_votes(
         most = max(
             [policy.get("export_approvals", 0), *(each["approvals"] for each in policy.get("spending", []))]
         )
-        needed = max(needed, min(most, intent["source"]["participants"]))
+        # A policy change never needs more approvals than the group has holders.
+        needed = min(max(needed, most), max(intent["source"]["participants"], 2))
     if intent["type"] == "Sign" and "spending" in policy:
         reader = load_reader()
         require(

@@ -1,8 +1,8 @@
 """The signed statement with which a single holder freezes a vault.
 
 A frozen vault does not sign, export, or add or erase a group. Requests that repair a vault still work:
-Refresh, Recovery, Reshare, RoleChange and PolicyChange. A PolicyChange that was requested after the freeze
-lifts it once the Main group approves, even if the policy stays the same.
+Refresh, Recovery, Reshare, RoleChange and PolicyChange. A PolicyChange that names the freeze lifts it
+once the Main group approves, even if the policy stays the same.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from wire.approval import APPROVE
 from wire.canonical_json import canonical_bytes
 from wire.fields import WireError
 from wire.holder_card import HolderCard
-from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN
+from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN, Intent
 from wire.passkey_approval import PasskeyApproval
 from wire.record import Codec, Id, Record, Time, nested, text
 from wire.signed_record import verify_signature
@@ -24,8 +24,8 @@ from wire.webauthn_assertion import PasskeyError
 # Request types that a freeze stops.
 FROZEN_TYPES = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
 MAX_REASON = 500
-# How far the time of a freeze may be ahead of the verifier's clock. No vote can lift a freeze before that
-# time.
+# How far the time of a freeze may be ahead of the verifier's clock. A PolicyChange that names no freezes
+# cannot lift a freeze before that time.
 MAX_AHEAD_MS = 5 * 60 * 1000
 _TAG = "quorate/freeze/v1"
 
@@ -51,6 +51,10 @@ class SignedFreeze(Record):
         """Return the 32-byte hash that the node or the passkey signs."""
         subject = {"vault_id": self.vault_id, "node_id": self.card.node_id}
         return tagged_hash(_TAG, canonical_bytes({**subject, "time": self.time, "reason": self.reason}))
+
+    def is_lifted_by(self, change: Intent) -> bool:
+        """Return whether this PolicyChange lifts the freeze."""
+        return self.digest().hex() in change.lifts if change.names_freezes else self.time < change.not_before
 
     def signed_by(self, sign: Callable[[bytes], bytes]) -> Self:
         """Return a copy that is signed with the key of the holder's node."""

@@ -3,6 +3,7 @@
 Members and nodes approve the intent's digest (R8).
 """
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
@@ -33,6 +34,7 @@ from wire.record import (
     texts,
 )
 from wire.sign_batch import SignBatch
+from wire.software_version import parse_version
 
 KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY = "KeyGen", "KeyGenFromKeyGroup", "Recovery"
 REFRESH, RESHARE = "Refresh", "Reshare"
@@ -53,7 +55,10 @@ REQUESTER_KINDS = ("member", "robot")
 # The possible fates of the old Main group when another group is promoted (R16).
 RETIRED, CONVERTED = "retired", "signing"
 MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # The limit for `expires` minus `not_before` (R15).
-_MAX_RETIRED = 16
+# A PolicyChange that requires this software lifts exactly the freezes in `lifts`. Any other lifts every
+# freeze that is older than itself.
+NAMED_FREEZES_SINCE = "0.4.0"
+_MAX_RETIRED, _MAX_LIFTED = 16, 1024
 _DIGEST_TAG = b"quorate/intent/v1"
 # Root keys are cached, because validating an Ed25519 point takes longer than parsing an intent.
 _root_key = lru_cache(maxsize=256)(ExtendedPublicKey)
@@ -157,6 +162,8 @@ class Intent(Record):
     * `protocol` is "" if no ceremony runs, and `domain` is the authority domain (R2).
     * `remaining_recovery` is for the Erase of a Recovery group. It is the certificate hash of another
       Recovery group, or empty if none remains.
+    * `lifts` is for PolicyChange only. It holds the hex digests of the freezes that the change lifts
+      (`wire/freeze.py`).
     """
 
     NAME, VERSION = "intent", 1
@@ -189,6 +196,7 @@ class Intent(Record):
     importer: Annotated[Importer | None, nested(Importer, name="import", sparse=True)] = None
     remaining_recovery: Annotated[bytes, replace(hexadecimal(32), sparse=True)] = b""
     domain: Annotated[str, text(choices=("vault",))] = "vault"
+    lifts: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_LIFTED), sparse=True)] = ()
 
     @property
     def makes_shares(self) -> bool:
@@ -197,6 +205,12 @@ class Intent(Record):
     @property
     def runs_ceremony(self) -> bool:
         return self.type not in GOVERNANCE_TYPES
+
+    @property
+    def names_freezes(self) -> bool:
+        """Return whether this is a PolicyChange that lifts no other freezes than those in `lifts`."""
+        is_new = parse_version(self.min_software) >= parse_version(NAMED_FREEZES_SINCE)
+        return self.type == POLICY_CHANGE and is_new
 
     @cached_property
     def decoded_payloads(self) -> tuple[DecodedPayload, ...]:
@@ -274,6 +288,11 @@ class Intent(Record):
             not self.remaining_recovery or (self.type, self.target.role) == (ERASE, "recovery"),
             "remaining_recovery",
             "is not allowed",
+        )
+        require(
+            all(self.names_freezes and re.fullmatch("[0-9a-f]{64}", digest) for digest in self.lifts),
+            "lifts",
+            f"needs hex digests, a PolicyChange and min_software {NAMED_FREEZES_SINCE}, so it is invalid",
         )
         require(
             bool(self.new_policy_hash) == (self.type == POLICY_CHANGE),

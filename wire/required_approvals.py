@@ -16,6 +16,7 @@ could lower those numbers.
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from wire.fields import WireError
 from wire.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
 from wire.manifest import Manifest
 from wire.payloads import DecodedPayload
@@ -103,3 +104,22 @@ def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> t
 def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:
     """Return the node ids of all voters without duplicates, source holders first."""
     return tuple(dict.fromkeys(node_id for vote in all_votes for node_id in vote.node_ids))
+
+
+def check_enough_holders(policy: VaultPolicy, holders: int, threshold: int = 0) -> None:
+    """Raise `WireError` if a Main or Recovery group with this many voters could never approve a request."""
+    if (needed := max(threshold, policy.required_approvals)) > holders:
+        raise WireError(
+            "policy.required_approvals",
+            f"the vault policy requires {needed} approvals, but the group would have only {holders} holders"
+            " who can vote, so it could never approve a request",
+        )
+
+
+def check_can_be_changed(policy: VaultPolicy) -> None:
+    """Raise `WireError` if nobody may request a PolicyChange, which also is the only way to lift a freeze."""
+    if not policy.creators.get(POLICY_CHANGE):
+        raise WireError(
+            f"policy.creators.{POLICY_CHANGE}",
+            "must name at least one role, or the vault policy could never be changed again",
+        )

@@ -178,7 +178,7 @@ def _check_sign_request(requests: Sequence[_ParsedHttpRequest], intent: Intent) 
             intent, build_replacement_batch(requested, rise, call_off=_read_flag(request.body, "call_off"))
         )
     _require_equal("sign", requested.sign, intent.sign)
-    return _payments_hash(original)
+    return hash_payments(original)
 
 
 def _parse_book(text: str, intent: Intent, attachments: AttachmentLoader) -> AddressBook:
@@ -285,7 +285,7 @@ def _require_equal(field: str, requested: object, actual: object) -> None:
         raise WireError(field, "differs from what the requester signed")
 
 
-def _payments_hash(intent: Intent) -> str:
+def hash_payments(intent: Intent) -> str:
     """Return a hash that stays the same when only fees change."""
     parts = [list(_without_fee(intent, each)) for each in intent.decoded_payloads]
     return sha256(b"quorate/payments/v1" + canonical_bytes([intent.vault_id, parts])).hexdigest()

@@ -156,9 +156,11 @@ class VaultPolicy(Record):
         if type == POLICY_CHANGE:
             # A policy change needs the highest number in the policy. Otherwise fewer holders could lower that
             # number, and then export or pay. The number is capped at the group's size, or the policy could
-            # never change.
-            highest = max(self.export_approvals, *(tier.approvals for tier in self.spending), 0)
-            return max(self.required_approvals, min(highest, holders))
+            # never change, for example after a withheld change has met a smaller roster.
+            tiers = (tier.approvals for tier in self.spending)
+            return min(
+                max(self.required_approvals, self.export_approvals, *tiers), max(holders, MIN_APPROVALS)
+            )
         return self.required_approvals
 
     def approvals_to_pay(self, effects: Iterable[Effect]) -> int:

@@ -80,8 +80,8 @@ def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultCo
     """
     intent = documents.intent
     if intent.type == RequestType.POLICY_CHANGE and request.state in OPEN_STATES:
-        freeze = freezes.find_active_freeze(request.vault_id)
-        return VaultContext(lifts_freeze=freeze is not None and freeze.time < request.created_at)
+        active = freezes.list_active_freezes(request.vault_id)
+        return VaultContext(lifts_freeze=any(freeze.is_lifted_by(intent) for freeze in active))
     if intent.source is None or intent.source.role != "recovery":
         return VaultContext()
     sets = ShareSet.objects.filter(group__vault=request.vault_id, created_at__lte=request.created_at)
@@ -91,7 +91,7 @@ def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultCo
         sets = sets.filter(group__type=GroupType.MAIN).exclude(group=request.target_group_id)
     text = sets.order_by("-pk").values_list("manifest", flat=True).first()
     roster = parse_manifest(text) if text else None
-    return VaultContext(old_main=GroupQuorum(roster.threshold, roster.participants) if roster else None)
+    return VaultContext(old_main=GroupQuorum.of(roster) if roster else None)
 
 
 def load_documents(request: TssRequest) -> ParsedDocuments:

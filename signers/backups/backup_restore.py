@@ -32,9 +32,10 @@ from signers.store.encryption import (
 )
 from signers.store.identity import NodeIdentity
 from signers.store.shares import FINAL, ShareRecord, share_associated_data
-from signers.store.store import HIGH_WATER, NodeStore, clock
+from signers.store.store import HIGH_WATER, RESTORED_UNTIL, NodeStore, clock
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.outbox import CARD_DELIVERED
+from wire.intent import MAX_LIFETIME_MS
 
 
 def create_backup(
@@ -157,6 +158,8 @@ def restore_node(
         store.set_setting("organisation_id", contents.organisation_id)
         store.set_setting(CARD_DELIVERED, str(contents.card.version))
         store.set_setting(HIGH_WATER, str(contents.made_at))
+        # Until then, the coordinator can show requests again that were paid or rejected after the backup.
+        store.set_setting(RESTORED_UNTIL, str(max(clock(), contents.made_at) + MAX_LIFETIME_MS))
         _restore_trust(contents, store, data_key)
         vault_shares: list[SavedShare] = []
         for part in contents.parts():

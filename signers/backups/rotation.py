@@ -1,7 +1,7 @@
 """Unattended backup rotation: write a new backup when the shares change, and delete superseded ones."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -97,15 +97,20 @@ def _list_backups(
 
 def _is_up_to_date(node: SignerNode, backup: BackupFile, secret: UnlockSecret) -> bool:
     """Return whether `backup` would restore the node with all its current shares and restrictions."""
+    is_old = clock() - backup.label.made_at >= _DAY_MS
+    names = (*tables.RESTRICTIONS, *(tables.ACTIVITY if is_old else ()))
     with take_snapshot(node) as snapshot:
         shares = _hash_sets(share.summary() for share in snapshot.shares())
-        restrictions = _hash_restrictions(snapshot.rows())
+        restrictions = _hash_tables(names, snapshot.rows())
     try:
-        return shares == _hash_sets(backup.sets()) and restrictions == _hash_restrictions(
-            (table, row)
-            for part in backup_restore.open_backup(backup, secret).parts()
-            for table, rows in part.tables.items()
-            for row in rows
+        return shares == _hash_sets(backup.sets()) and restrictions == _hash_tables(
+            names,
+            (
+                (table, row)
+                for part in backup_restore.open_backup(backup, secret).parts()
+                for table, rows in part.tables.items()
+                for row in rows
+            ),
         )
     except NodeError:
         return False
@@ -115,8 +120,8 @@ def _hash_sets(sets: Iterable[BackupSet]) -> int:
     return _hash_unordered(each.to_json() for each in sets)
 
 
-def _hash_restrictions(rows: Iterable[tables.TableRow]) -> int:
-    return _hash_unordered(row for row in rows if row[0] in tables.RESTRICTIONS)
+def _hash_tables(names: Collection[str], rows: Iterable[tables.TableRow]) -> int:
+    return _hash_unordered(row for row in rows if row[0] in names)
 
 
 def _hash_unordered(items: Iterable[object]) -> int:

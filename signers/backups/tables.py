@@ -34,10 +34,30 @@ TABLES = {
         "main_group_id",
     ),
     "attachments": ("hash", "approved", "size", "content"),
+    # These tables hold what the node has spent, signed and vetoed, and which requests have ended (R13, R35).
+    "payments": ("digest", "position", "vault_id", "time", "slots", "paid"),
+    "slots": ("slot", "digest", "kind"),
+    "compacted_nonces": ("hash", "kind", "request_id"),
+    "external_ids": ("requester", "external_id", "payments_hash", "request_id"),
+    "external_id_hashes": ("hash", "payments_hash", "request_id", "paid"),
+    "decisions": ("digest", "node_id", "decision", "approval", "origin", "delivered"),
+    "passkey_votes": ("digest", "node_id", "decision", "vote", "code"),
+    "request_ids": ("request_id", "digest", "final_state"),
+    "facts": ("subject", "digest", "request_id", "time", "value", "keep_until"),
 }
-# The tables that limit what the node signs, each with the SQL condition for the rows that count. A new row
-# makes the last backup outdated. Releases before 0.3.0 reject a backup that has one of these tables.
-RESTRICTIONS = {"freezes": "lifted = 0", "pending_changes": "TRUE", "attachments": "approved = 1"}
+# The first column of these tables has bytes, which a backup has in hex.
+_BINARY_KEYS = ("compacted_nonces", "external_id_hashes")
+# The SQL condition for the rows to back up, where these are not all rows.
+_CONDITIONS = {
+    "attachments": "approved = 1",
+    "decisions": "decision <> 'approve'",
+    "passkey_votes": "decision <> 'approve' AND code = ''",
+    "request_ids": "final_state NOT IN ('', 'Succeeded')",
+}
+# A change in one of these tables makes the last backup outdated. Signing a payment does not, or a busy node
+# would write a backup every hour; `signers/backups/rotation.py` renews such a backup once a day.
+RESTRICTIONS = ("freezes", "pending_changes", "attachments")
+ACTIVITY = ("payments", "external_id_hashes", "facts")
 _PAGE_ROWS = 1000
 # An attachment can have several megabytes.
 _PAGE_ATTACHMENTS = 2
@@ -49,11 +69,12 @@ TableRow = tuple[str, Json]
 def read_rows(database: NodeDatabase) -> Iterator[TableRow]:
     """Yield the rows to back up. They are read one page at a time, so call this in a `read_snapshot`."""
     for table, columns in TABLES.items():
-        select = f"SELECT {', '.join(columns)} FROM {table} WHERE {RESTRICTIONS.get(table, 'TRUE')}"  # noqa: S608
+        select = f"SELECT {', '.join(columns)} FROM {table} WHERE {_CONDITIONS.get(table, 'TRUE')}"  # noqa: S608
         page = f"ORDER BY 1, 2 LIMIT {_PAGE_ATTACHMENTS if table == 'attachments' else _PAGE_ROWS}"
         rows = database.rows(f"{select} {page}")
         while rows:
-            yield from ((table, list(row)) for row in rows)
+            for key, *values in rows:
+                yield table, [key.hex() if table in _BINARY_KEYS else key, *values]
             rows = database.rows(f"{select} AND ({columns[0]}, {columns[1]}) > (?, ?) {page}", rows[-1][:2])
 
 
@@ -70,5 +91,6 @@ def load_tables(database: NodeDatabase, tables: dict[str, list[Json]]) -> None:
         )
     for table, columns in TABLES.items():
         # A backup omits empty tables, and those that were added after it was made.
-        for row in tables.get(table, ()):
+        for key, *values in tables.get(table, ()):
+            row = (bytes.fromhex(key) if table in _BINARY_KEYS else key, *values)
             insert(database, table, dict(zip(columns, row, strict=True)))

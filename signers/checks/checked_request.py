@@ -1,41 +1,70 @@
-"""The result of a node's checks on a request."""
+"""A request whose documents a node has verified, and the node's verdict on it."""
 
 from dataclasses import dataclass
 
 from mpc.certificate import Certificate
-from signers.checks.local_policy import LocalRule
-from signers.store.pending_changes import PendingChange
-from wire.allowed_calls import AllowedCall
+from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalRule
 from wire.intent import Intent
 from wire.manifest import Manifest
 from wire.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)
+class Verdict:
+    """How a request that the node does not refuse may be approved.
+
+    `action` is the least that is enough: `AUTO` (a rule), `BY_PASSKEY` (a passkey vote, R10), `ASK` (a
+    passkey vote with a confirmation code, R33) or `ON_NODE`. `rule` is the matching local rule, or None if
+    the node has no vote. `node_only_reason` explains `ON_NODE` to the holder. `warnings` is empty if a rule
+    approves unattended.
+    """
+
+    action: str = ON_NODE
+    rule: LocalRule | None = None
+    node_only_reason: str = "your node has no vote on the request"
+    warnings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """The holders whose approvals of a request are validly signed, and those chosen to deal or sign."""
+
+    approvers: frozenset[str]
+    dealers: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class CheckedRequest:
-    """A request that passed every check, with its parsed documents and the ways to approve it."""
+    """A request with its parsed and verified documents."""
 
     intent: Intent
     manifest: Manifest
     source_manifest: Manifest | None
     policy: VaultPolicy
-    # The local rule that allows the request. It is None if this node has no vote.
-    rule: LocalRule | None
+    new_policy: VaultPolicy | None = None
     # The verified certificate of the share set that deals or decides. It is None for a KeyGen or an Import.
-    source: Certificate | None
+    source: Certificate | None = None
     # False if this node's holder is only notified of the request and has no vote (R17).
-    voter: bool
-    # True if the rule approves the request without the holder.
-    automatic: bool = False
-    # True if a passkey vote alone is enough to approve the request (R10).
-    by_passkey: bool = False
-    # True if a passkey vote is enough together with a confirmation code that this node sent (R33).
-    by_code: bool = False
-    # The unverified governance changes that the request was also checked against.
-    pending: tuple[PendingChange, ...] = ()
-    # The entries of `calls` in all local rules. They tell which amounts count towards daily limits.
-    calls: tuple[AllowedCall, ...] = ()
+    voter: bool = True
+    # This is None until the coordinator orders a start.
+    attempt: Attempt | None = None
+    verdict: Verdict = Verdict()
 
     @property
     def digest(self) -> bytes:
         return self.intent.digest()
+
+    @property
+    def automatic(self) -> bool:
+        """Return whether a rule approves the request without the holder."""
+        return self.verdict.action == AUTO
+
+    @property
+    def by_passkey(self) -> bool:
+        """Return whether the holder's passkey vote alone is enough."""
+        return self.verdict.action in (AUTO, BY_PASSKEY)
+
+    @property
+    def by_code(self) -> bool:
+        """Return whether the holder's passkey vote is enough together with a confirmation code."""
+        return self.verdict.action in (AUTO, BY_PASSKEY, ASK)

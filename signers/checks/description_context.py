@@ -1,29 +1,20 @@
 """The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
-from signers.coordinator.responses import RequestDocuments
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments
+from signers.store.anchors import holders_of
+from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
 from wire.attachments import AttachmentLoader
 from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
 from wire.manifest import Manifest
-from wire.summaries.changes import list_changes
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
 from wire.vault_policy import VaultPolicy
 
 
-def weakens_protection(store: NodeStore, intent: Intent, documents: RequestDocuments) -> bool:
-    """Return whether a request weakens the vault's protection, that is, whether its description has an alarm.
-
-    The documents must already have been validated.
-    """
-    # A Sign changes no protection. It is also the most frequent request, so it is not parsed again.
-    if intent.sign is not None:
-        return False
-    parsed_documents = parse_documents(documents, load_context(store, intent), store.attachments.loader)
-    return any(change.alarm for change in list_changes(parsed_documents))
-
-
 def parse_documents(
-    documents: RequestDocuments, context: VaultContext, attachments: AttachmentLoader
+    documents: RequestDocuments | HistoryDocuments | RequestRecord,
+    context: VaultContext,
+    attachments: AttachmentLoader,
 ) -> ParsedDocuments:
     """Parse the JSON texts of a request, and check them against the hashes in the intent.
 
@@ -46,7 +37,7 @@ def load_context(store: NodeStore, intent: Intent) -> VaultContext:
     """Return what only the store can tell about a request: a freeze that it lifts, or the old Main quorum."""
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.active(intent.vault_id)
-        return VaultContext(lifts_freeze=any(freeze.time < intent.not_before for freeze in freezes))
+        return VaultContext(lifts_freeze=any(freeze.is_lifted_by(intent) for freeze in freezes))
     if intent.type == RECOVERY and intent.retires:
         return VaultContext(old_main=_load_quorum(store, intent.retires[0].group_id))
     if intent.type == ROLE_CHANGE:
@@ -60,4 +51,7 @@ def _load_quorum(store: NodeStore, group_id: str) -> GroupQuorum | None:
     certificate = store.anchors.newest_certificate(group_id)
     if certificate is None:
         return None
-    return GroupQuorum(certificate.statement.context.threshold, certificate.statement.context.receivers)
+    # Certificates do not say who is a service signer. A holder without a known card counts as a person.
+    cards = [store.cards.newest(node_id) for node_id in holders_of(certificate)]
+    services = sum(card is not None and card.kind == "service" for card in cards)
+    return GroupQuorum(certificate.statement.context.threshold, len(cards), services)

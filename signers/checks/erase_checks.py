@@ -1,14 +1,20 @@
-"""The checks that only an Erase needs, on the Main group's nodes and on the nodes that erase (R16)."""
+"""The checks that an Erase needs, on the Main group's nodes and on the nodes that erase (R16).
+
+The coordinator can withhold both an Erase of a group and its promotion to Main group, and deliver them after
+holders have withdrawn. Nodes therefore order the two by the same signed times: the Erase wins if the
+promotion is not dated after any approval of the Erase. No holder approves a promotion before its date, so a
+later promotion proves that the group still had its shares, and its approvers then refuse the Erase.
+"""
 
 from mpc.certificate import Certificate
 from signers.checks.certificate_chain import CertificateVerifier
-from signers.coordinator.responses import HistoryDocuments
+from signers.checks.decision_facts import load_approved_changes
 from signers.errors import RefusalError, format_utc
+from signers.store.requests import NEVER
 from signers.store.store import NodeStore
 from wire import erase_proof
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.intent import ERASE, ROLE_CHANGE, Intent
+from wire.approval import APPROVE
+from wire.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
 
 _NOT_REMAINING = "bad_remaining_recovery"
@@ -33,15 +39,20 @@ def check_proof(intent: Intent, proof: bytes, now: int) -> None:
         )
 
 
-def check_not_promoted(store: NodeStore, intent: Intent, anchor: TrustAnchor) -> None:
+def check_not_promoted(
+    store: NodeStore, intent: Intent, anchor: TrustAnchor, approved_at: int = NEVER
+) -> None:
     """Refuse to erase a group that may be Main by now, through a RoleChange that the coordinator withholds.
 
     At least t holders of a promoted group approve the RoleChange, so at least t nodes keep their shares.
-    Raises RefusalError may_be_main.
+    `approved_at` is the time of the first approval of a completed Erase. Raises RefusalError may_be_main.
     """
-    for change in store.requests.approved_intents(intent.vault_id, ROLE_CHANGE, store.card().node_id):
-        unsettled = change.not_before > anchor.main_since and change.expires > intent.not_before
-        if unsettled and change.target.group_id == intent.target.group_id:
+    for change, _ in load_approved_changes(store, intent, ROLE_CHANGE):
+        if change.target.group_id != intent.target.group_id or change.not_before <= anchor.main_since:
+            continue
+        decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
+        is_open = change.expires > intent.not_before and (decision is None or decision.decision == APPROVE)
+        if is_open or change.not_before > approved_at:
             raise RefusalError(
                 "may_be_main",
                 f"this node approved RoleChange request {change.request_id}, which would make this group the"
@@ -49,19 +60,20 @@ def check_not_promoted(store: NodeStore, intent: Intent, anchor: TrustAnchor) ->
             )
 
 
-def promotes_erased_group(store: NodeStore, change: HistoryDocuments) -> bool:
-    """Return whether this is a RoleChange whose target group this node has since agreed to erase.
+def check_not_erased(store: NodeStore, intent: Intent) -> None:
+    """Refuse to make a group Main if this node has approved an Erase of it since that was requested.
 
-    A coordinator could withhold the RoleChange, have the group erased, and then retire Main as well.
+    A withdrawal changes nothing, because the approval may have been used. Raises RefusalError may_be_erased.
     """
-    try:
-        intent = Intent.parse(change.intent.encode())
-    except (CanonicalError, WireError):
-        return False
-    return intent.type == ROLE_CHANGE and any(
-        erase.target.group_id == intent.target.group_id and erase.not_before >= intent.not_before
-        for erase in store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
-    )
+    if intent.type not in (ROLE_CHANGE, RECOVERY):
+        return
+    for erase, approved_at in load_approved_changes(store, intent, ERASE):
+        if erase.target.group_id == intent.target.group_id and intent.not_before <= approved_at:
+            raise RefusalError(
+                "may_be_erased",
+                f"this node approved Erase request {erase.request_id} for the group that would become the"
+                " Main group: if the group still has its shares, create a new request",
+            )
 
 
 def check_remaining_recovery(store: NodeStore, intent: Intent, verifier: CertificateVerifier) -> None:
@@ -77,7 +89,7 @@ def check_remaining_recovery(store: NodeStore, intent: Intent, verifier: Certifi
         raise RefusalError(
             _NOT_REMAINING, f"the request names a {context.role} group as the remaining Recovery group"
         )
-    approved = store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
+    approved = (erase for erase, _ in load_approved_changes(store, intent, ERASE))
     erased_hashes = {
         erase.target.certificate_hash for erase in (intent, *approved) if erase.target.role == "recovery"
     }

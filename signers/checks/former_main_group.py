@@ -7,10 +7,7 @@ not use the old Main group's share until the coordinator shows the RoleChange th
 
 from collections.abc import Iterable
 
-from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.governance_changes import verify_past_main_changes
-from signers.checks.roster import TrustedPeers
-from signers.coordinator.responses import HistoryDocuments
+from signers.checks.governance_changes import VaultChanges
 from signers.errors import RefusalError
 from signers.store.anchors import AnchorStore
 from signers.store.store import NodeStore
@@ -33,11 +30,9 @@ def record_from_history(store: NodeStore) -> None:
 
 def check_kept_for_signing(
     anchors: AnchorStore,
-    peers: TrustedPeers,
-    verifier: CertificateVerifier,
     anchor: TrustAnchor,
     source: GroupReference,
-    shown: Iterable[HistoryDocuments],
+    shown: VaultChanges,
 ) -> None:
     """Refuse a share set of a former Main group unless a verified RoleChange kept the group for signing.
 
@@ -49,7 +44,7 @@ def check_kept_for_signing(
         return
     if anchors.was_kept_for_signing(anchor.vault_id, group_id):
         return
-    changes = verify_past_main_changes(peers, verifier, anchor, shown)
+    changes = shown.verify_past_main_changes(anchor)
     # A node that joined the group later has never seen the roster of the vault's first share set.
     first_main_id = anchors.group_of(anchor.certificate_hash) or group_id
     outcome = _replay_outcomes(anchor, changes, first_main_id).get(group_id)

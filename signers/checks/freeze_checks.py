@@ -1,6 +1,6 @@
 """Checks for vault freezes (`wire/freeze.py`): whose freeze is accepted, and which requests it stops."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from mpc.certificate import Certificate
 from signers.checks.certificate_chain import CertificateVerifier
@@ -28,7 +28,6 @@ def verify_and_store_freeze(
     except WireError as error:
         raise RefusalError("bad_freeze", str(error)) from None
     if freeze.time > store.now() + MAX_AHEAD_MS:
-        # No vote could lift a freeze before its own time.
         raise RefusalError(
             "bad_freeze", f"the freeze is dated {format_utc(freeze.time)}, which is in the future"
         )
@@ -53,13 +52,13 @@ def verify_and_store_freeze(
     return store.freezes.add(freeze)
 
 
-def check_not_frozen(store: NodeStore, intent: Intent) -> None:
-    """Refuse a request of a type that a freeze stops, if the vault is frozen. Raises RefusalError frozen."""
-    if intent.type in FROZEN_TYPES and (active_freezes := store.freezes.active(intent.vault_id)):
+def check_not_frozen(intent: Intent, freezes: Sequence[SignedFreeze]) -> None:
+    """Refuse a request of a type that a freeze stops, if there are `freezes`. Raises RefusalError frozen."""
+    if intent.type in FROZEN_TYPES and freezes:
         raise RefusalError(
             "frozen",
-            f"{describe_freeze(active_freezes[0])} To lift the freeze, the Main group must approve a"
-            " PolicyChange request.",
+            f"{describe_freeze(freezes[0])} To lift the freeze, the Main group must approve a PolicyChange"
+            " request.",
         )
 
 

@@ -7,7 +7,7 @@ because the coordinator could call any cancellation a filler.
 from collections import defaultdict
 from dataclasses import dataclass
 
-from signers.store.requests import RULE, RequestRecord
+from signers.store.requests import RULE
 from signers.store.signed_nonces import AUTOMATIC_FILLER, FILLER, PAYMENT
 from signers.store.store import NodeStore
 from wire.conflict_keys import conflict_keys, evm_payments
@@ -34,11 +34,11 @@ def has_only_empty_transactions(intent: Intent) -> bool:
     return intent.sign is not None and empty == len(intent.sign.items)
 
 
-def classify_signed(store: NodeStore, record: RequestRecord, intent: Intent) -> str:
+def classify_signed(store: NodeStore, intent: Intent) -> str:
     """Return whether a request that this node signed is a `PAYMENT`, an `AUTOMATIC_FILLER` or a `FILLER`."""
     if not has_only_empty_transactions(intent):
         return PAYMENT
-    by_rule = store.requests.decision_origin(record.digest, store.card().node_id) == RULE
+    by_rule = store.requests.decision_origin(intent.digest().hex(), store.card().node_id) == RULE
     return AUTOMATIC_FILLER if by_rule else FILLER
 
 
@@ -50,7 +50,7 @@ def load_nonce_history(store: NodeStore, intent: Intent) -> NonceHistory:
     used = defaultdict[str, set[str]](set)
     for record in store.signed_nonces.find_conflicting(keys, intent.digest().hex()):
         other = Intent.parse(record.intent.encode())
-        used[classify_signed(store, record, other)] |= keys & conflict_keys(other).keys()
+        used[classify_signed(store, other)] |= keys & conflict_keys(other).keys()
     # These are read last, so that a request which is being compacted meanwhile is not missed.
     for use in store.signed_nonces.find_compacted(keys):
         used[use.kind].add(use.key)

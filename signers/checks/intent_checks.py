@@ -128,6 +128,15 @@ def check_vault_policy(text: str, intent: Intent) -> VaultPolicy:
     return policy
 
 
+def check_policy_is_current(intent: Intent, current_hash: bytes) -> None:
+    """Refuse a request that names a vault policy other than the one in the trust anchor (R12)."""
+    if intent.policy_hash != current_hash:
+        raise RefusalError(
+            "unknown_policy",
+            "the request does not use the latest approved vault policy that this node has verified",
+        )
+
+
 def check_policy_allows(policy: VaultPolicy, intent: Intent) -> None:
     """Check that the vault policy lets this kind of requester create this type of request."""
     if intent.type not in policy.request_types:

@@ -12,11 +12,10 @@ from signers.checks.toml_file import text_list
 from signers.errors import sanitize
 from signers.store.signed_requests import SignedRequestRecord
 from signers.store.store import NodeStore
-from wire.approval import APPROVE
 from wire.fields import FieldReader, WireError
 from wire.intent import MAX_LIFETIME_MS, Intent
 from wire.record import Codec
-from wire.signed_request import MAX_CREATION_DELAY_MS, verify
+from wire.signed_request import MAX_CREATION_DELAY_MS, hash_payments, verify
 
 _API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
 _MAX_PROBLEM = 300
@@ -103,8 +102,9 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
             problem="the request replaces an expired request that this node did not sign"
         )
     # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
-    if bound is None and any(
-        _is_vetoed(store, repeat) for repeat in store.signed_requests.find_repeats(record)
+    is_paid = bound is not None and bound.paid
+    if not is_paid and any(
+        fact.digest != record.digest for fact in store.facts.about(vetoed_id_subject(record))
     ):
         return VerifiedRequester(
             problem="a holder rejected the same payments under the same `external_id`, or withdrew an"
@@ -129,14 +129,22 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
     return VerifiedRequester(record.requester, record.external_id, "")
 
 
-def _is_vetoed(store: NodeStore, digest: str) -> bool:
-    """Return whether this node has stored a holder's rejection or withdrawal of the request."""
-    by_node = any(decision.decision != APPROVE for decision in store.requests.decisions(digest))
-    return by_node or any(vote.decision != APPROVE for vote in store.passkeys.accepted(digest))
+def vetoed_id_subject(record: SignedRequestRecord) -> str:
+    """Return the subject of the fact that these payments were vetoed under this external id.
+
+    The nonce of a transfer is ignored, because the coordinator can choose another one for each intent.
+    """
+    return f"vetoed id {record.requester} {record.transfer_hash or record.payments_hash} {record.external_id}"
 
 
 def bind_external_id(store: NodeStore, intent: Intent) -> None:
     """Bind the request's external id to its payments, before the first signature share leaves the node."""
     record = store.signed_requests.get(intent.digest().hex())
-    if record is not None and not record.problem:
-        store.signed_requests.bind(record, intent.request_id)
+    if record is None or record.problem:
+        return
+    # A cancellation carries the hash of the payments that it cancels.
+    if record.transfer_hash:
+        paid = not has_only_empty_transactions(intent)
+    else:
+        paid = hash_payments(intent) == record.payments_hash
+    store.signed_requests.bind(record, intent.request_id, paid=paid)

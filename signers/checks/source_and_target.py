@@ -1,15 +1,12 @@
 """Checks of a request's source and target share sets against the trust anchor and this node's store."""
 
-from collections.abc import Iterable
-from functools import partial
-
 from mpc.certificate import Certificate
 from signers.checks import certificate_chain, erase_checks, former_main_group, type_rules
-from signers.checks.approvals import stored_decisions
 from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.governance_changes import apply_governance_changes
+from signers.checks.governance_changes import VaultChanges
+from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.roster import TrustedPeers
-from signers.coordinator.responses import HistoryDocuments, RequestDocuments
+from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.anchors import AnchorStore, NewestSet
 from signers.store.encryption import DataKey
@@ -18,7 +15,6 @@ from signers.store.store import NodeStore
 from signers.store.waiting_keys import import_name
 from wire.intent import ERASE, GroupReference, Intent, RetiredSets
 from wire.manifest import Manifest
-from wire.trust_anchor import TrustAnchor
 
 
 def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
@@ -58,18 +54,13 @@ def verify_share_sets(
     """Verify the source and target share sets back to the trust anchor, and return the source's certificate.
 
     Both sets must be the newest of their groups, and the request's type must allow this source and this
-    target. Governance changes and certificates that are verified on the way are stored. Raises RefusalError.
+    target. Certificates that are verified on the way are stored. Raises RefusalError.
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
-    record = certificate_chain.require_anchor(anchors, intent, data_key)
+    anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
     offered = certificate_chain.parse_certificates(documents.certificates)
-    verifier = CertificateVerifier(anchors, data_key, record.anchor, offered)
-    anchor = record.anchor
-    if documents.decrees:
-        apply_new_changes(store, peers, vault_id, verifier, documents.decrees)
-        # The governance changes may have updated the anchor.
-        anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
-    check_policy_is_current(intent, anchor)
+    verifier = CertificateVerifier(anchors, data_key, anchor, offered)
+    check_policy_is_current(intent, anchor.policy_hash)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
     anchors.trust(certificate, vault_id, data_key, group_id=source.group_id)
@@ -80,43 +71,20 @@ def verify_share_sets(
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
-        former_main_group.check_kept_for_signing(anchors, peers, verifier, anchor, source, documents.decrees)
+        shown = VaultChanges(store, peers, verifier, documents.decrees)
+        former_main_group.check_kept_for_signing(anchors, anchor, source, shown)
     target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
         anchors, vault_id, target, target_epoch, "target", retired_too=intent.type == ERASE
     )
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
+    erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
         erase_checks.check_not_promoted(store, intent, anchor)
         erase_checks.check_remaining_recovery(store, intent, verifier)
     for retired in intent.retires:
         _check_retired_is_newest(anchors, retired, verifier)
     return certificate
-
-
-def apply_new_changes(
-    store: NodeStore,
-    peers: TrustedPeers,
-    vault_id: str,
-    verifier: CertificateVerifier,
-    changes: Iterable[HistoryDocuments],
-) -> None:
-    """Verify and apply the governance changes that are new to this node. Raises RefusalError."""
-    save_to_history = partial(store.history.save, proved=True)
-    usable = (documents for documents in changes if not erase_checks.promotes_erased_group(store, documents))
-    load_decisions = partial(stored_decisions, store)
-    apply_governance_changes(
-        store.anchors, load_decisions, peers, verifier, vault_id, usable, save_to_history
-    )
-
-
-def check_policy_is_current(intent: Intent, anchor: TrustAnchor) -> None:
-    """Refuse a request that names a vault policy other than the one in the trust anchor (R12)."""
-    if intent.policy_hash != anchor.policy_hash:
-        raise RefusalError(
-            "unknown_policy",
-            "the request does not use the latest approved vault policy that this node has verified",
-        )
 
 
 def _check_retired_is_newest(

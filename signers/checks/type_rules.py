@@ -19,6 +19,7 @@ from wire.intent import (
 )
 from wire.manifest import Manifest
 from wire.trust_anchor import TrustAnchor
+from wire.vault_policy import VaultPolicy
 
 _WHOLE_ROSTER_VOTES = (REFRESH, ROLE_CHANGE, POLICY_CHANGE, EXPORT, ERASE)
 
@@ -73,11 +74,11 @@ def check_type_rules(
         _check_governance_change(intent, source, held, anchor)
 
 
-def check_eligible(intent: Intent, source: Manifest, needed: int) -> None:
+def check_eligible(intent: Intent, source: Manifest, policy: VaultPolicy) -> None:
     """Check that the intent's eligible voters and dealers are source holders, and that there are enough
     (R21).
 
-    `needed` is the number of approvals that the vault policy requires. Raises RefusalError bad_eligible.
+    Raises RefusalError bad_eligible.
     """
     outsiders = [node_id for node_id in intent.eligible if node_id not in source.node_ids]
     if outsiders:
@@ -90,9 +91,9 @@ def check_eligible(intent: Intent, source: Manifest, needed: int) -> None:
             "bad_eligible",
             f"every holder in the source group must be eligible to vote on {intent.type} requests",
         )
-    # A Refresh needs every holder's vote. The other types need `needed` eligible holders
-    # (wire.required_approvals).
-    if len(intent.eligible) < max(source.threshold, 0 if intent.type == REFRESH else needed):
+    # A Refresh needs every holder's vote, and a PolicyChange needs no more (wire.required_approvals).
+    needed = 0 if intent.type in (REFRESH, POLICY_CHANGE) else policy.required_approvals
+    if len(intent.eligible) < max(source.threshold, needed):
         raise RefusalError(
             "bad_eligible", f"the request has too few eligible holders ({len(intent.eligible)})"
         )

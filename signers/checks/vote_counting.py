@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from signers.errors import RefusalError
-from wire.approval import APPROVE, NodeApproval
+from wire.approval import APPROVE, REJECT, NodeApproval
 from wire.canonical_json import Json
 from wire.fields import WireError
 from wire.holder_card import HolderCard
@@ -25,6 +25,17 @@ class PresentedDecisions:
 
     by_node: tuple[NodeApproval, ...] = ()
     by_passkey: tuple[PasskeyApproval, ...] = ()
+
+
+@dataclass(frozen=True)
+class Exclusions:
+    """The holders whose approvals of one request do not count on this node.
+
+    `vetoes` holds the stored rejections and withdrawals (R13), and `revoked` the ids of replaced nodes (R6).
+    """
+
+    vetoes: tuple[NodeApproval | PasskeyApproval, ...] = ()
+    revoked: frozenset[str] = frozenset()
 
 
 def parse_decisions(presented: Iterable[Json]) -> PresentedDecisions:
@@ -143,10 +154,24 @@ def _parse(items: list[Json]) -> PresentedDecisions:
     )
 
 
-def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approved: Collection[str]) -> None:
-    """Check that the holders in `approved` win every vote that the request needs. Raises RefusalError
-    missing_approval.
+def check_no_veto(exclusions: Exclusions, own_id: str) -> None:
+    """Refuse a request that any holder has rejected, or whose approval this node's holder has withdrawn."""
+    for veto in exclusions.vetoes:
+        if veto.decision == REJECT:
+            who = "the holder of this node" if veto.node_id == own_id else veto.node_id
+            raise RefusalError("rejected", f"{who} has rejected this request: {veto.reason}")
+        if veto.node_id == own_id:
+            raise RefusalError("withdrawn", "the holder of this node has withdrawn the approval")
+
+
+def count_votes(
+    intent: Intent, manifest: Manifest, policy: VaultPolicy, approvers: Iterable[str], exclusions: Exclusions
+) -> frozenset[str]:
+    """Check that a request of any type wins every vote that it needs, and return the approvers who count.
+
+    `approvers` is a result of `find_valid_approvers`. Raises RefusalError missing_approval.
     """
+    approved = frozenset(approvers) - {veto.node_id for veto in exclusions.vetoes} - exclusions.revoked
     for vote in required_votes(intent, manifest, policy):
         if not vote.is_won(approved):
             missing = [node_id for node_id in vote.node_ids if node_id not in approved]
@@ -160,12 +185,13 @@ def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approve
                 f"{vote.needed} holders of the {vote.side} group must approve, but only"
                 f" {len(vote.approvers(approved))} did; {detail}",
             )
+    return approved
 
 
 def check_dealers(intent: Intent, dealers: tuple[str, ...], approved: Collection[str]) -> None:
     """Check that the dealers or signers are exactly t eligible source holders who have all approved (R21).
 
-    `approved` must not contain replaced nodes (R6). Raises RefusalError bad_dealers.
+    `approved` is the result of `count_votes`. Raises RefusalError bad_dealers.
     """
     if intent.source is None:
         if dealers:

@@ -8,12 +8,14 @@ import click
 from signers.backups import backup_restore, file_format, rotation
 from signers.backups.file_format import BackupFile
 from signers.backups.snapshot import ROOM_DOMAINS
+from signers.checks.request_warnings import is_restored
 from signers.cli.context import CliContext, ask_password, pass_context
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.store import encryption
 from signers.store.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
+from signers.workflow import governance_status
 from signers.workflow.node import SignerNode
 
 # The output lists every vault share, but only this many keys of wallets and of the node's own API.
@@ -118,6 +120,28 @@ def keep(context: CliContext, folder: Path, backup_password_file: Path | None, d
         click.echo(message, err=True)
 
 
+@backup.command("resume-rules")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_context
+def resume_rules(context: CliContext, yes: bool) -> None:
+    """Let a restored node's rules approve payments again.
+
+    For seven days after a restore, you approve every Sign request of an `auto` or `passkey` rule on the node,
+    because the node has forgotten what was paid or rejected since the backup. This command ends that early.
+    """
+    with context.unlock_node() as node:
+        if not is_restored(node.store, node.store.now()):
+            raise NodeError("not_restored", "this node's rules are not suspended by a restore")
+        if not yes:
+            click.confirm(
+                "A compromised coordinator could have your rules sign a payment that was paid or rejected"
+                " after the backup was made. Resume the rules?",
+                abort=True,
+            )
+        node.resume_rules()
+    click.echo("The rules approve new requests again. Requests that already wait for you still do.")
+
+
 @click.command()
 @_file_argument
 @_password_option
@@ -132,13 +156,15 @@ def restore(context: CliContext, path: Path, backup_password_file: Path | None) 
         contents = backup_restore.open_backup(backup_file, _read_backup_password(backup_password_file))
         click.echo("Setting the password or key that will unlock the restored node.", err=True)
         backup_restore.restore_node(contents, store, context.new_secret(), context.state)
-        card = store.card()
+        card, restored = store.card(), governance_status.restore_status(store)
     click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format())
     _print_summary(backup_file)
     click.echo(
         "Start the node with `run`, then check `quarantine list`. Shares that were created after the backup"
         " have not been restored."
     )
+    if restored:
+        click.echo(restored)
 
 
 def _read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecret:

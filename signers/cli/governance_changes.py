@@ -24,6 +24,8 @@ def list_changes(context: CliContext) -> None:
     Also lists each vault's freezes and unverified changes. Needs no password.
     """
     with context.open_node_store() as store:
+        if restored := governance_status.restore_status(store):
+            click.echo(restored)
         for anchor in (record.anchor for record in store.anchors.all()):
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")

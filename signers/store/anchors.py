@@ -145,9 +145,9 @@ class AnchorStore:
             self.move_main(intent, data_key)
 
     def change_policy(self, intent: Intent, data_key: DataKey) -> None:
-        """Apply a verified PolicyChange to the anchor, and lift the freezes that are older than it (R12)."""
+        """Apply a verified PolicyChange to the anchor, and lift its freezes (R12)."""
         with self._database.transaction():
-            Freezes(self._database).lift(intent.vault_id, intent.not_before)
+            Freezes(self._database).lift(intent)
             PendingChanges(self._database).clear_verified(intent)
             self._update_anchor(intent, data_key, policy_hash=intent.new_policy_hash)
 

@@ -2,7 +2,7 @@
 
 from dataclasses import astuple
 
-from chains.decoders.effects import NETWORK, PaymentEffect
+from chains.decoders.effects import NETWORK, ContractCallEffect, OperationEffect, PaymentEffect
 from mpc.encoding import tagged_hash
 from signers.store.database import NodeDatabase
 from signers.store.requests import RequestRecord
@@ -56,15 +56,22 @@ def _keys(intent: Intent) -> set[str]:
 
 
 def payment_keys(intent: Intent, decoded: DecodedPayload) -> set[str]:
-    """Return a hash for each payment of a transaction. Fees differ between attempts, and are left out."""
+    """Return a hash for each payment, operation and contract call of a transaction.
+
+    Fees differ between attempts, and are left out.
+    """
+    parts: list[tuple[object, ...]] = []
+    for effect in decoded.effects:
+        if isinstance(effect, PaymentEffect) and effect.to != NETWORK:
+            parts.append((*astuple(effect.asset), effect.amount, effect.to))
+        elif isinstance(effect, ContractCallEffect) and effect.data:
+            parts.append((effect.chain, effect.contract, effect.data.hex()))
+        elif isinstance(effect, OperationEffect) and effect.amount:
+            receivers = (party.address for party in effect.parties)
+            parts.append((effect.chain, effect.contract, effect.action, effect.amount, *receivers))
     return {
         tagged_hash(
-            "quorate/approved-payment/v1",
-            *(
-                str(part).encode()
-                for part in (intent.vault_id, *astuple(effect.asset), effect.amount, effect.to)
-            ),
+            "quorate/approved-payment/v1", *(str(each).encode() for each in (intent.vault_id, *part))
         ).hex()
-        for effect in decoded.effects
-        if isinstance(effect, PaymentEffect) and effect.to != NETWORK
+        for part in parts
     }

@@ -35,6 +35,7 @@ _TABLES_WITHOUT_REVISION = frozenset(
         "decisions",
         "evidence",
         "external_id_hashes",
+        "facts",
         "incoming",
         "letters",
         "log",

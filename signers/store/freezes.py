@@ -2,9 +2,11 @@
 
 from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
+from signers.store.facts import Fact, Facts
 from signers.store.rows import upsert
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.freeze import SignedFreeze
+from wire.intent import Intent
 
 
 class Freezes:
@@ -16,9 +18,12 @@ class Freezes:
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         self._changes = ChangeJournal(database, "freezes")
+        self._facts = Facts(database)
 
     def add(self, freeze: SignedFreeze) -> bool:
-        """Store a freeze and return True, if it is newer than this holder's last freeze of the vault."""
+        """Store a freeze and return True, unless it was lifted or this holder has a later one."""
+        if self._facts.about(_lifted_subject(freeze.vault_id, freeze.digest().hex())):
+            return False
         row = {
             "vault_id": freeze.vault_id,
             "node_id": freeze.card.node_id,
@@ -42,15 +47,22 @@ class Freezes:
             for row in self._database.rows(sql, (vault_id,))
         ]
 
-    def lift(self, vault_id: str, requested_at: int) -> None:
-        """Lift the freezes that are older than `requested_at`, the not-before time of a verified
-        PolicyChange.
-        """
-        sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND time < ? AND lifted = 0"
+    def lift(self, change: Intent) -> None:
+        """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""
+        sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND node_id = ? AND time = ?"
         with self._database.transaction():
-            if self._database.execute(sql, (vault_id, requested_at)):
-                self._changes.add(vault_id)
+            for digest in change.lifts:
+                subject = _lifted_subject(change.vault_id, digest)
+                self._facts.add(Fact(subject, change.digest().hex(), change.request_id, change.not_before))
+            for freeze in self.active(change.vault_id):
+                if freeze.is_lifted_by(change):
+                    self._database.execute(sql, (freeze.vault_id, freeze.card.node_id, freeze.time))
+                    self._changes.add(change.vault_id)
 
     def revision(self) -> str:
         """Return a value that changes whenever a freeze is added or lifted."""
         return self._changes.revision()
+
+
+def _lifted_subject(vault_id: str, digest: str) -> str:
+    return f"lifted freeze {vault_id} {digest}"

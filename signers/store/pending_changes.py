@@ -46,7 +46,7 @@ class PendingChanges:
             digest=intent.digest().hex(),
             vault_id=intent.vault_id,
             request_id=intent.request_id,
-            outcome=_outcome(intent),
+            outcome=change_outcome(intent),
             intent=intent.encode().decode(),
             new_policy=new_policy,
             main_group_id=main_group_id,
@@ -68,7 +68,7 @@ class PendingChanges:
     def clear_verified(self, intent: Intent) -> None:
         """End the restriction of a verified change, and of earlier requests for the same outcome."""
         sql = "DELETE FROM pending_changes WHERE vault_id = ? AND outcome = ?"
-        self._database.execute(sql, (intent.vault_id, _outcome(intent)))
+        self._database.execute(sql, (intent.vault_id, change_outcome(intent)))
 
     def lift(self, digest: str) -> None:
         """End a restriction at the request of the node's holder."""
@@ -80,7 +80,7 @@ class PendingChanges:
         return " ".join(digest for (digest,) in rows)
 
 
-def _outcome(intent: Intent) -> str:
+def change_outcome(intent: Intent) -> str:
     """Return a text that is equal for all governance changes with the same effect."""
     if intent.type == POLICY_CHANGE:
         return f"policy {intent.new_policy_hash.hex()}"

@@ -9,7 +9,6 @@ from signers.store.database import NodeDatabase
 from signers.store.rows import insert, select, upsert
 from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, NodeApproval
 from wire.canonical_json import canonical_bytes, parse_json
-from wire.intent import Intent
 from wire.open_request_limits import MAX_OPEN_BYTES, MAX_OPEN_REQUESTS, NodeLoad
 from wire.vault_policy import policy_hash
 
@@ -289,15 +288,14 @@ class RequestStore:
         )
         return _parse_approval(rows[0][0]) if rows else None
 
-    def approved_intents(self, vault_id: str, type: str, node_id: str) -> list[Intent]:
-        """Return the vault's intents of one type that this node has approved and not withdrawn."""
-        # LIKE is only a prefilter that saves parsing. A description may contain the type's name too.
-        rows = self._database.rows(
-            """SELECT intent FROM requests JOIN decisions USING (digest)
-            WHERE vault_id = ? AND intent LIKE ? AND node_id = ? AND decision = ?""",
-            (vault_id, f"%{type}%", node_id, APPROVE),
-        )
-        return [intent for (text,) in rows if (intent := Intent.parse(text.encode())).type == type]
+    def notable_decisions(self) -> list[tuple[str, NodeApproval, str]]:
+        """Return the intent, decision and origin of all decisions except rules' approvals of a Sign."""
+        pattern = '%"type":"Sign"%'
+        sql = """SELECT intent, approval, origin FROM decisions JOIN requests USING (digest)
+            WHERE intent <> '' AND (origin <> ? OR intent NOT LIKE ?)"""
+        return [
+            (row[0], _parse_approval(row[1]), row[2]) for row in self._database.rows(sql, (RULE, pattern))
+        ]
 
     def decision_origin(self, digest: str, node_id: str) -> str:
         """Return the origin of this node's own decision, such as `OPERATOR` or `RULE`, or "" if there is

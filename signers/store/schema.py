@@ -305,6 +305,16 @@ _BY_VAULT = (
     "CREATE INDEX local_keys_by_room ON local_keys (room, domain)",
     "CREATE INDEX wallet_tokens_by_expiry ON wallet_tokens (expires)",
 )
+# See facts.py. `paid` is 0 while only a cancellation was signed for the external id. `kind` keeps the meaning
+# of a signed nonce in a backup, which has no requests. Rows of older releases get the meaning that they had.
+_FACTS = (
+    """CREATE TABLE facts (
+        subject TEXT NOT NULL, digest TEXT NOT NULL, request_id TEXT NOT NULL, time BIGINT NOT NULL,
+        value TEXT NOT NULL, keep_until BIGINT NOT NULL, PRIMARY KEY (subject, digest))""",
+    "CREATE INDEX facts_by_expiry ON facts (keep_until)",
+    "ALTER TABLE external_id_hashes ADD COLUMN paid BIGINT NOT NULL DEFAULT 1",
+    "ALTER TABLE slots ADD COLUMN kind TEXT NOT NULL DEFAULT 'payment'",
+)
 STEPS = (
     SchemaStep("0.1.0", _INITIAL_SCHEMA, only_adds=True),
     SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
@@ -327,6 +337,7 @@ STEPS = (
     SchemaStep("0.3.0", _COMPACTION, only_adds=True),
     SchemaStep("0.3.0", _SPENDING_TOTALS, only_adds=True),
     SchemaStep("0.3.0", _BY_VAULT, only_adds=True),
+    SchemaStep("0.4.0", _FACTS, only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

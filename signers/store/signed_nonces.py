@@ -35,12 +35,12 @@ class SignedNonces:
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
 
-    def record(self, conflict_keys: Collection[str], digest: str) -> None:
+    def record(self, conflict_keys: Collection[str], digest: str, kind: str = PAYMENT) -> None:
         """Record a request's conflict keys. Call this in the transaction before the first signature share is
         sent.
         """
         for key in conflict_keys:
-            insert(self._database, "slots", {"slot": key, "digest": digest}, once=True)
+            insert(self._database, "slots", {"slot": key, "digest": digest, "kind": kind}, once=True)
 
     def find_conflicting(self, conflict_keys: Collection[str], digest: str) -> list[RequestRecord]:
         """Return the other requests that this node signed for one of these conflict keys, oldest first."""
@@ -62,13 +62,16 @@ class SignedNonces:
         self._database.execute("DELETE FROM slots WHERE digest = ?", (record.digest,))
 
     def find_compacted(self, conflict_keys: Collection[str]) -> list[NonceUse]:
-        """Return the uses of these conflict keys in compacted requests: one for each key and kind."""
+        """Return the uses of these conflict keys in requests that were compacted, or lost in a restore."""
         keys = {_hash_key(key): key for key in conflict_keys}
         if not keys:
             return []
         marks = ", ".join("?" * len(keys))
+        sql = f"""SELECT slot, kind, SUBSTR(digest, 1, 16) FROM slots WHERE slot IN ({marks})
+            AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = slots.digest)"""  # noqa: S608
+        restored = [NonceUse(*row) for row in self._database.rows(sql, tuple(keys.values()))]
         sql = f"SELECT hash, kind, request_id FROM compacted_nonces WHERE hash IN ({marks})"  # noqa: S608
-        return [NonceUse(keys[hash], *use) for hash, *use in self._database.rows(sql, tuple(keys))]
+        return restored + [NonceUse(keys[hash], *use) for hash, *use in self._database.rows(sql, tuple(keys))]
 
 
 def _hash_key(key: str) -> bytes:

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
 from signers.store.database import NodeDatabase
-from signers.store.rows import insert, select
+from signers.store.rows import insert, select, upsert
 
 
 @dataclass(frozen=True)
@@ -29,10 +29,14 @@ class SignedRequestRecord:
 
 @dataclass(frozen=True)
 class ExternalIdBinding:
-    """The payments that this node signed for an external id, and the request in which it first did."""
+    """The payments that this node signed for an external id, and the request in which it first did.
+
+    `paid` is 0 while the node has signed only a cancellation of these payments.
+    """
 
     payments_hash: str
     request_id: str
+    paid: int = 1
 
 
 class SignedRequestStore:
@@ -65,31 +69,22 @@ class SignedRequestStore:
             WHERE digest IN (SELECT digest FROM signed_requests WHERE keep_until < ? LIMIT ?)"""
         return self._database.execute(sql, (now, limit))
 
-    def find_repeats(self, record: SignedRequestRecord) -> list[str]:
-        """Return the digests of the other intents for the same requester, external id and payments.
-
-        The nonce of a transfer is ignored, because the coordinator can choose another one for each intent.
-        """
-        rows = self._database.rows(
-            """SELECT digest FROM signed_requests WHERE external_id = ? AND requester = ? AND digest <> ?
-            AND (payments_hash = ? OR (transfer_hash <> '' AND transfer_hash = ?))""",
-            (record.external_id, record.requester, record.digest, record.payments_hash, record.transfer_hash),
-        )
-        return [digest for (digest,) in rows]
-
     def binding(self, record: SignedRequestRecord) -> ExternalIdBinding | None:
         """Return the payments to which the record's external id is bound, or None if it is not bound yet."""
         # Earlier versions wrote the bindings to `external_ids`, and the first binding counts.
-        sql = """SELECT 0, payments_hash, request_id FROM external_ids WHERE requester = ? AND external_id = ?
-            UNION ALL SELECT 1, payments_hash, request_id FROM external_id_hashes WHERE hash = ? ORDER BY 1"""
+        sql = """SELECT 0, payments_hash, request_id, 1 FROM external_ids
+            WHERE requester = ? AND external_id = ? UNION ALL
+            SELECT 1, payments_hash, request_id, paid FROM external_id_hashes WHERE hash = ? ORDER BY 1"""
         rows = self._database.rows(sql, (record.requester, record.external_id, _hash_external_id(record)))
         return ExternalIdBinding(*rows[0][1:]) if rows else None
 
-    def bind(self, record: SignedRequestRecord, request_id: str) -> None:
-        """Bind the external id for good, unless it is bound already."""
-        binding = ExternalIdBinding(record.payments_hash, request_id)
+    def bind(self, record: SignedRequestRecord, request_id: str, *, paid: bool = True) -> None:
+        """Bind the external id for good. A later call can only add that the same payments were signed."""
+        binding = ExternalIdBinding(record.payments_hash, request_id, int(paid))
         row = {"hash": _hash_external_id(record), **vars(binding)}
-        insert(self._database, "external_id_hashes", row, once=True)
+        where = """external_id_hashes.payments_hash = excluded.payments_hash
+            AND external_id_hashes.paid < excluded.paid"""
+        upsert(self._database, "external_id_hashes", "hash", row, where=where)
 
 
 def _hash_external_id(record: SignedRequestRecord) -> bytes:

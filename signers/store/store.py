@@ -19,6 +19,7 @@ from signers.store.cards import SeenCards
 from signers.store.database import NodeDatabase
 from signers.store.encryption import KdfCost, Keyring
 from signers.store.evidence import EvidenceStore
+from signers.store.facts import Facts
 from signers.store.freezes import Freezes
 from signers.store.history import RequestHistory
 from signers.store.introductions import IntroductionStore
@@ -40,12 +41,16 @@ from signers.store.signed_requests import SignedRequestStore
 from signers.store.spending import SpendingLog
 from signers.store.undelivered import UndeliveredItems
 from signers.store.waiting_keys import WaitingKeyStore
+from wire.approval import APPROVE, NodeApproval
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.holder_card import HolderCard
+from wire.passkey_approval import PasskeyApproval
 from wire.vault_policy import MAX_GRACE_MS
 
 # This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"
+# This setting holds the time until which a node that was restored from a backup signs nothing unattended.
+RESTORED_UNTIL = "restored_until"
 # This setting is set while deleted secrets may still be in the database's files.
 _SCRUB = "scrub_pending"
 # The node tolerates a clock that steps back by this much (leap second, NTP), and uses its high-water mark
@@ -98,11 +103,17 @@ class NodeStore:
         self.notices = NoticeQueue(database)
         self.peer_protocols = PeerProtocols(database)
         self.attachments = AttachmentStore(database)
+        self.facts = Facts(database)
         self.unsent = UndeliveredItems(database)
         self._high_water = self._stored_high_water = int(self.setting(HIGH_WATER) or 0)
 
     def close(self) -> None:
         self.database.close()
+
+    def vetoes(self, digest: str) -> tuple[NodeApproval | PasskeyApproval, ...]:
+        """Return the stored rejections and withdrawals of a request, by nodes and by passkeys (R13)."""
+        by_node = (each for each in self.requests.decisions(digest) if each.decision != APPROVE)
+        return (*by_node, *(each for each in self.passkeys.accepted(digest) if each.decision != APPROVE))
 
     # Settings
 

@@ -11,7 +11,7 @@ from mpc.errors import MPCError
 from mpc.signing import EARLY
 from signers.checks import RequestChecks
 from signers.checks.local_policy import LocalPolicy
-from signers.checks.request_checks import ALREADY_ENDED
+from signers.checks.verdict import ALREADY_ENDED
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
 from signers.store.sessions import MAX_SESSIONS

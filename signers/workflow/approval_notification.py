@@ -4,20 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from chains.decoders.effects import (
-    AllowanceEffect,
-    Effect,
-    OperationEffect,
-    OwnerChangeEffect,
-    PaymentEffect,
-    TextEffect,
-)
+from chains.decoders.effects import AllowanceEffect, PaymentEffect, TextEffect
 from signers.errors import sanitize
 from signers.workflow.request_description import ShownRequest
-from wire.address_book import AddressBook
 from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.documents import ChangeRow
-from wire.summaries.effects import MAX_SUMMARY_PHRASES, describe_effect, is_fully_decoded
+from wire.summaries.effects import MAX_SUMMARY_PHRASES, describe_effect
 from wire.summaries.policy_changes import LOOKALIKE
 
 # ntfy turns a longer message into an attachment, or refuses it.
@@ -31,20 +23,14 @@ _ELLIPSIS = " ..."
 
 @dataclass(frozen=True)
 class NotificationText:
-    """The description of a request, short enough for a notification.
-
-    `node_only_reason` says why the request must be approved on the node itself. It is "" if a confirmation
-    code is enough.
-    """
+    """The description of a request for a notification. `is_complete` is false if it had to be shortened."""
 
     text: str
-    node_only_reason: str
+    is_complete: bool
 
 
 def build_notification(request: ShownRequest) -> NotificationText:
-    """Return the notification text for a request, and the reason, if any, why a confirmation code is not
-    enough.
-    """
+    """Return the notification text for a request."""
     summary = request.intent_summary
     effects = list(chain.from_iterable(decoded.effects for decoded in request.intent.decoded_payloads))
     details = []
@@ -64,37 +50,15 @@ def build_notification(request: ShownRequest) -> NotificationText:
     alarms = [change for change in summary.changes if change.alarm]
     cautions = [*request.warnings, *(f"Warning: {caution}" for caution in summary.cautions)]
     text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
-    node_only_reason = ""
-    if len(text.encode()) > _MAX_BYTES:
-        addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
-        addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
-        if count := sum(request.book.find_lookalike(address) is not None for address in addresses):
-            cautions.append(
-                f"Warning: {count} of the addresses look like entries in the address book, but are different."
-            )
-        node_only_reason, text = (
-            "the request is too long for a notification",
-            _abridge(summary.sentence, cautions, alarms),
+    if len(text.encode()) <= _MAX_BYTES:
+        return NotificationText(text, is_complete=True)
+    addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
+    addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
+    if count := sum(request.book.find_lookalike(address) is not None for address in addresses):
+        cautions.append(
+            f"Warning: {count} of the addresses look like entries in the address book, but are different."
         )
-    if alarms:
-        node_only_reason = "the request weakens the vault's protection"
-    elif request.warnings:
-        # The warning may be newer than the notification that had the code.
-        node_only_reason = "the request may be a double payment"
-    elif any(isinstance(effect, OwnerChangeEffect) for effect in effects):
-        node_only_reason = "the request changes who controls a Safe"
-    elif not all(map(is_fully_decoded, effects)):
-        node_only_reason = "the request cannot be decoded completely"
-    elif any(_is_unlisted_operation(effect, request.book) for effect in effects):
-        node_only_reason = "the request calls a contract that is not in the address book"
-    return NotificationText(text, node_only_reason)
-
-
-def _is_unlisted_operation(effect: Effect, book: AddressBook) -> bool:
-    """Return whether the effect only resembles a known operation, because its contract could be any."""
-    if not isinstance(effect, OperationEffect) or not effect.contract:
-        return False
-    return book.find_contract(effect.chain, effect.contract) is None
+    return NotificationText(_abridge(summary.sentence, cautions, alarms), is_complete=False)
 
 
 def _abridge(summary: str, cautions: Sequence[str], alarms: Sequence[ChangeRow]) -> str:

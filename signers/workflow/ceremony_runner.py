@@ -22,6 +22,7 @@ from mpc.keyshare import KeyShare
 from mpc.protocol import Step
 from mpc.session import SessionContext
 from signers.checks import CheckedRequest, RequestChecks
+from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
 from signers.session_channel import check_no_equivocation
@@ -56,12 +57,18 @@ class CeremonyRunner:
     """The runner of one unlocked node's ceremonies that create shares. It is not thread-safe."""
 
     def __init__(
-        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, checks: RequestChecks
+        self,
+        store: NodeStore,
+        identity: NodeIdentity,
+        data_key: DataKey,
+        checks: RequestChecks,
+        load_rules: Callable[[], LocalPolicy],
     ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
+        self._load_rules = load_rules
         self._ceremonies = CeremonyCache(store, identity, data_key)
         self._lifecycle = ShareLifecycle(store, identity, data_key, self._ceremonies)
         self._hello = HelloRound(store, checks, self._ceremonies, self._lifecycle)
@@ -253,6 +260,11 @@ class CeremonyRunner:
             pairs = self._data_key.seal(associated_data, step.pairs.encode())
         sealed = self._ceremonies.seal(ceremony, machine)
         with self._store.database.transaction():
+            if record.round == ROUND_HELLO:
+                # The messages of the next round contain the shares that this node deals.
+                self._checks.confirm(
+                    self._checks.load_started(record.digest, record.dealers), self._load_rules()
+                )
             advanced = self._store.sessions.advance(
                 record.session_id,
                 from_round=record.round,

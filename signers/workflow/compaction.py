@@ -6,7 +6,7 @@ facts remain:
 
 * Its id, digest and outcome, so that it never runs again and its id never names another intent (R10, R20).
   This does not depend on the clock, and holds for older releases too (`COMPACTED_ATTEMPT`).
-* Rejections and withdrawals (R13).
+* Rejections and withdrawals (R13), and what they establish (`signers/checks/decision_facts.py`).
 * The nonces, coins and external id for which the node signed (R35).
 
 Other request types are never compacted: they are rare, and they prove share sets and governance changes.
@@ -73,6 +73,7 @@ def compact_batch(store: NodeStore, now: int, keep_days: int) -> bool:
         deleted = max(
             store.signed_requests.delete_expired(now, BATCH_REQUESTS),
             store.approved_payments.delete_expired(now, BATCH_REQUESTS),
+            store.facts.delete_expired(now, BATCH_REQUESTS),
         )
     if compacted:
         log.info("event=compacted requests=%d", compacted)
@@ -87,7 +88,7 @@ def _compact_if_expired(store: NodeStore, record: RequestRecord, expired_by: int
         try:
             with refuse_on_error():
                 intent = Intent.parse(record.intent.encode())
-                kind = classify_signed(store, record, intent) if keys else ""
+                kind = classify_signed(store, intent) if keys else ""
             retain_from = intent.expires if intent.sign else NEVER
         except RefusalError:
             retain_from = NEVER  # The node cannot tell what this request still protects.

@@ -4,11 +4,11 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
-from signers.checks import CheckedRequest, RequestChecks
+from signers.checks import CheckedRequest, RequestChecks, decision_facts
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
 from signers.checks.local_policy import LocalPolicy
-from signers.checks.request_checks import ALREADY_ENDED, TEMPORARY_REFUSALS
 from signers.checks.roster import UNPINNED
+from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
 from signers.checks.vote_counting import parse_decisions_leniently
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
@@ -72,9 +72,7 @@ class RequestDecisions:
         if not record.intent:
             raise RefusalError(record.code, record.message)  # Its text was malformed and is not stored.
         self._bind_request_id(record.documents())
-        checked = self._checks.check_request(record.documents(), policy)
-        self._checks.record_vetoes(checked.manifest, checked.source_manifest, checked.digest)
-        return checked
+        return self._checks.check_request(record.documents(), policy)
 
     def approve(self, record: RequestRecord, policy: LocalPolicy) -> NodeApproval:
         """Check a request again, then sign and store the operator's approval. Raises RefusalError."""
@@ -122,6 +120,7 @@ class RequestDecisions:
         decision = self._sign_objection(record, REJECT, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
+            decision_facts.record_veto(self._store, record.digest)
             message = "the holder of this node rejected the request"
             self._store.requests.refuse(record.digest, "rejected", message)
             self._runner.reject(record.digest, reason)
@@ -141,6 +140,7 @@ class RequestDecisions:
         decision = self._sign_objection(record, WITHDRAW, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
+            decision_facts.record_veto(self._store, record.digest)
             message = "the holder of this node has withdrawn the approval"
             self._store.requests.refuse(record.digest, "withdrawn", message)
             self._runner.withdraw(record.digest)
@@ -209,6 +209,8 @@ class RequestDecisions:
         """Log a refusal to take part in a request, and store it so that it is reported to the coordinator."""
         _log_refusal(digest, refusal)
         self._store.log(refusal.code, f"request {digest}: {refusal.message}")
+        if refusal.code == NOT_AUTOMATIC:
+            self._store.requests.return_to_holder(digest, self._identity.node_id)
         if self._store.requests.get(digest) is not None:
             self._store.requests.refuse(digest, refusal.code, refusal.message)
         elif self.capacity.has_shared_room():
@@ -253,8 +255,6 @@ class RequestDecisions:
         try:
             self._bind_request_id(documents)
             checked = self._checks.check_request(documents, policy)
-            if own_decision is not None and own_decision.decision == REJECT:
-                raise RefusalError("rejected", "the holder of this node rejected the request")  # R13
             presented = parse_decisions_leniently(documents.decisions)
             self._checks.record_vetoes(
                 checked.manifest,
@@ -266,6 +266,7 @@ class RequestDecisions:
         except RefusalError as refusal:
             self._store.log(refusal.code, f"request {digest}: {refusal.message}")
             self._save(digest, documents, REFUSED, refusal)
+            decision_facts.record_veto(self._store, digest)
             _log_refusal(digest, refusal)
             self._notify(digest)
             if refusal.code == UNPINNED:
@@ -276,6 +277,7 @@ class RequestDecisions:
         approves = verdict == AUTO and own_decision is None
         with self._store.database.transaction():
             self._save(digest, documents, verdict)
+            decision_facts.record_veto(self._store, digest)
             # Without a source, no anchor vouches for the policy, and the coordinator may have invented it.
             if checked.intent.source is not None:
                 self._store.attachments.mark_approved(checked.policy.attachment_hashes)
@@ -330,7 +332,9 @@ class RequestDecisions:
         """
         existing = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
         if existing is not None:
-            self._store.requests.replace_rule_origin(checked.digest.hex(), self._identity.node_id, origin)
+            with self._store.database.transaction():
+                self._store.requests.replace_rule_origin(checked.digest.hex(), self._identity.node_id, origin)
+                decision_facts.record_approval(self._store, checked.intent, origin, self._store.now())
             return existing
         approval = NodeApproval(
             digest=checked.digest,
@@ -342,6 +346,7 @@ class RequestDecisions:
         with self._store.database.transaction():
             self._store.requests.add_decision(approval, origin)
             self._store.approved_payments.add(checked.intent, approval.time)
+            decision_facts.record_approval(self._store, checked.intent, origin, approval.time)
             if checked.intent.type in GOVERNANCE_TYPES:
                 self._add_pending_change(checked.intent)
         return approval

@@ -3,16 +3,15 @@
 The functions here queue the notices, and `signers/workflow/notifier.py` sends them.
 """
 
-from signers.checks import freeze_checks
-from signers.checks.delay import DELAYED
-from signers.checks.requesters import load_requester
+from signers.checks import double_payments, freeze_checks
 from signers.checks.roster import UNPINNED
+from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
 from signers.store.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
 from signers.store.pending_changes import PendingChange
 from signers.store.requests import NOTICE, RequestRecord
 from signers.store.store import NodeStore
-from signers.workflow import double_payments, request_status
+from signers.workflow import request_status
 from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES, truncate
 from wire.freeze import SignedFreeze
 from wire.intent import Intent
@@ -53,10 +52,9 @@ def notify_double_payment(store: NodeStore, intent: Intent) -> None:
     if not store.setting(CHANNEL_SETTING):
         return
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
-    # If an API client has signed two external ids, it intends two payments.
-    if store.notices.has(key) or load_requester(store, intent).api_key:
+    if store.notices.has(key):
         return
-    if messages := double_payments.find_double_payments(store, intent):
+    if messages := double_payments.find_double_payments(store, intent, unintended_only=True):
         text = (
             f"A rule on your node automatically approved request {intent.request_id} in vault"
             f" {intent.vault_id}.\n{messages[0]}"

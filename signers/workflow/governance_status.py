@@ -4,8 +4,10 @@ They never repeat what the coordinator reports about a request. Everything comes
 verified.
 """
 
+from signers.checks.request_warnings import is_restored
+from signers.errors import format_utc
 from signers.store.requests import RequestRecord
-from signers.store.store import NodeStore
+from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from wire.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
 
@@ -13,6 +15,17 @@ PENDING = (
     "not yet verified by this node, which allows only requests that are allowed both before and after the"
     " change"
 )
+
+
+def restore_status(store: NodeStore) -> str:
+    """Return a text that says until when a restore suspends the node's rules, or "" if it does not (R30)."""
+    if not is_restored(store, clock()):
+        return ""
+    return (
+        f"This node was restored from a backup. Until {format_utc(int(store.setting(RESTORED_UNTIL)))}, you"
+        " must approve the Sign requests of `auto` and `passkey` rules on the node. `backup resume-rules`"
+        " ends that early."
+    )
 
 
 def vault_status(store: NodeStore, anchor: TrustAnchor) -> str:

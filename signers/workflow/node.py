@@ -25,7 +25,7 @@ from signers.store.pending_changes import PendingChange
 from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sessions import RUNNING
-from signers.store.store import NodeStore, clock
+from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.undelivered import AUDIT_STATEMENT, INTRODUCTION
 from signers.workflow import anchor_fetch, event_notices
 from signers.workflow.admission import StartAdmission
@@ -89,15 +89,15 @@ class SignerNode:
         self.data_key = data_key
         self.identity = NodeIdentity.open(data_key, *store.sealed_identity())
         self.checks = RequestChecks(store, data_key)
-        self.runner = CeremonyRunner(store, self.identity, data_key, self.checks)
-        self.signing = SigningSessions(store, self.identity, data_key, self.checks)
+        self.runner = CeremonyRunner(store, self.identity, data_key, self.checks, self._current_policy)
+        self.signing = SigningSessions(store, self.identity, data_key, self.checks, self._current_policy)
         self.introduction_exchange = IntroductionExchange(store, self.identity, data_key)
         self.decisions = RequestDecisions(
             store, self.identity, self.checks, self.runner, self.introduction_exchange
         )
         self.admission = StartAdmission(store, self.checks, self.decisions, self.runner, self.signing)
         self.passkey_handler = PasskeyVoteHandler(store, self.checks, self.decisions, self.identity.node_id)
-        self.notifier = HolderNotifier(store, self.identity, data_key, self.decisions)
+        self.notifier = HolderNotifier(store, self.identity, data_key, self.checks, self.decisions)
         self.erase_handler = EraseHandler(store, self.checks, self.runner, self.signing)
         self.attachment_fetcher = AttachmentFetcher(store)
         self.policy_sync = PolicySync(
@@ -271,6 +271,12 @@ class SignerNode:
                 "restriction_lifted",
                 f"the holder lifted the restriction from governance change {change.request_id}",
             )
+
+    def resume_rules(self) -> None:
+        """Let the rules of a restored node approve payments again, at the holder's request (R30)."""
+        with self.store.database.transaction():
+            self.store.set_setting(RESTORED_UNTIL, "")
+            self.store.log("rules_resumed", "the holder ended the manual approvals that followed a restore")
 
     def freeze(self, vault_id: str, reason: str) -> SignedFreeze:
         """Freeze a vault: on this node at once, and on the other nodes when the coordinator passes the freeze

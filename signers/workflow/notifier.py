@@ -12,7 +12,7 @@ from concurrent.futures import Future
 from urllib.parse import quote
 
 from signers import threads
-from signers.checks import CheckedRequest
+from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import TypedCode
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
@@ -25,7 +25,6 @@ from signers.store.store import NodeStore
 from signers.workflow import notification_transport, request_status
 from signers.workflow.approval_notification import (
     MAX_NOTIFICATION_BYTES,
-    NotificationText,
     build_notification,
     truncate,
 )
@@ -47,11 +46,17 @@ class HolderNotifier:
     """The sender of one unlocked node's notifications, and the verifier of the codes that come back."""
 
     def __init__(
-        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, decisions: RequestDecisions
+        self,
+        store: NodeStore,
+        identity: NodeIdentity,
+        data_key: DataKey,
+        checks: RequestChecks,
+        decisions: RequestDecisions,
     ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
+        self._checks = checks
         self._decisions = decisions
         self._sending: tuple[str, Future[None]] | None = None
 
@@ -105,11 +110,7 @@ class HolderNotifier:
         key = due.key if isinstance(due, HolderNotice) else due.digest
         try:
             with refuse_on_error():
-                text = (
-                    due.text
-                    if isinstance(due, HolderNotice)
-                    else self._approval_text(due, self._decisions.check(due, policy))
-                )
+                text = due.text if isinstance(due, HolderNotice) else self._approval_text(due, policy)
                 send = notification_transport.make_sender(address)
         except NodeError as error:
             self._schedule_retry(key, error)
@@ -145,13 +146,13 @@ class HolderNotifier:
             sanitize(error.message),
         )
 
-    def _approval_text(self, record: RequestRecord, checked: CheckedRequest) -> str:
+    def _approval_text(self, record: RequestRecord, policy: LocalPolicy) -> str:
         """Return the notification for a waiting request: its description, the code or other advice, and a
         link.
         """
-        description = self._describe(record)
+        checked, description = self._check_and_describe(record, policy)
         coordinator_url, request_id = self._store.setting("coordinator"), checked.intent.request_id
-        if node_only_reason := self._node_only_reason(checked, description):
+        if node_only_reason := self._node_only_reason(checked):
             advice = (
                 f"You must decide on your node, because {node_only_reason}. Run `approve {request_id}`"
                 " there, or reject the request there."
@@ -166,17 +167,20 @@ class HolderNotifier:
             )
         link = f"{coordinator_url}/admin/request/{quote(request_id, safe='')}/"
         # Only an unusually long coordinator address can be cut here.
-        return truncate("\n\n".join((description.text, advice, link)), MAX_NOTIFICATION_BYTES)
+        return truncate("\n\n".join((description, advice, link)), MAX_NOTIFICATION_BYTES)
 
-    def _describe(self, record: RequestRecord) -> NotificationText:
-        return build_notification(request_status.load_shown_request(self._store, record))
+    def _check_and_describe(self, record: RequestRecord, policy: LocalPolicy) -> tuple[CheckedRequest, str]:
+        """Return a request's notification text, and the verdict for a holder who reads only that text."""
+        checked = self._decisions.check(record, policy)
+        notification = build_notification(request_status.load_shown_request(self._store, record))
+        if not notification.is_complete:
+            checked = self._checks.decide(checked, policy, fits_notification=False)
+        return checked, notification.text
 
-    def _node_only_reason(self, checked: CheckedRequest, description: NotificationText) -> str:
+    def _node_only_reason(self, checked: CheckedRequest) -> str:
         """Return why the request must be approved on the node, or "" if a confirmation code is enough."""
-        if description.node_only_reason:
-            return description.node_only_reason
         if not checked.by_code:
-            return "your node rules or your approval method require it"
+            return checked.verdict.node_only_reason
         return "" if self._store.card().credentials else "your node's card has no passkey"
 
     # Confirmation codes
@@ -226,12 +230,11 @@ class HolderNotifier:
             return False
         try:
             with refuse_on_error():
-                checked = self._decisions.check(record, policy)
-                node_only_reason = self._node_only_reason(checked, self._describe(record))
+                checked, _ = self._check_and_describe(record, policy)
         except RefusalError as refusal:
             self._decisions.refuse(record.digest, refusal)
             return False
-        if node_only_reason:
+        if node_only_reason := self._node_only_reason(checked):
             notifications.set_code_feedback(
                 record.digest, f"you must decide on your node, because {node_only_reason}"
             )

@@ -7,7 +7,7 @@ so it proves who voted but not what the holder saw. The node follows it only whe
 import logging
 from collections.abc import Iterable
 
-from signers.checks import RequestChecks
+from signers.checks import RequestChecks, decision_facts
 from signers.checks.local_policy import BY_PASSKEY, LocalPolicy
 from signers.errors import RefusalError
 from signers.store.requests import ASK, RequestRecord
@@ -48,8 +48,10 @@ class PasskeyVoteHandler:
             self._check(vote, record)
         except (PasskeyError, RefusalError) as error:
             code, message = error.code, f"request {digest}: a passkey vote was refused: {error.message}"
-        if not self._store.passkeys.save(vote, code):
-            return False
+        with self._store.database.transaction():
+            if not self._store.passkeys.save(vote, code):
+                return False
+            decision_facts.record_veto(self._store, digest)
         self._store.log(code or "passkey_vote", message)
         log.info("event=passkey_vote digest=%s decision=%s code=%s", digest[:16], vote.decision, code or "ok")
         return True

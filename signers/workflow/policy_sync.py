@@ -12,7 +12,7 @@ from contextlib import suppress
 from itertools import islice
 
 from signers.checks import RequestChecks, policy_enforcement
-from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
+from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.policy_enforcement import KnownSet
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
@@ -22,6 +22,7 @@ from signers.store.database import LockTakenOver
 from signers.store.encryption import DataKey
 from signers.store.identity import NodeIdentity
 from signers.store.policy_status import PolicyStatus
+from signers.store.sessions import SessionRecord
 from signers.store.store import NodeStore
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.group_erasure import EraseHandler
@@ -125,13 +126,9 @@ class PolicySync:
         anchor = self._anchor(vault_id)
         sent = self._sign_statement(anchor)
         response = transport.policies(sent)
-        verifier = CertificateVerifier(
-            self._store.anchors, self._data_key, anchor, parse_certificates(response.certificates)
-        )
         # An Erase is verified against the policy of its time.
         self._erase_handler.handle(response.erasures)
-        # The changes come before the rosters: a node refuses a change that an older set of Main decided.
-        self._checks.apply_changes(vault_id, verifier, response.decrees)
+        verifier = self._checks.update_history(anchor, response.certificates, response.decrees)
         self._attachment_fetcher.fetch_for_changes(transport, response.decrees)
         rosters = [self._verify_roster(anchor, verifier, group) for group in response.groups]
         current = self._sign_statement(self._anchor(vault_id))
@@ -201,7 +198,22 @@ class PolicySync:
             main_since=anchor.main_since,
             groups=tuple(groups),
             open_ceremony=any(
-                session.vault_id == vault_id and not self._store.statements.abandoned_by(session.session_id)
+                session.vault_id == vault_id and not self._is_abandoned(session)
                 for session in self._store.sessions.active()
             ),
         ).signed_by(self._identity.sign)
+
+    def _is_abandoned(self, session: SessionRecord) -> bool:
+        """Return whether a holder has signed that the session's share set can never become final.
+
+        The statement of a service signer proves nothing, because the coordinator controls it (R1).
+        """
+        abandoned_by = self._store.statements.abandoned_by(session.session_id)
+        record = self._store.requests.get(session.digest) if abandoned_by else None
+        if record is None:
+            return False
+        rosters = (
+            Manifest.parse(text.encode()) for text in (record.manifest, record.source_manifest) if text
+        )
+        services = {card.node_id for roster in rosters for card in roster.holders if card.kind == "service"}
+        return bool(abandoned_by - services)

@@ -3,11 +3,12 @@
 from dataclasses import replace
 
 from signers.checks.description_context import load_context, parse_documents
+from signers.checks.request_warnings import list_warnings
 from signers.checks.requesters import load_requester
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
 from signers.store.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.store.store import NodeStore
-from signers.workflow import double_payments, governance_status
+from signers.workflow import governance_status
 from signers.workflow.approval_notification import build_notification
 from signers.workflow.request_description import ShownRequest, describe_request, replacement_warning
 from wire.conflict_keys import conflict_keys, is_replaced
@@ -48,7 +49,7 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
     request = ShownRequest.from_documents(
         record.documents(), pins, store.card().node_id, introduced, context, store.attachments.loader
     )
-    return replace(request, warnings=tuple(double_payments.find_double_payments(store, request.intent)))
+    return replace(request, warnings=tuple(list_warnings(store, request.intent, request.book)))
 
 
 def list_address_book_changes(

@@ -11,7 +11,7 @@ nothing that depends on the share, until its start order has passed the same che
 
 import logging
 import secrets
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -24,6 +24,7 @@ from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
 from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, RoundDelivery, SigningContext, SigningMachine, SigningStep
 from signers.checks import CheckedRequest, RequestChecks
+from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import RefusalError, SessionAbort, sanitize
 from signers.session_channel import Equivocation, SessionChannel, participant_keys
@@ -38,7 +39,6 @@ from signers.store.undelivered import MESSAGE, OutboxItem
 from signers.workflow.ceremony_runner import DEADLINE_MS
 from signers.workflow.ecdsa_setup import PairwiseSetup
 from signers.workflow.share_lifecycle import find_certified_share
-from wire.approval import APPROVE
 from wire.ceremony_context import early_signer_sets, signing_context
 from wire.envelope import Envelope
 from wire.fields import WireError
@@ -144,12 +144,18 @@ class SigningSessions:
     """The signing sessions of one node. Only one thread may use them at a time."""
 
     def __init__(
-        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, checks: RequestChecks
+        self,
+        store: NodeStore,
+        identity: NodeIdentity,
+        data_key: DataKey,
+        checks: RequestChecks,
+        load_rules: Callable[[], LocalPolicy],
     ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
+        self._load_rules = load_rules
         self.pairwise_setup = PairwiseSetup(store, identity.node_id, data_key)
         self._sessions: dict[str, _SigningSession] = {}
         # These are the most recently ended sessions, whose start orders may still arrive late.
@@ -269,6 +275,8 @@ class SigningSessions:
                     "stale_attempt", "this node has already started this attempt or a later attempt"
                 )
             if checked.intent.export is not None:
+                # The only message of an Export contains the share.
+                self._checks.confirm(checked, self._load_rules())
                 self._store.anchors.mark_exported(checked.intent.vault_id, self._store.now())  # R19
         channel = _SignerChannel(context, manifest, share.index, self._identity)
         session = _SigningSession(digest, checked, share_session_id, context, channel, self._store.now())
@@ -344,7 +352,8 @@ class SigningSessions:
         if session is None or session.machine is None or messages.round != session.round:
             return False
         try:
-            self._check_still_approved(session)
+            if self._store.now() - session.started_at > DEADLINE_MS:  # R15
+                raise _deadline_error()
             self._advance(messages, session, session.machine)
         except ProtocolAbort as error:
             proof = error.signed if isinstance(error, TwoAnnouncements) else ()
@@ -353,6 +362,8 @@ class SigningSessions:
             if isinstance(error, Equivocation):
                 self._store.evidence.add(messages.session_id, EQUIVOCATION, error.first, error.second)
             self._abort(messages.session_id, error)
+        except RefusalError as refusal:
+            self._abort(messages.session_id, SessionAbort(refusal.code, refusal.message))
         except MPCError as error:
             self._abort(messages.session_id, SessionAbort(error.code, str(error)))
         except BaseException:
@@ -372,30 +383,10 @@ class SigningSessions:
             self._store.peer_protocols.add(SIGN_ECDSA, (signer.node_id for signer in context.signers))
         bodies = {sender: channel.read(envelope) for sender, envelope in envelopes.items()}
         step = self._store.bans.receive(context, machine, bodies)  # R31
-        if machine.round == len(session.rounds) - 1 and session.checked.intent.sign is not None:
-            # The last message contains this node's signature shares, so the spending is recorded first.
-            try:
-                self._checks.record_spending(session.checked)
-            except RefusalError as refusal:
-                raise SessionAbort(refusal.code, refusal.message) from None
+        # The coordinator can hold a round back for ten minutes. The last message has the signature shares.
+        is_last = machine.round == len(session.rounds) - 1
+        (self._checks.confirm if is_last else self._checks.decide)(session.checked, self._load_rules())
         session.queue(step)
-
-    def _check_still_approved(self, session: _SigningSession) -> None:
-        """Raise SessionAbort if the approval was withdrawn (R13), the vault is frozen, or time is up (R15).
-
-        It also aborts if `RequestChecks.check_still_valid` refuses the request.
-        """
-        decision = self._store.requests.own_decision(session.digest, self._identity.node_id)
-        if decision is None or decision.decision != APPROVE:
-            raise SessionAbort("withdrawn", "the holder of this node no longer approves the request")
-        if self._store.freezes.active(session.checked.intent.vault_id):
-            raise SessionAbort("frozen", "a holder has frozen the vault")
-        try:
-            self._checks.check_still_valid(session.checked)
-        except RefusalError as refusal:
-            raise SessionAbort(refusal.code, refusal.message) from None
-        if self._store.now() - session.started_at > DEADLINE_MS:
-            raise _deadline_error()
 
     # Delivery
 

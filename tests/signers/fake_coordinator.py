@@ -383,9 +383,26 @@ class Mailbox:
             **request.texts(),
             "decisions": request.shown_decisions(),
             "certificates": proofs,
-            "decrees": self.decrees,
+            "decrees": self._decrees_with_confirmation(),
             **({"signed_request": request.signed_request} if request.signed_request else {}),
         }
+
+    def _decrees_with_confirmation(self) -> list[dict[str, Any]]:
+        """Return the governance changes, and any request that has since changed who decides."""
+        last = self.decrees[-1] if self.decrees else {}
+        old = Manifest.parse(last["source_manifest"].encode()) if last.get("new_policy") else None
+        group = self.groups.get(old.group_id) if old else None
+        if group is None or (old.threshold, old.node_ids) == (
+            group.manifest.threshold,
+            group.manifest.node_ids,
+        ):
+            return list(self.decrees)
+        digest, certificate = group.certificate.statement.context.digest, group.certificate.encode()
+        return self.decrees + [
+            {**each.texts(), "decisions": [], "certificate": b64encode(certificate).decode()}
+            for each in self.requests
+            if each.intent.digest() == digest
+        ]
 
     def shown(self, request: Request) -> RequestDocuments:
         """Return the request's documents as a node parses them."""
@@ -406,7 +423,7 @@ class Mailbox:
         groups = [each for each in (*self.former, *self.groups.values()) if each.manifest.role != "recovery"]
         news = {
             "certificates": [b64encode(each).decode() for each in self.certificates],
-            "decrees": list(self.decrees),
+            "decrees": self._decrees_with_confirmation(),
             "groups": [
                 {
                     "manifest": each.manifest.encode().decode(),

@@ -303,7 +303,7 @@ def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: VaultHistory) -> No
     recovery = vault.recover({"c": "x"})
     told = vault.judge("c", recovery)
     assert not told.voter
-    assert told.rule is None
+    assert told.verdict.rule is None
     assert not vault.judge("c", vault.recover_into("main-2", "xy", 2)).voter
     assert not vault.judge("c", vault.change_role(SIGNING, source=SPARE)).voter
     # Nobody else is shown what it has no part in, nor an old holder what is no Recovery.

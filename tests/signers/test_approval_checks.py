@@ -6,6 +6,7 @@ import pytest
 
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import StartOrder
+from signers.errors import RefusalError
 from signers.store.requests import ASK, CODE, PASSKEY, RULE, RequestRecord
 from signers.store.shares import Quarantine
 from tests.quorate.accounts.authenticator import Authenticator
@@ -31,7 +32,7 @@ def use_method(vault: VaultHistory, method: str) -> None:
 @pytest.mark.parametrize(
     ("action", "method", "passkey_alone", "quarantined", "ways"),
     [
-        ("auto", "node", [], False, {"automatic", "by_code"}),
+        ("auto", "node", [], False, {"automatic", "by_passkey", "by_code"}),
         ("auto", "node", [], True, set()),
         ("auto", "both", [], False, set()),
         ("ask", "node", ["Refresh"], False, {"by_code"}),
@@ -72,12 +73,17 @@ def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
 ) -> None:
     refresh = vault.refresh()
     assert refusal(lambda: start_refresh(vault, refresh, origin, rules("node"))) == "not_automatic"
+    vault.node("a").decisions.refuse(refresh.intent.digest().hex(), RefusalError("not_automatic", ""))
     requests = vault.members["a"].store.requests
     assert requests.decision_origin(refresh.intent.digest().hex(), vault.id("a")) == RULE
 
 
-def test_with_rules_of_version_1_an_approval_stays_valid(vault: VaultHistory) -> None:
-    start_refresh(vault, vault.refresh(), RULE, rules("ask", version=1))
+def test_r35_that_holds_for_rules_of_version_1_too(vault: VaultHistory) -> None:
+    start_refresh(vault, vault.refresh(), RULE, rules("auto", version=1))
+    assert (
+        refusal(lambda: start_refresh(vault, vault.refresh(), RULE, rules("ask", version=1)))
+        == "not_automatic"
+    )
 
 
 def test_r20_the_last_allowed_attempt_starts(vault: VaultHistory) -> None:

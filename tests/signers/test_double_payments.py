@@ -2,7 +2,8 @@
 
 import pytest
 
-from signers.workflow import double_payments, request_status
+from signers.checks import double_payments
+from signers.workflow import request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import SUCCEEDED, Request
@@ -90,7 +91,7 @@ def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> 
         submit_code(keyed, request, node.notifier.confirmation_code(request.intent.digest()))
     keyed.sync("a")
     assert (stored_decision(keyed, first) is None, stored_decision(keyed, second) is None) == (False, True)
-    assert "the request may be a double payment" in second.refusals[keyed.node_id("a")][1]
+    assert "your node has a warning about the request" in second.refusals[keyed.node_id("a")][1]
 
 
 @pytest.mark.parametrize("action", ["auto", "passkey"])

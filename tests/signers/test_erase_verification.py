@@ -10,7 +10,6 @@ from mpc.curves import curve_named
 from mpc.encoding import tagged_hash
 from mpc.reconstruct import reconstruct
 from signers.checks import CheckedRequest
-from signers.checks.certificate_chain import CertificateVerifier
 from signers.coordinator.responses import ShownErasure
 from signers.store.requests import PEER
 from tests.signers.test_recheck import add_freeze
@@ -105,9 +104,9 @@ def test_r16_a_retired_group_can_be_erased(vault: VaultHistory) -> None:
 def test_r16_the_key_proof_stops_only_if_the_main_group_is_retired(vault: VaultHistory) -> None:
     node, checked = vault.members["a"], vault.judge("a", vault.erase(SIGNING))
     node.store.anchors.retire_group(VAULT, SIGNING)
-    node.checks.check_still_valid(checked)
+    node.checks.decide(checked, RULES)
     node.store.anchors.retire_group(VAULT, MAIN)
-    assert refusal(lambda: node.checks.check_still_valid(checked)) == "source_retired"
+    assert refusal(lambda: node.checks.decide(checked, RULES)) == "source_retired"
 
 
 def test_r16_a_node_that_approved_the_promotion_of_its_group_does_not_erase(vault: VaultHistory) -> None:
@@ -123,6 +122,5 @@ def test_r16_a_node_that_approved_an_erase_ignores_an_earlier_promotion_of_the_g
     approve_on_node(vault, "a", vault.erase(SIGNING))
     for name, main, history in (("a", MAIN, []), ("b", SIGNING, [withheld.digest])):
         node = vault.members[name]
-        verifier = CertificateVerifier(node.store.anchors, node.data_key, vault.anchor(name))
-        node.checks.apply_changes(VAULT, verifier, [withheld])
+        node.checks.update_history(vault.anchor(name), (), [withheld])
         assert (vault.anchor(name).main_group_id, node.store.history.digests()) == (main, history)

@@ -118,7 +118,9 @@ def test_r35_per_day_holds_for_approvals_that_were_collected_first(keyed, first,
     (keyed.state("a") / "policy.toml").write_text(
         f'version = 2\n{rule}{limits}action = "{first}"\n{rule}action = "{second}"\n'
     )
-    asked = [keyed.ask.sign(make_batch(transaction(PAYEE, value=ETH * 9 // 10, nonce=n))) for n in range(2)]
+    asked = [
+        keyed.ask.sign(make_batch(transaction(PAYEE, value=ETH * 9 // 10 + n, nonce=n))) for n in range(2)
+    ]
     keyed.sync("a")
     for request in asked:
         if first == "passkey":

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from signers.checks.checked_request import Attempt
 from signers.errors import NodeError, RefusalError
 from tests.chains.evm_builders import BOOK, PAYEE, USDC
 from tests.signers.fake_coordinator import FAILED
@@ -125,12 +126,11 @@ def test_r35_the_last_check_stops_a_race_between_a_filler_and_a_payment(keyed, o
     transfers, node = Transfers(keyed, FILLING), keyed.nodes["a"]
     both = [transfers.present(transfers.empty), transfers.present(PAYMENT, transfers.create())][::order]
     assert [transfers.verdict(each) for each in both] == ["auto", "auto"]
-    first, second = [node.check(stored_record(keyed, each)) for each in both]
-    node.checks.record_spending(first)
-    with pytest.raises(
-        RefusalError, match="gap filler for the same nonce" if order == 1 else "its requester"
-    ):
-        node.checks.record_spending(second)
+    attempt = Attempt(frozenset(map(keyed.node_id, "ab")), tuple(map(keyed.node_id, "ab")))
+    first, second = [replace(node.check(stored_record(keyed, each)), attempt=attempt) for each in both]
+    node.checks.confirm(first, node.policy())
+    with pytest.raises(RefusalError, match="holder must decide" if order == 1 else "its requester"):
+        node.checks.confirm(second, node.policy())
 
 
 @pytest.mark.parametrize(

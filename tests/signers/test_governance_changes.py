@@ -319,18 +319,18 @@ def test_r12_another_group_does_not_decide_the_policy(vault: VaultHistory) -> No
 
 
 def test_r16_former_holders_do_not_change_the_main_group(vault: VaultHistory) -> None:
-    """Nodes b and c were replaced; with the signing group's holders they would take the key over."""
+    """Nodes b and c have left; with the signing group's holders they would take the key over."""
     former = vault.change_role(SIGNING)
-    vault.run(vault.reshare("axy", 2, replaces={"b": "x", "c": "y"}), "ab")
+    vault.run(vault.reshare("axy", 2), "ab")
     vault.decrees = [vault.decree(vault.decide(former, *"bcde"))]
     assert refusal_reason(vault, "a", vault.refresh()) == "source_superseded"
     assert vault.anchor("a").main_group_id == MAIN
 
 
 def test_r16_former_holders_do_not_become_the_main_group(vault: VaultHistory) -> None:
-    """Nodes d and e were replaced in the signing group before it was promoted."""
+    """Nodes d and e left the signing group before it was promoted."""
     former = vault.change_role(SIGNING)
-    vault.run(vault.reshare("xy", 2, SIGNING, replaces={"d": "x", "e": "y"}), "de")
+    vault.run(vault.reshare("xy", 2, SIGNING), "de")
     vault.decrees = [vault.decree(vault.decide(former, *"abde"))]
     assert refusal_reason(vault, "x", vault.refresh(SIGNING)) == "target_superseded"
     assert vault.anchor("x").main_group_id == MAIN

@@ -10,9 +10,8 @@ from typing import Any
 
 import pytest
 
-from signers.checks.approvals import verify_approvers
 from signers.checks.vote_counting import check_passkey_vote
-from signers.coordinator.responses import StreamEvent
+from signers.coordinator.responses import StartOrder, StreamEvent
 from signers.errors import NodeError, RefusalError
 from signers.store.requests import RequestRecord
 from signers.store.shares import Quarantine
@@ -73,11 +72,9 @@ def logged_codes(world: World, name: str = "a") -> list[str]:
 def start_code(world: World, request: Request, decisions: list[Any], name: str = "b") -> str:
     """What a node answers to a start with these decisions."""
     documents = replace(world.mailbox.shown(request), decisions=tuple(decisions))
-    checks = world.nodes[name].checks
-    record = stored_record(world, request, name)
-    checked = checks.check_request(record.documents(), world.nodes[name].policy())
+    node, start = world.nodes[name], StartOrder("00" * 32, 1, (), documents)
     with pytest.raises(RefusalError) as caught:
-        verify_approvers(world.store(name), world.node_id(name), checked, documents)
+        node.checks.check_start(stored_record(world, request, name), start, node.policy())
     return caught.value.code
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.governance_changes import verify_past_main_changes
+from signers.checks.governance_changes import VaultChanges
 from signers.checks.roster import TrustedPeers
 from signers.coordinator.responses import HistoryDocuments
 from tests.signers.test_former_main import as_left_by_0_2_0, promote
@@ -21,7 +21,10 @@ def verified(vault: VaultHistory, changes: Iterable[HistoryDocuments], **anchor_
     peers = TrustedPeers(node.card, node.store.pins, node.store.cards, node.data_key)
     verifier = CertificateVerifier(node.store.anchors, node.data_key, anchor, vault.certificates)
     anchor = replace(anchor, **{"main_since": now_ms(), **anchor_fields})
-    return [intent.type for intent in verify_past_main_changes(peers, verifier, anchor, changes)]
+    return [
+        intent.type
+        for intent in VaultChanges(node.store, peers, verifier, [*changes]).verify_past_main_changes(anchor)
+    ]
 
 
 def role_change(vault: VaultHistory, approvers: str = "abde") -> HistoryDocuments:

@@ -21,6 +21,7 @@ from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
 from wire.address_book import AddressBook, NamedRecipient
 from wire.intent import SIGN
+from wire.share_set_statement import ABANDONED, SignedSetStatement
 from wire.sign_batch import BatchItem, SignBatch
 
 PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
@@ -170,7 +171,7 @@ def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(
     (notice,) = phone.news()
     assert "the coordinator reports it as Rejected" in notice
     assert f"changes lift {request_id}" in notice
-    restore_from(auto_paying_world, "a", back_up(auto_paying_world))
+    restore_from(auto_paying_world, "a", back_up(auto_paying_world)).resume_rules()
     write_rules(auto_paying_world, PAYROLL)
     request = pay(auto_paying_world)
     assert stored_record(auto_paying_world, request).code == "pending_change"
@@ -325,3 +326,23 @@ def test_r12_former_holders_count_until_they_know_that_they_were_replaced(make_w
     world.sync("a", "a")
     world.announce("x")
     assert "in force" in world.command("x", "changes", "list").output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("abandoned_by", "is_open"), [("s", True), ("d", False)])
+def test_r1_a_service_signer_cannot_close_a_ceremony_for_its_dealers(
+    make_world, abandoned_by, is_open
+) -> None:
+    world = make_world(*"abds", kinds={"s": "service"})
+    world.keygen("ab")
+    run_without_last_round(world, dealing := world.ask.share_to("signing", "ds"), "ab")
+    session_id = bytes.fromhex(dealing.ceremony.session_id)
+    claim = SignedSetStatement(
+        ABANDONED, VAULT, "signing", 1, session_id, world.node_id(abandoned_by), now_ms()
+    )
+    for name in "ab":
+        world.store(name).statements.add(claim.signed_by(world.nodes[abandoned_by].identity.sign), own=False)
+    world.approve(change_policy(world, erase_grace=1), "a", "b")
+    world.announce("b", "a")
+    assert world.mailbox.policy_statements[world.node_id("a")].open_ceremony == is_open
+    assert not is_open or "in force" not in world.command("a", "changes", "list").output

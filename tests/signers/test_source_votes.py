@@ -320,4 +320,4 @@ def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: Vault
     approval = next(each for each in refresh.decisions if each.node_id == vault.id("a"))
     vault.members["a"].store.requests.add_decision(approval, RULE)
     quarantine_node(vault, "a")
-    assert refusal(lambda: vault.start("a", refresh, "bc")) == "quarantined"
+    assert refusal(lambda: vault.start("a", refresh, "bc")) == "not_automatic"

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.delay import DELAYED
 from signers.checks.local_policy import DENY_ALL
 from signers.checks.rule_refusals import NOT_NOW
+from signers.checks.verdict import DELAYED
 from signers.errors import RefusalError
 from signers.store import notice_queue
 from signers.store import store as store_module

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from signers.backups import rotation
-from signers.checks.delay import DELAYED
+from signers.checks.verdict import DELAYED
 from signers.coordinator.transport import TransportError
 from signers.errors import RefusalError
 from signers.workflow import request_status

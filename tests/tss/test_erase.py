@@ -13,7 +13,6 @@ from mpc import key_proof
 from quorate.audit import throttle
 from quorate.webhooks.models import OutboxEvent
 from signers.backups.snapshot import take_snapshot
-from signers.checks.certificate_chain import CertificateVerifier
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure
 from signers.errors import RefusalError
 from signers.store import store as node_store
@@ -415,9 +414,7 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     alice.sync_once(0)
     assert alice.store.requests.decision_origin(erase.digest, alice.identity.node_id)
     anchor = alice.anchor(str(coordinator.vault.id))
-    alice.checks.apply_changes(
-        anchor.vault_id, CertificateVerifier(alice.store.anchors, alice.data_key, anchor), [withheld]
-    )
+    alice.checks.update_history(anchor, (), [withheld])
     assert alice.anchor(anchor.vault_id) == anchor
 
 

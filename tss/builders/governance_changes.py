@@ -5,7 +5,7 @@ These requests run no ceremony. Nodes learn of an approved change from the docum
 
 from tss import freezes
 from tss.builders.draft import Draft
-from tss.builders.node_versions import check_all_can_read
+from tss.builders.node_versions import all_can_read_named_freezes, check_all_can_read
 from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
@@ -13,7 +13,9 @@ from tss.builders.source_holders import get_expected_keys, require_active_set, s
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
+from wire.fields import WireError
 from wire.intent import CONVERTED, RETIRED
+from wire.required_approvals import check_can_be_changed
 
 
 def build_role_change(params: RequestParams) -> Draft:
@@ -66,8 +68,16 @@ def build_policy_change(params: RequestParams) -> Draft:
         params.vault_policy, params.policy, predecessor=params.vault_policy.hash()
     )
     unchanged = policies.apply_changes(params.vault_policy, {}, predecessor=params.vault_policy.hash())
-    if policy == unchanged and freezes.find_active_freeze(params.vault.pk) is None:
+    active = freezes.list_active_freezes(params.vault.pk)
+    # A request can name only the freezes that the coordinator knows, so any other must be lifted by its age.
+    lifts_unknown_freeze = policy == unchanged and not active
+    if lifts_unknown_freeze and not freezes.is_reported_by_nodes(params.vault):
         raise invalid("policy", "is the same as the current vault policy")
+    try:
+        check_can_be_changed(policy)
+    except WireError as error:
+        raise invalid(error.field, error.message) from None
+    by_name = not lifts_unknown_freeze and all_can_read_named_freezes(params.vault)
     check_all_can_read(params.vault, policy)
     for name in ("required_approvals", "export_approvals"):
         if getattr(policy, name) <= active_set.manifest.participants:
@@ -88,6 +98,7 @@ def build_policy_change(params: RequestParams) -> Draft:
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
+        lifts=tuple(freeze.digest().hex() for freeze in active) if by_name else None,
     )
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from mpc.signing import (
     EXPORT,
@@ -24,7 +25,7 @@ from vaults.errors import ServiceError, wrong_state
 from vaults.models import Holder, HolderStatus, Node, Vault
 from vaults.policies import current_policy
 from wire.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
-from wire.intent import ERASE
+from wire.intent import ERASE, NAMED_FREEZES_SINCE
 from wire.manifest import Manifest
 from wire.passkey_credential import RS256
 from wire.payloads import DecodedPayload
@@ -41,6 +42,7 @@ _LONG_PASSKEY_ID, _SHORT_ID_SIZE = "manifest.credentials.long_id", 255
 _DECODING = "policy.spending.decoding"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
+NAMED_FREEZES = "intent.lifts"
 
 # This is the first node version that supports each feature. A key is a protocol, or the path of a document
 # field such as `policy.spending`. The empty key stands for no particular feature.
@@ -66,6 +68,7 @@ FEATURE_VERSIONS = {
     _ATTACHED_BOOK: "0.3.0",
     _CALLS: "0.3.0",
     _USER_OPERATION: "0.3.0",
+    NAMED_FREEZES: NAMED_FREEZES_SINCE,
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.
@@ -78,6 +81,7 @@ _UPGRADE_ALTERNATIVES = {
     _ERASE: f" Alternatively, leave {ERASE} out of `creators` in the vault policy.",
     _CALLS: " Alternatively, leave the contract calls (`calls`) out of the vault policy.",
     _USER_OPERATION: " Older nodes cannot decode user operations.",
+    NAMED_FREEZES: " Older nodes cannot read the policy change that unfroze this vault.",
     _ATTACHED_BOOK: (
         " Alternatively, leave contracts and memos out, and limit the address book to 100 recipients with one"
         " address each. Their names need at most 40 characters of one alphabet, words of at most 20, and no"
@@ -149,6 +153,16 @@ def supports_erase(node: Node) -> bool:
     return parse_version(node.software) >= parse_version(FEATURE_VERSIONS[_ERASE])
 
 
+def all_can_read_named_freezes(vault: Vault) -> bool:
+    """Return whether the nodes of all groups in use can verify a PolicyChange that names freezes."""
+    versions = _select_holders_in_use(vault).values_list("node__software", flat=True)
+    return all(parse_version(version) >= parse_version(NAMED_FREEZES_SINCE) for version in versions)
+
+
+def _select_holders_in_use(vault: Vault) -> QuerySet[Holder]:
+    return Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+
+
 def check_all_can_read(vault: Vault, policy: VaultPolicy) -> None:
     """Refuse a new policy with a new feature that a node of any group in use could not read.
 
@@ -156,7 +170,7 @@ def check_all_can_read(vault: Vault, policy: VaultPolicy) -> None:
     ServiceError 2029.
     """
     added = set(_list_policy_features(policy)) - set(_list_policy_features(current_policy(vault)))
-    holders = Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+    holders = _select_holders_in_use(vault)
     for feature in (feature for feature in _VAULT_WIDE_FEATURES if feature in added):
         version = FEATURE_VERSIONS[feature]
         old = {

@@ -14,7 +14,9 @@ from tss.models import ShareSet
 from vaults.errors import invalid
 from vaults.models import Node, NodeKind, Vault
 from vaults.recovery_overlap import overlap_warning
+from wire.fields import WireError
 from wire.manifest import Manifest
+from wire.required_approvals import check_enough_holders
 from wire.share_set_statement import ERASED
 
 _SERVICE = "service"
@@ -76,12 +78,10 @@ def check_enough_approvers(manifest: Manifest, params: RequestParams) -> None:
 
     Such a Main or Recovery group could never approve a request (R12).
     """
-    if params.vault_policy.required_approvals > manifest.participants:
-        raise invalid(
-            params.names.target,
-            f"the vault policy requires {params.vault_policy.required_approvals} approvals, but the group "
-            f"would have only {manifest.participants} holders, so it could never approve a request",
-        )
+    try:
+        check_enough_holders(params.vault_policy, manifest.participants)
+    except WireError as error:
+        raise invalid(params.names.target, error.message) from None
 
 
 def load_nodes(node_ids: Collection[str], loaded: Mapping[str, Node]) -> dict[str, Node]:

@@ -46,10 +46,10 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         raise invalid("statement.signature", "is not a valid signature from this node")
     vault = _require_held_vault(node, statement.vault_id)
     _store_statement(node, vault, statement)
-    # The sets are read before the changes. A node that learned of a newer set of the Main group would refuse
-    # a change that an older set decided.
+    # The sets are read before the changes. A node before 0.4.0 that learned of a newer set of the Main group
+    # would refuse a change that an older set decided.
     sets = _list_signing_sets(vault)
-    missed = _find_missed_changes(vault, statement)
+    missed = proofs.add_confirmation(_find_missed_changes(vault, statement))
     page, sets = missed[:_MAX_CHANGES], sets if len(missed) <= _MAX_CHANGES else []
     known = {each.certificate_hash.hex() for each in statement.groups}
     tips = {

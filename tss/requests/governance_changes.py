@@ -33,7 +33,7 @@ def _change_policy(request: TssRequest) -> None:
         raise StaleRowError
     vault = Vault.objects.get(pk=request.vault_id)
     vaults.announce_policy(vault)
-    freezes.lift_freezes(vault, request.created_at)
+    freezes.lift_freezes(vault, parse_intent(request.intent))
 
 
 def _change_roles(request: TssRequest) -> None:

@@ -11,7 +11,7 @@ from quorate.db import RawSql, insert_sql, preload
 from tss import freezes
 from tss.approval_cache import cache_approvals, cache_voters, get_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
-from tss.builders.node_versions import FEATURE_VERSIONS, RequestVoters, find_newest_feature
+from tss.builders.node_versions import FEATURE_VERSIONS, NAMED_FREEZES, RequestVoters, find_newest_feature
 from tss.builders.source_holders import find_required_decoding, is_own_node
 from tss.documents import parse_policy
 from tss.models import (
@@ -42,6 +42,7 @@ from wire.ceremony_context import allowed_protocols
 from wire.freeze import FROZEN_TYPES
 from wire.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
 from wire.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
+from wire.software_version import parse_version
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE_ACTOR = Actor.system("schedule")
@@ -250,10 +251,17 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
     request_voters = _collect_voters(intent, params, draft)
     rosters = (draft.manifest, source.active_set.manifest if source else None)
     rules = (params.vault_policy, parse_policy(draft.new_policy) if draft.new_policy else None)
-    protocol, min_software = request_voters.choose_protocol(
-        protocols, decoding or find_newest_feature(draft.batch, rosters, rules)
-    )
-    intent = replace(intent, protocol=protocol, min_software=min_software)
+    feature = decoding or find_newest_feature(draft.batch, rosters, rules)
+    # A node that joins the vault verifies all its policy changes.
+    if draft.lifts is not None or (
+        source and intent.makes_shares and freezes.were_lifted_by_name(params.vault)
+    ):
+        feature = max(feature, NAMED_FREEZES, key=lambda each: parse_version(FEATURE_VERSIONS[each]))
+    protocol, min_software = request_voters.choose_protocol(protocols, feature)
+    intent = replace(intent, protocol=protocol, min_software=min_software, lifts=draft.lifts or ())
+    if draft.lifts is None and intent.names_freezes:
+        # The operator's `MIN_SOFTWARE` must not change which freezes the request lifts.
+        intent = replace(intent, min_software=FEATURE_VERSIONS[feature])
     try:
         encoded = intent.encode()
     except CanonicalError as error:

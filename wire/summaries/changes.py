@@ -43,7 +43,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield from rules
         # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
         # here.
-        if documents.context.lifts_freeze or not rules:
+        if documents.context.lifts_freeze or intent.lifts or not rules:
             before = "frozen" if documents.context.lifts_freeze else "possibly frozen by another holder"
             yield ChangeRow("Vault freeze", before, "lifted", alarm=True)
         return
@@ -59,6 +59,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
+    yield from _list_fewer_people(documents, old_quorum)
     if intent.makes_shares:
         epoch = intent.target.epoch
         yield ChangeRow("Share epoch", str(epoch - 1) if epoch > 1 else "none", str(epoch))
@@ -82,6 +83,23 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         )
 
 
+def _list_fewer_people(documents: ParsedDocuments, old: GroupQuorum | None) -> Iterable[ChangeRow]:
+    """Yield an alarm if a service signer's share or vote takes the place of a person's (R1)."""
+    new, policy = GroupQuorum.of(documents.manifest), documents.policy
+    if documents.intent.type == RECOVERY and old is None:
+        # Unless the old roster is known, every service signer may have replaced a person.
+        old = documents.context.old_main or new._replace(services=0)
+    if old is None or new.services <= old.services:
+        return
+    tiers = (tier.approvals for tier in policy.spending)
+    # With no approvals counted, the numbers say how many people could use their shares directly.
+    for approvals in (0, policy.required_approvals, policy.export_approvals, *tiers):
+        before, after = (max(each.threshold, approvals) - each.services for each in (old, new))
+        if after < before:
+            yield ChangeRow("People needed besides the service signers", str(before), str(after), alarm=True)
+            return
+
+
 def _replaces_main(documents: ParsedDocuments) -> bool:
     """Return whether a Recovery group makes another group Main, so that no document shows the old Main."""
     intent = documents.intent
@@ -96,7 +114,7 @@ def _quorum_before(documents: ParsedDocuments) -> GroupQuorum | None:
         return documents.context.old_main
     source = documents.source
     if source is not None and documents.intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP):
-        return GroupQuorum(source.threshold, source.participants)
+        return GroupQuorum.of(source)
     return None
 
 

@@ -30,8 +30,15 @@ class ChangeRow:
 
 
 class GroupQuorum(NamedTuple):
+    """The threshold and size of a group. `services` is the number of its known service signers."""
+
     threshold: int
     participants: int
+    services: int = 0
+
+    @classmethod
+    def of(cls, roster: Manifest) -> "GroupQuorum":
+        return cls(roster.threshold, roster.participants, roster.count_service_signers())
 
 
 @dataclass(frozen=True)
@@ -39,7 +46,7 @@ class VaultContext:
     """Facts about the vault that the request's documents do not contain.
 
     `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
-    unknown. `lifts_freeze` means that a freeze is in force that is older than the request.
+    unknown. `lifts_freeze` means that the request lifts a freeze that is in force.
     """
 
     old_main: GroupQuorum | None = None

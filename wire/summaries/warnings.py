@@ -40,7 +40,7 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
             "Anyone who has one derived private key and the root extended public key can compute the root"
             " private key and all keys derived from it."
         )
-    if intent.type == POLICY_CHANGE:
+    if intent.type == POLICY_CHANGE and not intent.names_freezes:
         yield (
             "This request lifts every freeze that is older than the request, including any freeze that is"
             " not shown here."

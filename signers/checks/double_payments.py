@@ -6,6 +6,7 @@ then ask for the same payment with another nonce. Both transactions would be val
 
 from collections import defaultdict
 
+from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.approved_payments import payment_keys
 from signers.store.requests import OPEN, RequestRecord
@@ -20,11 +21,19 @@ _MAX_WARNINGS = 3
 _MAX_CANDIDATES = 64
 
 
-def find_double_payments(store: NodeStore, intent: Intent) -> list[str]:
-    """Return a warning for each recent request with an equal payment that could be executed as well."""
+def find_double_payments(store: NodeStore, intent: Intent, *, unintended_only: bool = False) -> list[str]:
+    """Return a warning for each recent request with an equal payment that could be executed as well.
+
+    `unintended_only` leaves out a request if API clients have signed different external ids for the two.
+    """
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now = clock()
     candidates = store.approved_payments.find_equal(intent, now, _MAX_CANDIDATES)
+    if unintended_only and (own := load_requester(store, intent)).api_key:
+        others = ((each, store.signed_requests.get(each.digest)) for each in candidates)
+        candidates = [
+            each for each, signed in others if not signed or signed.external_id in ("", own.external_id)
+        ]
     messages = [text for record in candidates if (text := _warning(store, intent, record, now))]
     if more := len(messages[_MAX_WARNINGS:]):
         return [

@@ -1,0 +1,138 @@
+"""What holders' decisions establish beyond their own request (`signers/store/facts.py`; R13, R16, R35).
+
+The coordinator can show the same payment or change again under another digest, with or without the API
+client's signature, and can deliver an approval after it was withdrawn. The node therefore records:
+
+* for ever, each Erase, RoleChange and PolicyChange that it has approved;
+* for ever, the external id of each vetoed request;
+* for `PAYMENT_MEMORY_MS`, each payment that its holder approved, or that was vetoed without an external id.
+"""
+
+import json
+from collections import defaultdict
+from contextlib import suppress
+from hashlib import sha256
+from typing import NamedTuple
+
+from signers.checks.gap_fillers import has_only_empty_transactions
+from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
+from signers.errors import RefusalError, refuse_on_error
+from signers.store.approved_payments import payment_keys
+from signers.store.facts import Fact
+from signers.store.requests import PEER, RULE
+from signers.store.spending import DAY_MS
+from signers.store.store import NodeStore
+from wire.approval import REJECT
+from wire.conflict_keys import payload_conflict_keys
+from wire.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+
+# A client may speed up a request for one lifetime, and the speed-up is valid for another.
+PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
+# This setting is set once the decisions that older releases stored have their facts.
+_UPGRADED = "facts_recorded"
+
+
+class ApprovedChange(NamedTuple):
+    """An Erase or a governance change, and the signed time of this node's approval of it."""
+
+    intent: Intent
+    approved_at: int
+
+
+def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) -> None:
+    """Record the facts of this node's approval, in the transaction that stores the approval."""
+    digest = intent.digest().hex()
+    if intent.type in (ERASE, *GOVERNANCE_TYPES):
+        subject = _change_subject(intent, intent.type)
+        store.facts.add(Fact(subject, digest, intent.request_id, time, intent.encode().decode()))
+    elif origin != RULE:
+        external_id = _identify(load_requester(store, intent))
+        for key, slots in _slots_by_payment(intent).items():
+            value, until = json.dumps([external_id, sorted(slots)]), time + PAYMENT_MEMORY_MS
+            store.facts.add(Fact(f"approved payment {key}", digest, intent.request_id, time, value, until))
+
+
+def record_veto(store: NodeStore, digest: str) -> None:
+    """Record the facts of a stored request if a holder has rejected it or withdrawn an approval of it."""
+    if not store.vetoes(digest) or (record := store.requests.get(digest)) is None:
+        return
+    # A holder must be able to reject a request that this node cannot parse or decode.
+    with suppress(RefusalError), refuse_on_error():
+        intent, now = Intent.parse(record.intent.encode()), store.now()
+        if not load_requester(store, intent).api_key:
+            for key in _slots_by_payment(intent):
+                until = now + PAYMENT_MEMORY_MS
+                store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, "", until))
+        if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
+            store.facts.add(Fact(vetoed_id_subject(signed), digest, intent.request_id, now))
+
+
+def record_older_decisions(store: NodeStore) -> None:
+    """Record the facts of the decisions that older releases have stored. Later calls do nothing."""
+    if store.setting(_UPGRADED):
+        return
+    with store.database.transaction():
+        for text, decision, origin in store.requests.notable_decisions():
+            record_veto(store, decision.digest.hex())
+            with suppress(RefusalError), refuse_on_error():
+                # A withdrawal has replaced an approval, and so may a rejection have.
+                request = store.requests.get(decision.digest.hex())
+                if origin != PEER and (decision.decision != REJECT or (request and request.attempt)):
+                    record_approval(store, Intent.parse(text.encode()), origin, decision.time)
+        store.set_setting(_UPGRADED, "1")
+
+
+def load_approved_changes(store: NodeStore, intent: Intent, type: str) -> list[ApprovedChange]:
+    """Return the other requests of a type that this node has ever approved in the intent's vault.
+
+    Of the type PolicyChange, only those that start from the intent's vault policy are returned.
+    """
+    facts = store.facts.about(_change_subject(intent, type))
+    others = (fact for fact in facts if fact.digest != intent.digest().hex())
+    return [ApprovedChange(Intent.parse(fact.value.encode()), fact.time) for fact in others]
+
+
+def explain_decided_payment(store: NodeStore, intent: Intent, requester: VerifiedRequester, now: int) -> str:
+    """Return a warning if holders have already decided on what may be the same payment, or else "".
+
+    Equal payments are different ones only if the node has verified a different external id for each.
+    """
+    if not requester.api_key:
+        return ""
+    digest = intent.digest().hex()
+    for key, slots in _slots_by_payment(intent).items():
+        for fact in store.facts.about(f"vetoed payment {key}", now):
+            return (
+                f"REJECTED BEFORE: a holder rejected or withdrew the same payment in request"
+                f" {fact.request_id}, which had no verified `external_id`. This may be the same request."
+            )
+        for fact in store.facts.about(f"approved payment {key}", now):
+            external_id, earlier_slots = json.loads(fact.value)
+            may_be_same = fact.digest != digest and external_id in ("", _identify(requester))
+            if may_be_same and slots.isdisjoint(earlier_slots):
+                return (
+                    f"POSSIBLE DOUBLE PAYMENT: you approved the same payment in request {fact.request_id},"
+                    " which had no other verified `external_id`. Check on the chain whether it was paid."
+                )
+    return ""
+
+
+def _change_subject(intent: Intent, type: str) -> str:
+    return f"approved {type} {intent.vault_id} {intent.policy_hash.hex() if type == POLICY_CHANGE else ''}"
+
+
+def _identify(requester: VerifiedRequester) -> str:
+    return f"{requester.api_key} {requester.external_id}" if requester.api_key else ""
+
+
+def _slots_by_payment(intent: Intent) -> dict[str, set[str]]:
+    """Return the conflict keys and message hashes of the transactions that make each payment of the intent.
+
+    Of two transactions that share one of these, only one can be executed.
+    """
+    slots = defaultdict[str, set[str]](set)
+    for decoded in () if has_only_empty_transactions(intent) else intent.decoded_payloads:
+        for key in payment_keys(intent, decoded):
+            slots[key] |= {*payload_conflict_keys(intent, decoded)}
+            slots[key] |= {sha256(repr(decoded.items).encode()).hexdigest()}
+    return slots

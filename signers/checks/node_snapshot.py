@@ -1,0 +1,116 @@
+"""Everything that a node knows about a request at one moment: the input of `signers/checks/verdict.py`."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from signers.checks import approvals, decision_facts, gap_fillers, pending_restrictions, request_warnings
+from signers.checks.checked_request import CheckedRequest
+from signers.checks.description_context import load_context
+from signers.checks.local_policy import LocalPolicy
+from signers.checks.pending_restrictions import PendingState
+from signers.checks.requesters import load_requester
+from signers.checks.rule_input import RuleInput
+from signers.checks.vote_counting import Exclusions
+from signers.store.anchors import holders_of
+from signers.store.encryption import DataKey
+from signers.store.shares import Quarantine
+from signers.store.store import NodeStore
+from wire.conflict_keys import conflict_keys
+from wire.freeze import SignedFreeze
+from wire.holder_card import HolderCard
+from wire.summaries.documents import VaultContext
+
+
+@dataclass(frozen=True)
+class NodeSnapshot:
+    """The holder's rules and the node's records, as far as they concern one request.
+
+    Times are in Unix milliseconds. Two things are too costly to read for every automatic signature, and are
+    functions: the warnings, and the single payments in `rule_input`, which only date a refusal.
+    """
+
+    now: int
+    rules: LocalPolicy
+    card: HolderCard
+    # The request: when the node stored it, the state in which it ended for good, and the origin of this
+    # node's decision on it. The last two are "" if there is none.
+    first_seen: int
+    final_state: str
+    origin: str
+    exclusions: Exclusions
+    # The vault. The first two are empty before it has a key. `main` is the threshold and the holders of its
+    # Main group, if the request replaces one of them in another group.
+    policy_hash: bytes
+    main_group_id: str
+    source_retired: bool
+    freezes: Sequence[SignedFreeze]
+    quarantine: Quarantine | None
+    pending: Sequence[PendingState]
+    context: VaultContext
+    main: tuple[int, frozenset[str]] | None
+    # The payments. `decided_payment` is the result of `decision_facts.explain_decided_payment`.
+    rule_input: RuleInput
+    decided_payment: str
+    restored: bool
+    load_warnings: Callable[[], Sequence[str]]
+    # This is false if the request's description had to be shortened for the holder's notification channel.
+    fits_notification: bool = True
+
+
+def take_snapshot(
+    store: NodeStore, data_key: DataKey, request: CheckedRequest, rules: LocalPolicy
+) -> NodeSnapshot:
+    """Read what the node knows about a request. Raises RefusalError, or NodeError `clock_behind`."""
+    intent, digest, vault_id = request.intent, request.digest.hex(), request.intent.vault_id
+    now, card, record = store.now(), store.card(), store.requests.get(digest)
+    stored = store.anchors.get(vault_id, data_key)
+    main = None
+    if intent.replaces and stored and stored.anchor.main_group_id != intent.target.group_id:
+        certificate = store.anchors.newest_certificate(stored.anchor.main_group_id)
+        if certificate is not None and any(each.old in holders_of(certificate) for each in intent.replaces):
+            main = certificate.statement.context.threshold, frozenset(holders_of(certificate))
+    rule_input = _load_rule_input(store, request, rules, now)
+    return NodeSnapshot(
+        now=now,
+        rules=rules,
+        card=card,
+        # A request that was stored without valid documents was never shown to the holder.
+        first_seen=record.received_at if record and record.manifest else now,
+        final_state=store.request_ids.final_state(digest),
+        origin=store.requests.decision_origin(digest, card.node_id),
+        exclusions=approvals.load_exclusions(store, intent),
+        policy_hash=stored.anchor.policy_hash if stored else b"",
+        main_group_id=stored.anchor.main_group_id if stored else "",
+        source_retired=bool(intent.source and store.anchors.is_out_of_use(vault_id, intent.source.group_id)),
+        freezes=store.freezes.active(vault_id),
+        quarantine=store.shares.quarantine(vault_id),
+        pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),
+        context=load_context(store, intent),
+        main=main,
+        rule_input=rule_input,
+        decided_payment=decision_facts.explain_decided_payment(store, intent, rule_input.requester(), now),
+        restored=intent.sign is not None and request_warnings.is_restored(store, now),
+        load_warnings=partial(request_warnings.list_warnings, store, intent, request.policy.book),
+    )
+
+
+def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPolicy, now: int) -> RuleInput:
+    """Collect the facts about a request that the local rules are matched against."""
+    intent, digest, card = request.intent, request.digest.hex(), store.card()
+    decision = store.requests.own_decision(digest, card.node_id)
+    requester, nonces = load_requester(store, intent), gap_fillers.load_nonce_history(store, intent)
+    spent = []
+    if intent.sign is not None and any(rule.per_day is not None for rule in rules.rules):
+        spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, conflict_keys(intent).keys())
+    return RuleInput(
+        intent,
+        request.policy.book,
+        now,
+        decision.time if decision else 0,
+        partial(store.payments.last_24_hours, intent.vault_id, now, digest),
+        lambda: requester,
+        lambda: nonces,
+        lambda: card.kind == "service",
+        sum_recent_payments=lambda _: spent,
+    )

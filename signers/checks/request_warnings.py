@@ -1,0 +1,109 @@
+"""The warnings about a request that only this node can give, because they come from its own records.
+
+The command line, the node's page and notifications show them, and `signers/checks/verdict.py` accepts neither
+a confirmation code nor `passkey_alone` for a request that has one.
+"""
+
+from collections.abc import Iterator
+
+from signers.checks import decision_facts
+from signers.checks.double_payments import find_double_payments
+from signers.checks.freeze_checks import describe_freeze
+from signers.checks.requesters import load_requester
+from signers.errors import sanitize
+from signers.store.pending_changes import change_outcome
+from signers.store.store import RESTORED_UNTIL, NodeStore, clock
+from wire.address_book import AddressBook
+from wire.attachments import MissingAttachmentError
+from wire.intent import GOVERNANCE_TYPES, Intent
+from wire.summaries.effects import describe_effect
+
+RESTORED = (
+    "RESTORED NODE: this node was restored from a backup. The request may have been paid or rejected since"
+    " the backup was made: check that with the other holders and on the chain."
+)
+_MAX_NAMES = 5
+
+
+def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[str]:
+    """Return the warnings about a request. `book` is the address book of its vault policy."""
+    if intent.type in GOVERNANCE_TYPES:
+        return [*_warn_of_conflicting_changes(store, intent), *_warn_of_lifted_freezes(store, intent)]
+    if intent.sign is None:
+        return []
+    # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
+    now, warnings = clock(), find_double_payments(store, intent)
+    decided = decision_facts.explain_decided_payment(store, intent, load_requester(store, intent), now)
+    # Both can be about the same earlier approval.
+    if decided and not any(each.partition(":")[0] == decided.partition(":")[0] for each in warnings):
+        warnings.append(decided)
+    return [*warnings, *_warn_of_changed_names(store, intent, book), *[RESTORED] * is_restored(store, now)]
+
+
+def is_restored(store: NodeStore, now: int) -> bool:
+    """Return whether requests from before the node's restore can still be valid (R30).
+
+    A service signer is exempt: it has nobody to ask, and does not protect against the coordinator (R1).
+    """
+    return now < int(store.setting(RESTORED_UNTIL) or 0) and store.card().kind != "service"
+
+
+def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:
+    """Yield a warning for each pending PolicyChange that changes an address book entry of the request."""
+    for change in store.pending_changes.of_vault(intent.vault_id):
+        if not change.new_policy:
+            continue
+        try:
+            changed = _find_changed_names(
+                intent, book, store.attachments.parse_policy(change.new_policy).book
+            )
+        except MissingAttachmentError:
+            changed = ["entries that this node cannot read"]
+        if changed:
+            more = f" and {len(changed) - _MAX_NAMES} more" if len(changed) > _MAX_NAMES else ""
+            yield sanitize(
+                f"WARNING: ADDRESS BOOK CHANGED. You approved PolicyChange request {change.request_id}, which"
+                f" removes or changes what this request uses: {', '.join(changed[:_MAX_NAMES])}{more}. The"
+                " names shown here are the old ones."
+            )
+
+
+def _find_changed_names(intent: Intent, old: AddressBook, new: AddressBook) -> list[str]:
+    """Return the names of the request's recipients, contracts and tokens that differ in the `new` book."""
+    effects = [effect for decoded in intent.decoded_payloads for effect in decoded.effects]
+    # A description names what the decoders found. The arguments of other calls are only in the bytes.
+    texts = [text for each in effects if (text := describe_effect(each, old)) != describe_effect(each, new)]
+    used = f"{effects!r} {[decoded.data.hex() for decoded in intent.decoded_payloads]}".lower()
+    entries = [(each.name, each.address) for each in {*old.payees} - {*new.payees}]
+    entries += [(each.name, each.address) for each in {*old.contracts} - {*new.contracts}]
+    entries += [(each.symbol, each.contract) for each in {*old.tokens} - {*new.tokens}]
+    names = {name for name, address in entries if address and address.lower().removeprefix("0x") in used}
+    return sorted(names) or [f'"{text}"' for text in texts]
+
+
+def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[str]:
+    """Yield a warning if this node has approved a change from the same state to another state.
+
+    An approved change never expires, so the coordinator could deliver each of the two to different nodes.
+    """
+    anchor = store.anchors.unauthenticated(intent.vault_id)
+    for other, _ in decision_facts.load_approved_changes(store, intent, intent.type):
+        is_settled = other.original_main and anchor is not None and other.not_before <= anchor.main_since
+        if not is_settled and change_outcome(other) != change_outcome(intent):
+            yield (
+                f"CONFLICTING CHANGE: you also approved {other.type} request {other.request_id}, which has"
+                " another outcome. If enough holders approved both, a compromised coordinator can split the"
+                " nodes between them for good. Ask the other holders whether they approved that request."
+            )
+            return
+
+
+def _warn_of_lifted_freezes(store: NodeStore, intent: Intent) -> Iterator[str]:
+    """Yield a warning for each freeze that a PolicyChange names."""
+    known = {freeze.digest().hex(): freeze for freeze in store.freezes.active(intent.vault_id)}
+    yield from (f"LIFTS A FREEZE: {describe_freeze(known[each])}" for each in intent.lifts if each in known)
+    if unseen := len({*intent.lifts} - known.keys()):
+        yield (
+            f"LIFTS A FREEZE: {unseen} of the freezes that this request lifts never reached this node. Ask"
+            " the other holders who froze the vault, and why."
+        )

@@ -1,0 +1,194 @@
+"""The node's one decision: may it take part in a request, and who must approve that?
+
+`decide` is a pure function of a request with verified documents and a snapshot of what the node knows. The
+node calls it before it approves, before its first protocol message, before each later round of a signature,
+and under the database's lock just before a signature share or key share leaves.
+"""
+
+from collections.abc import Sequence
+
+from chains.decoders.effects import OperationEffect, OwnerChangeEffect
+from signers.checks import freeze_checks, intent_checks, pending_restrictions, vote_counting
+from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
+from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, BY_STRICTNESS, ON_NODE, ON_NODE_ONLY, LocalRule
+from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.request_warnings import RESTORED
+from signers.checks.rule_refusals import NOT_NOW
+from signers.checks.vote_counting import Exclusions
+from signers.errors import RefusalError, format_utc
+from signers.store.requests import CODE, OPERATOR, RULE
+from signers.store.requests import PASSKEY as PASSKEY_VOTE
+from wire.fields import WireError
+from wire.holder_card import BOTH, PASSKEY
+from wire.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE
+from wire.required_approvals import check_can_be_changed, check_enough_holders
+from wire.summaries.changes import list_changes
+from wire.summaries.documents import ParsedDocuments
+from wire.summaries.effects import is_fully_decoded
+
+DELAYED, NOT_AUTOMATIC = "delayed", "not_automatic"
+# The coordinator has reported that the request is closed and cannot be retried.
+ALREADY_ENDED = "already_ended"
+# These refusals are temporary: they can end although nobody changes a rule.
+TEMPORARY_REFUSALS = (DELAYED, NOT_NOW, NOT_AUTOMATIC)
+# This is the strictest verdict that an approval of each origin satisfies.
+_SATISFIES = {RULE: AUTO, PASSKEY_VOTE: BY_PASSKEY, CODE: ASK, OPERATOR: ON_NODE}
+_BY_RULES = "your node rules or your approval method require it"
+
+
+def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
+    """Return how the request may be approved, or raise RefusalError.
+
+    If the request has an attempt, this node's approval must satisfy the verdict, and the votes must be won.
+    """
+    intent = request.intent
+    check_not_ended(known.final_state, known.exclusions, known.card.node_id)
+    intent_checks.check_time(intent, known.now)
+    if intent.source is not None:
+        intent_checks.check_policy_is_current(intent, known.policy_hash)
+        if known.source_retired:
+            raise RefusalError("source_retired", f"group {intent.source.group_id} was retired")
+    freeze_checks.check_not_frozen(intent, known.freezes)
+    if not request.voter:
+        verdict = Verdict()
+    else:
+        # R30: a node that is behind its peers may only receive a new share.
+        if known.quarantine is not None and known.card.node_id not in request.manifest.node_ids:
+            raise RefusalError("quarantined", known.quarantine.message)
+        _check_no_lockout(request, known)
+        rules = _find_rules(request, known)
+        verdict = _choose_approval(request, known, rules)
+    vote_counting.check_no_veto(known.exclusions, known.card.node_id)
+    if request.attempt is not None:
+        _check_attempt(request, request.attempt, known, verdict)
+    return verdict
+
+
+def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> None:
+    """Refuse a request that the coordinator has closed in any state but Failed (R13)."""
+    if final_state:
+        # A veto is the more precise reason.
+        vote_counting.check_no_veto(exclusions, own_id)
+        raise RefusalError(
+            ALREADY_ENDED,
+            f"this request has ended ({final_state}) and cannot run again: create a new request",
+        )
+
+
+def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
+    """Refuse a request after which the Main group, or a new Recovery group, could approve nothing (R12)."""
+    intent, roster = request.intent, request.manifest
+    # A node that is replaced in another group loses its vote in the Main group too (R6).
+    groups = [known.main] if known.main else []
+    # A promoted group keeps the role "signing" in its roster, and a former Main group keeps "main".
+    is_deciding = roster.group_id == known.main_group_id or roster.role == "recovery"
+    is_deciding |= roster.role == "main" and not intent.target.certificate_hash
+    # A Refresh keeps the roster, so it locks nothing that was not locked before.
+    changes_voters = intent.makes_shares and intent.type != REFRESH and is_deciding
+    if intent.type in (POLICY_CHANGE, ROLE_CHANGE) or changes_voters:
+        groups.append((roster.threshold, frozenset(roster.node_ids)))
+    gone = known.exclusions.revoked | {replaced.old for replaced in intent.replaces}
+    pending = [state.policy for state in known.pending if state.policy is not None]
+    try:
+        if request.new_policy is not None:
+            check_can_be_changed(request.new_policy)
+        for policy in [request.new_policy] if request.new_policy else [request.policy, *pending]:
+            for threshold, holders in groups:
+                check_enough_holders(policy, len(holders - gone), threshold)
+    except WireError as error:
+        raise RefusalError("locks_vault", str(error)) from None
+
+
+def _find_rules(request: CheckedRequest, known: NodeSnapshot) -> list[LocalRule]:
+    """Return the rule that decides now, and then the rule that would decide after each pending change (R12).
+
+    Raises RefusalError if one of them is missing, or if its delay is not over (R17).
+    """
+    rules = [known.rules.rule_for(known.rule_input)]
+    rules += pending_restrictions.rules_after_changes(known.pending, known.rules, known.rule_input)
+    due = known.first_seen + 1000 * max(rule.delay for rule in rules)
+    if request.intent.type == POLICY_CHANGE:
+        # A change that names no freezes would otherwise also lift a freeze that came after the approval.
+        due = max(due, request.intent.not_before)
+    if known.now < due:
+        raise RefusalError(
+            DELAYED,
+            "the rule in policy.toml has a delay, so this node cannot approve the request before"
+            f" {format_utc(due)}",
+        )
+    return rules
+
+
+def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequence[LocalRule]) -> Verdict:
+    """Return the least that approves a request which the `rules` allow (R10, R11, R33)."""
+    action = max((rule.action for rule in rules), key=BY_STRICTNESS.index)
+    passkey_alone = known.card.method == PASSKEY and request.intent.type in known.rules.passkey_alone
+    unattended = action in (AUTO, BY_PASSKEY)
+    trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
+    if action == ON_NODE or known.card.method == BOTH or known.quarantine is not None:
+        reason = _BY_RULES
+    elif known.restored and (unattended or passkey_alone):
+        reason = "your node was recently restored from a backup"
+    elif unattended and not (known.decided_payment and trusts_external_id):
+        return Verdict(action, rules[0], "")
+    else:
+        reason = ""
+    warnings = tuple(known.load_warnings())
+    reason = reason or _explain_node_only(request, known, warnings)
+    if not reason and passkey_alone:
+        return Verdict(BY_PASSKEY, rules[0], "", warnings)
+    if not reason and not known.fits_notification:
+        reason = "the request is too long for a notification"
+    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings)
+
+
+def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: Sequence[str]) -> str:
+    """Return why the holder must read the request on the node itself, or "" if nothing requires that."""
+    intent, book = request.intent, request.policy.book
+    documents = ParsedDocuments(
+        intent, request.manifest, request.source_manifest, request.policy, request.new_policy, known.context
+    )
+    effects = [effect for decoded in intent.decoded_payloads for effect in decoded.effects]
+    if any(change.alarm for change in list_changes(documents)):
+        return "the request weakens the vault's protection"
+    if intent.type in ON_NODE_ONLY:
+        return _BY_RULES
+    # The coordinator chooses the form of a PolicyChange, and needs the older form only for older nodes.
+    if intent.type == POLICY_CHANGE and not intent.names_freezes and known.rules.version >= 4:
+        return "the request also lifts freezes that your node has not seen"
+    if known.decided_payment or any(warning != RESTORED for warning in warnings):
+        return "your node has a warning about the request"
+    if any(isinstance(effect, OwnerChangeEffect) for effect in effects):
+        return "the request changes who controls a Safe"
+    if not all(map(is_fully_decoded, effects)) or (intent.sign and intent.sign.blind_signing_reasons):
+        return "the request cannot be decoded completely"
+    # Such an effect only resembles a known operation, because its contract could be any.
+    operations = (effect for effect in effects if isinstance(effect, OperationEffect) and effect.contract)
+    if any(book.find_contract(each.chain, each.contract) is None for each in operations):
+        return "the request calls a contract that is not in the address book"
+    return ""
+
+
+def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapshot, verdict: Verdict) -> None:
+    """Check this node's own approval, the votes, and the dealers or signers (R13, R21, R30, R35)."""
+    intent = request.intent
+    # A node takes part only if its own holder or rule approved, whatever the coordinator presents.
+    if not request.voter or not known.origin:
+        raise RefusalError(
+            "not_approved_here", "neither the holder nor a rule of this node has approved the request"
+        )
+    # Several approvals can be collected while `per_day` has room for each of them, and be started together.
+    if BY_STRICTNESS.index(verdict.action) > BY_STRICTNESS.index(_SATISFIES[known.origin]):
+        raise RefusalError(
+            NOT_AUTOMATIC,
+            "the rule that approved this request no longer matches it, so the node's holder must decide",
+        )
+    count = vote_counting.count_votes
+    approved = count(intent, request.manifest, request.policy, attempt.approvers, known.exclusions)
+    for state in pending_restrictions.restricting(known.pending, intent):
+        if state.policy is not None:
+            with pending_restrictions.blame(state.change):
+                count(intent, request.manifest, state.policy, attempt.approvers, known.exclusions)
+    vote_counting.check_dealers(intent, attempt.dealers, approved)
+    if known.quarantine is not None and known.card.node_id in attempt.dealers:
+        raise RefusalError("quarantined", known.quarantine.message)

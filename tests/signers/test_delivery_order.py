@@ -1,0 +1,146 @@
+"""A node catches up with a vault's changes in whichever order it learns of them and of share sets (R12)."""
+
+import pytest
+
+from tests.signers.test_erase_and_promotion import withdraw
+from tests.signers.test_erase_verification import approve_on_node
+from tests.signers.test_governance_changes import record_governance_change
+from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory, refusal
+
+pytestmark = pytest.mark.slow
+
+
+def change_policy(vault: VaultHistory, approvers: str = "ab", **changes):
+    change = vault.decide(vault.change_policy(**changes or {"erase_grace": 1}), *approvers)
+    record_governance_change(vault, change)
+    return vault.decrees[-1]
+
+
+def run(vault: VaultHistory, proposal, dealers: str, told: str = "d"):
+    """Run a ceremony, show its result to node `told`, and return the request with its certificate."""
+    certificate = vault.run(proposal, dealers).certificate
+    member = vault.members[told]
+    member.store.anchors.trust(certificate, VAULT, member.data_key, group_id=proposal.manifest.group_id)
+    return vault.decree(proposal, certificate.encode())
+
+
+def deliver(vault: VaultHistory, *changes, to: str = "d") -> None:
+    certificates = [each.encode() for each in vault.certificates]
+    vault.members[to].checks.update_history(vault.anchor(to), certificates, changes)
+
+
+def test_a_change_is_accepted_after_a_refresh_even_one_under_the_old_policy(vault: VaultHistory) -> None:
+    refresh = vault.refresh()
+    change = change_policy(vault)
+    run(vault, refresh, "ab")
+    deliver(vault, change)
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+
+
+def test_changes_by_former_holders_need_the_proof_that_the_new_holders_act_under_them(
+    vault: VaultHistory,
+) -> None:
+    changes = [change_policy(vault), change_policy(vault, erase_grace=2)]
+    reshare = run(vault, vault.reshare("bxy", 2), "ab")
+    assert refusal(lambda: deliver(vault, *changes)) == "bad_decree"
+    deliver(vault, *changes, reshare)
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+
+
+def test_a_higher_threshold_needs_that_proof_too(vault: VaultHistory) -> None:
+    change = change_policy(vault)
+    reshare = run(vault, vault.reshare("abc", 3), "ab")
+    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+    deliver(vault, change, reshare)
+
+
+def test_former_holders_cannot_confirm_their_own_change(vault: VaultHistory) -> None:
+    old_set = vault.sets[MAIN]
+    honest = run(vault, vault.reshare("cxy", 2), "ab")
+    vault.sets[MAIN] = old_set
+    forged = [change_policy(vault), change_policy(vault, erase_grace=2)]
+    rival = run(vault, vault.refresh(), "ab", told="a")
+    by_signing_group = run(vault, vault.refresh(SIGNING), "de")
+    for proof in (honest, rival, by_signing_group):
+        assert refusal(lambda proof=proof: deliver(vault, *forged, proof)) == "bad_decree"
+
+
+def test_a_confirmed_policy_confirms_only_its_real_predecessor(vault: VaultHistory) -> None:
+    first = vault.policy
+    forged = change_policy(vault, erase_grace=3)
+    forged_policy, vault.policy = vault.policy, first
+    real = vault.change_policy(erase_grace=1)
+    vault.policy = real.new_policy
+    reshare = run(vault, vault.reshare("cxy", 2), "ab")
+    false_link = vault.decree(real.but(policy_hash=forged_policy.hash()))
+    assert refusal(lambda: deliver(vault, forged, false_link, reshare)) == "bad_decree"
+    assert vault.anchor("d").policy_hash == first.hash()
+
+
+@pytest.mark.parametrize("way", ["RoleChange", "Recovery"])
+def test_a_change_is_accepted_after_the_main_group_has_moved(vault: VaultHistory, way: str) -> None:
+    change = change_policy(vault)
+    if way == "RoleChange":
+        move = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
+    else:
+        recovery = vault.recover_into("main-2", "xy", 2)
+        move = vault.decree(recovery, vault.run(recovery, "fg").certificate.encode())
+    deliver(vault, move)
+    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+    deliver(vault, change, move)
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+
+
+@pytest.mark.parametrize(
+    ("group", "holders", "role", "accepted"),
+    [
+        (SIGNING, "xy", "main", True),
+        (SIGNING, "xy", "signing", False),
+        (MAIN, "xy", "signing", True),
+        (MAIN, "xy", "main", False),
+    ],
+)
+def test_a_promotion_is_accepted_if_a_group_has_other_holders_and_its_new_role(
+    vault: VaultHistory, group: str, holders: str, role: str, accepted: bool
+) -> None:
+    promotion = vault.decree(vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
+    reshare = vault.reshare(holders, 2, group).with_manifest(vault.manifest(group, holders, 2, role, 2))
+    run(vault, reshare, "de" if group == SIGNING else "ab", told="f")
+    if not accepted:
+        assert refusal(lambda: deliver(vault, promotion, to="f")) == "bad_decree"
+        return
+    deliver(vault, promotion, to="f")
+    assert vault.anchor("f").main_group_id == SIGNING
+
+
+def test_a_holder_who_withdrew_follows_once_the_others_have_moved_on(vault: VaultHistory) -> None:
+    proposal = vault.change_policy(erase_grace=1)
+    approve_on_node(vault, "a", proposal)
+    withdraw(vault, "a", proposal)
+    record_governance_change(vault, vault.decide(proposal, *"ab"))
+    assert refusal(lambda: deliver(vault, *vault.decrees, to="a")) == "bad_decree"
+    change_policy(vault, "bc", erase_grace=2)
+    deliver(vault, *vault.decrees, to="a")
+    assert vault.anchor("a").policy_hash == vault.policy.hash()
+
+
+def test_r6_a_replaced_node_has_no_vote_on_a_change(vault: VaultHistory) -> None:
+    vault.members["d"].store.anchors.revoke(VAULT, vault.id("b"))
+    promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
+    for change in (change_policy(vault), promotion):
+        assert refusal(lambda change=change: deliver(vault, change)) == "bad_decree"
+
+
+@pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
+def test_a_second_change_of_the_same_state_has_a_warning(vault: VaultHistory, type: str) -> None:
+    def propose(other: bool):
+        if type == "RoleChange":
+            return vault.change_role(SIGNING, old_main="signing" if other else "retired")
+        return vault.change_policy(erase_grace=1 + other)
+
+    approve_on_node(vault, "a", first := propose(False))
+    withdraw(vault, "a", first)
+    assert vault.judge("a", propose(False)).by_code
+    verdict = vault.judge("a", propose(True)).verdict
+    assert (verdict.action, verdict.warnings[0].partition(":")[0]) == ("node", "CONFLICTING CHANGE")
+    assert vault.judge("b", propose(True)).by_code
