@@ -18,7 +18,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
-from .steps import HOUR_S, RequestSteps, Steps
+from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .transfers import TransferFilters, TransferParams, TransferSteps
 
 T = TypeVar("T")
@@ -90,6 +90,7 @@ class AsyncVault:
     def __init__(self, client: AsyncQuorate, answer: ResponseBody) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
+        self._groups = ExpectedGroups(answer)
 
     async def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         return await self._client.run(steps.address(self.id, chain, index, type))
@@ -98,7 +99,7 @@ class AsyncVault:
         return await self._client.run(steps.descriptors(self.id, chain, type))
 
     async def transfer(self, **params: Unpack[TransferParams]) -> "AsyncTransfer":
-        return await self._client.run(self._client._transfers.create(self.id, params))
+        return await self._client.run(self._client._transfers.create(self.id, params, self._groups))
 
     async def transfers(
         self, *, limit: int | None = None, **filters: Unpack[TransferFilters]
@@ -112,11 +113,13 @@ class AsyncVault:
 
     async def sign(self, **wanted: Unpack[SignParams]) -> "AsyncRequest":
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
-        return await self._client.run(self._client._requests.make(self.id, body, key))
+        return await self._client.run(self._client._requests.make(self.id, body, key, groups=self._groups))
 
     async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "AsyncRequest":
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
-        return await self._client.run(self._client._requests.make_and_wait(self.id, body, key, timeout))
+        return await self._client.run(
+            self._client._requests.make_and_wait(self.id, body, key, timeout, self._groups)
+        )
 
     async def erase(
         self, group_id: str, *, description: str = "", idempotency_key: str = ""
@@ -133,20 +136,33 @@ class AsyncRequest(RequestData):
         self._client = client
 
     async def wait(self, timeout: float = HOUR_S) -> "AsyncRequest":
-        return await self._client.run(self._client._requests.wait(self.id, timeout))
+        return await self._client.run(self._client._requests.wait(self.id, timeout, self.origin))
 
     async def explain(self) -> Explanation:
         return await self._client.run(steps.explain(self.id))
 
     async def cancel(self) -> "AsyncRequest":
-        return await self._client.run(self._client._requests.act(self.id, "cancel"))
+        return await self._client.run(self._client._requests.act(self.id, "cancel", self.origin))
 
     async def retry(self) -> "AsyncRequest":
-        return await self._client.run(self._client._requests.act(self.id, "retry"))
+        return await self._client.run(self._client._requests.act(self.id, "retry", self.origin))
 
-    async def replace(self, *, call_off: bool = False, rise: int | None = None) -> "AsyncRequest":
+    async def replace(
+        self,
+        *,
+        call_off: bool = False,
+        rise: int | None = None,
+        external_id: str = "",
+        replaces_hash: str = "",
+    ) -> "AsyncRequest":
         return await self._client.run(
-            self._client._requests.replace(self.id, call_off, rise, self.external_id)
+            self._client._requests.replace(
+                self.id,
+                call_off,
+                rise,
+                external_id or self.origin.external_id,
+                replaces_hash or self.origin.content_hash,
+            )
         )
 
 
@@ -158,10 +174,18 @@ class AsyncTransfer(TransferData):
         self._client = client
 
     async def wait(self, timeout: float = HOUR_S) -> "AsyncTransfer":
-        return await self._client.run(self._client._transfers.wait(self.id, timeout))
+        return await self._client.run(self._client._transfers.wait(self.id, timeout, self.origin.external_id))
 
-    async def speed_up(self, *, rise: int | None = None, note: str = "") -> "AsyncTransfer":
-        return await self._client.run(self._client._transfers.replace(self, "speed_up", rise, note))
+    async def speed_up(
+        self, *, rise: int | None = None, note: str = "", external_id: str = ""
+    ) -> "AsyncTransfer":
+        return await self._client.run(
+            self._client._transfers.replace(self, "speed_up", rise, note, external_id)
+        )
 
-    async def cancel(self, *, rise: int | None = None, note: str = "") -> "AsyncTransfer":
-        return await self._client.run(self._client._transfers.replace(self, "cancel", rise, note))
+    async def cancel(
+        self, *, rise: int | None = None, note: str = "", external_id: str = ""
+    ) -> "AsyncTransfer":
+        return await self._client.run(
+            self._client._transfers.replace(self, "cancel", rise, note, external_id)
+        )

@@ -18,7 +18,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
-from .steps import HOUR_S, RequestSteps, Steps
+from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .transfers import TransferFilters, TransferParams, TransferSteps
 
 if TYPE_CHECKING:
@@ -113,6 +113,7 @@ class Vault:
     def __init__(self, client: Quorate, answer: ResponseBody) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
+        self._groups = ExpectedGroups(answer)
 
     def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         """Return the vault's address number `index` on `chain`.
@@ -130,7 +131,7 @@ class Vault:
 
         The same `external_id` returns the same transfer, so it is safe to call this again after any error.
         """
-        return self._client.run(self._client._transfers.create(self.id, params))
+        return self._client.run(self._client._transfers.create(self.id, params, self._groups))
 
     def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list["Transfer"]:
         """Return the vault's transfers that match the filters, newest first: all, or at most `limit`."""
@@ -143,7 +144,7 @@ class Vault:
     def sign(self, **wanted: Unpack[SignParams]) -> "Request":
         """Create a Sign request and return it without waiting. `wait()` on the result gets the signatures."""
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
-        return self._client.run(self._client._requests.make(self.id, body, key))
+        return self._client.run(self._client._requests.make(self.id, body, key, groups=self._groups))
 
     def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[SignParams]) -> "Request":
         """Create a Sign request and wait until it has succeeded, like `sign(...).wait(timeout)`.
@@ -151,7 +152,9 @@ class Vault:
         This takes a single HTTP request if rules approve automatically.
         """
         body, key = sign_request(wanted), wanted.get("idempotency_key", "")
-        return self._client.run(self._client._requests.make_and_wait(self.id, body, key, timeout))
+        return self._client.run(
+            self._client._requests.make_and_wait(self.id, body, key, timeout, self._groups)
+        )
 
     def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> "Request":
         """Request that a group's nodes erase their shares. The Main group approves this on its nodes."""
@@ -184,26 +187,42 @@ class Request(RequestData):
         Raises `StillWaiting` after `timeout` seconds, or a subclass of `Ended` such as `Rejected`, `Expired`
         or `Failed`.
         """
-        return self._client.run(self._client._requests.wait(self.id, timeout))
+        return self._client.run(self._client._requests.wait(self.id, timeout, self.origin))
 
     def explain(self) -> Explanation:
         """Return why the request is in its current state and what to do next."""
         return self._client.run(steps.explain(self.id))
 
     def cancel(self) -> "Request":
-        return self._client.run(self._client._requests.act(self.id, "cancel"))
+        return self._client.run(self._client._requests.act(self.id, "cancel", self.origin))
 
     def retry(self) -> "Request":
         """Run a failed request again."""
-        return self._client.run(self._client._requests.act(self.id, "retry"))
+        return self._client.run(self._client._requests.act(self.id, "retry", self.origin))
 
-    def replace(self, *, call_off: bool = False, rise: int | None = None) -> "Request":
+    def replace(
+        self,
+        *,
+        call_off: bool = False,
+        rise: int | None = None,
+        external_id: str = "",
+        replaces_hash: str = "",
+    ) -> "Request":
         """Create a replacement for a stuck payment.
 
         The replacement raises the fees by `rise` percent. With `call_off`, it pays nothing and so cancels the
-        payment.
+        payment. For a request that was fetched by its id, rules with `requesters` need `external_id` and
+        `replaces_hash`, which are the two values of the created request's `origin`.
         """
-        return self._client.run(self._client._requests.replace(self.id, call_off, rise, self.external_id))
+        return self._client.run(
+            self._client._requests.replace(
+                self.id,
+                call_off,
+                rise,
+                external_id or self.origin.external_id,
+                replaces_hash or self.origin.content_hash,
+            )
+        )
 
 
 class Transfer(TransferData):
@@ -218,15 +237,19 @@ class Transfer(TransferData):
 
         Raises `TransferPending` after `timeout` seconds, or `TransferNotPaid`.
         """
-        return self._client.run(self._client._transfers.wait(self.id, timeout))
+        return self._client.run(self._client._transfers.wait(self.id, timeout, self.origin.external_id))
 
-    def speed_up(self, *, rise: int | None = None, note: str = "") -> "Transfer":
-        """Request the signed transaction again, with fees that are at least `rise` percent higher."""
-        return self._client.run(self._client._transfers.replace(self, "speed_up", rise, note))
+    def speed_up(self, *, rise: int | None = None, note: str = "", external_id: str = "") -> "Transfer":
+        """Request the signed transaction again, with fees that are at least `rise` percent higher.
 
-    def cancel(self, *, rise: int | None = None, note: str = "") -> "Transfer":
+        For a transfer that was fetched by its id, rules with `requesters` need its `external_id`.
+        """
+        return self._client.run(self._client._transfers.replace(self, "speed_up", rise, note, external_id))
+
+    def cancel(self, *, rise: int | None = None, note: str = "", external_id: str = "") -> "Transfer":
         """Request the transfer's cancellation. Once signing has begun, the transfer may still be paid.
 
-        `wait()` tells the outcome: it raises `TransferNotPaid` if the cancellation has worked.
+        `wait()` tells the outcome: it raises `TransferNotPaid` if the cancellation has worked. `external_id`
+        is as in `speed_up`.
         """
-        return self._client.run(self._client._transfers.replace(self, "cancel", rise, note))
+        return self._client.run(self._client._transfers.replace(self, "cancel", rise, note, external_id))

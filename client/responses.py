@@ -63,10 +63,25 @@ class Signed:
     next_scheme: str = ""
 
 
+@dataclass(frozen=True)
+class Origin:
+    """What the client knows about a request or transfer from its own caller, and never from a response.
+
+    A replacement signs these values. If they came from a compromised coordinator, cancelling one payment
+    could sign the cancellation of another. They are empty for an object that was fetched by its id.
+    `content_hash` is the hash of the HTTP request that created a Sign request.
+    """
+
+    external_id: str = ""
+    content_hash: str = ""
+
+
 class RequestData:
     """A snapshot of a request. `answer` holds the whole response body, as docs/reference/rest-api.md
-    describes it.
+    describes it. `origin` is what this client signed to create the request.
     """
+
+    origin = Origin()
 
     def __init__(self, answer: ResponseBody) -> None:
         self.answer = answer
@@ -157,7 +172,12 @@ class RequestData:
 
 
 class TransferData:
-    """A snapshot of a transfer. `answer` holds the whole response body (docs/api/transfers.md)."""
+    """A snapshot of a transfer. `answer` holds the whole response body (docs/api/transfers.md).
+
+    `origin` has the external id that the caller gave.
+    """
+
+    origin = Origin()
 
     def __init__(self, answer: ResponseBody) -> None:
         self.answer = answer

@@ -4,16 +4,18 @@ Each operation is a generator without I/O that yields `HttpStep` and `Pause` ste
 only in how they send HTTP requests and how they sleep.
 """
 
+import threading
 import time
 import uuid
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, replace
+from hashlib import sha256
 from typing import Any, Generic, TypeVar
 
 import httpx2
 
 from .errors import ENDS, ApiError, QuorateError, StillWaiting, Unreachable
-from .responses import Address, Descriptors, Explanation, RequestData, ResponseBody
+from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RequestData)
@@ -29,6 +31,8 @@ _MAX_LONG_POLL_S = 20
 # The first and the longest interval between polls, which matter if the coordinator responds immediately.
 _FIRST_POLL_S, _MAX_POLL_S = 0.1, 5.0
 _PAGE_SIZE = 50
+# For how long a vault's signing group is used without asking again, and for how many external ids it is kept.
+_GROUP_MAX_AGE_S, _MAX_REMEMBERED_IDS = 10.0, 10_000
 
 
 @dataclass(frozen=True)
@@ -169,6 +173,34 @@ def oldest_signing_group(vault_id: str) -> Steps[str]:
     return str(oldest["key_share_holder_group_id"]) if oldest else ""
 
 
+class ExpectedGroups:
+    """The group that a vault's payments name if the caller names none, so that no second group pays them.
+
+    An external id keeps its first group. Otherwise the coordinator could fail a call, and report another
+    group for the next try.
+    """
+
+    def __init__(self, vault: ResponseBody) -> None:
+        self._vault, self._read_at = vault, time.monotonic()
+        self._by_id: dict[str, str] = {}
+        self._lock = threading.Lock()
+
+    def query(self, external_id: str, body: Mapping[str, Any]) -> Steps[dict[str, str]]:
+        """Return the query parameters with which `body` is sent."""
+        if body.get("target_group_id"):
+            return {}
+        if time.monotonic() - self._read_at > _GROUP_MAX_AGE_S:
+            self._vault = yield from vault(self._vault["vault_id"])
+            self._read_at = time.monotonic()
+        with self._lock:
+            # A coordinator before 0.4.0 reports no group.
+            if group := self._by_id.get(external_id) or self._vault.get("signing_group_id"):
+                self._by_id[external_id] = group
+            if len(self._by_id) > _MAX_REMEMBERED_IDS:
+                del self._by_id[next(iter(self._by_id))]
+        return {"expected_group_id": group} if group else {}
+
+
 def descriptors(vault_id: str, chain: str, type: str) -> Steps[Descriptors]:
     """Fetch the vault's Bitcoin output descriptors for one address type."""
     query = {"chain": chain, "type": type, "count": 1}
@@ -182,47 +214,79 @@ class RequestSteps(Generic[R]):
 
     made: Callable[[ResponseBody], R]
 
-    def get(self, id: str, wait_s: int = 0) -> Steps[R]:
-        """Fetch a request, waiting up to `wait_s` seconds for it to finish."""
-        return self.made((yield from request_json("GET", f"/requests/{id}", wait_s=wait_s)))
+    def _wrap(self, body: ResponseBody, origin: Origin | None) -> R:
+        request = self.made(body)
+        request.origin = origin or Origin()
+        return request
 
-    def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
+    def _create(self, path: str, body: Mapping[str, Any], **options: Any) -> Steps[R]:
+        """Send a POST request, and return the created request together with what this client has signed."""
+        response = yield from request_json("POST", path, body=body, **options)
+        signed = f"/v2{path}|".encode() + httpx2.Request("POST", path, json=body).content
+        return self._wrap(response, Origin(body.get("external_id") or "", sha256(signed).hexdigest()))
+
+    def get(self, id: str, wait_s: int = 0, origin: Origin | None = None) -> Steps[R]:
+        """Fetch a request, waiting up to `wait_s` seconds for it to finish."""
+        return self._wrap((yield from request_json("GET", f"/requests/{id}", wait_s=wait_s)), origin)
+
+    def make(
+        self,
+        vault_id: str,
+        body: Mapping[str, Any],
+        once: str = "",
+        wait_s: int = 0,
+        groups: ExpectedGroups | None = None,
+    ) -> Steps[R]:
         """Create a request in a vault. `once` is the idempotency key, which is also sent as `external_id`."""
         path, once = f"/vaults/{vault_id}/requests", once or uuid.uuid4().hex
         # The request signature does not cover the Idempotency-Key header, so nodes see the key only in the
         # body.
         body_with_id = {"external_id": once, **body}
+        query = (yield from groups.query(once, body)) if groups else {}
         try:
-            return self.made(
-                (yield from request_json("POST", path, body=body_with_id, once=once, wait_s=wait_s))
-            )
+            return (yield from self._create(path, body_with_id, query=query, once=once, wait_s=wait_s))
         except ApiError as error:
             if error.code != _IDEMPOTENCY_MISMATCH:
                 raise
         # Release 0.2.0 of this client may have sent the same request with this key, without `external_id`.
-        return self.made((yield from request_json("POST", path, body=body, once=once, wait_s=wait_s)))
+        return (yield from self._create(path, body, once=once, wait_s=wait_s))
 
-    def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:
+    def make_and_wait(
+        self,
+        vault_id: str,
+        body: Mapping[str, Any],
+        once: str,
+        timeout: float,
+        groups: ExpectedGroups | None = None,
+    ) -> Steps[R]:
         """Create a request and wait until it has succeeded, in one round trip if rules approve it."""
         deadline = time.monotonic() + timeout
-        request = yield from self.make(vault_id, body, once, _long_poll_seconds(timeout))
+        request = yield from self.make(vault_id, body, once, _long_poll_seconds(timeout), groups)
         if request.state == "Succeeded":
             return request
-        return (yield from self.wait(request.id, deadline - time.monotonic()))
+        return (yield from self.wait(request.id, deadline - time.monotonic(), request.origin))
 
-    def act(self, id: str, act: str) -> Steps[R]:
+    def act(self, id: str, act: str, origin: Origin | None = None) -> Steps[R]:
         """Apply the action `act`, which is "cancel" or "retry", to a request."""
-        return self.made((yield from request_json("POST", f"/requests/{id}/{act}")))
+        return self._wrap((yield from request_json("POST", f"/requests/{id}/{act}")), origin)
 
-    def replace(self, id: str, call_off: bool, rise: int | None, external_id: str = "") -> Steps[R]:
+    def replace(
+        self, id: str, call_off: bool, rise: int | None, external_id: str = "", replaces_hash: str = ""
+    ) -> Steps[R]:
         """Create a request that speeds up a stuck payment, or cancels it if `call_off` is set."""
         body = {"call_off": call_off, "rise": rise, "external_id": external_id or None}
-        return self.made((yield from request_json("POST", f"/requests/{id}/replace", body=body)))
+        return (
+            yield from self._create(
+                f"/requests/{id}/replace", body | {"replaces_hash": replaces_hash or None}
+            )
+        )
 
-    def wait(self, id: str, timeout: float) -> Steps[R]:
+    def wait(self, id: str, timeout: float, origin: Origin | None = None) -> Steps[R]:
         """Poll until the request has succeeded and return it. Raises `Ended` or `StillWaiting`."""
         request = yield from poll(
-            lambda wait_s: self.get(id, wait_s), lambda each: each.state in ("Succeeded", *ENDS), timeout
+            lambda wait_s: self.get(id, wait_s, origin),
+            lambda each: each.state in ("Succeeded", *ENDS),
+            timeout,
         )
         if request.state == "Succeeded":
             return request

@@ -7,8 +7,8 @@ from typing import Any, Generic, NotRequired, TypedDict, TypeVar
 
 from . import steps
 from .errors import TransferNotPaid, TransferPending
-from .responses import AccountBalances, Balance, ResponseBody, TransferData
-from .steps import Steps, request_json
+from .responses import AccountBalances, Balance, Origin, ResponseBody, TransferData
+from .steps import ExpectedGroups, Steps, request_json
 
 T = TypeVar("T", bound=TransferData)
 
@@ -69,17 +69,26 @@ class TransferSteps(Generic[T]):
 
     wrap: Callable[[ResponseBody], T]
 
-    def create(self, vault_id: str, params: TransferParams) -> Steps[T]:
+    def _wrap(self, body: ResponseBody, external_id: str) -> T:
+        """Wrap a response. `external_id` is the one that the caller gave, or ""."""
+        transfer = self.wrap(body)
+        transfer.origin = Origin(external_id)
+        return transfer
+
+    def create(self, vault_id: str, params: TransferParams, groups: ExpectedGroups | None = None) -> Steps[T]:
         """Create a transfer. Every retry sends the same body, and so the same external id."""
         body = _to_api_fields(params, TransferParams)
         body |= {name: _format_decimal(name, body[name]) for name in _DECIMAL_FIELDS if name in body}
         if "from" not in body:
             body["from"] = (yield from steps.address(vault_id, "eth", 0, "")).address
-        return self.wrap((yield from request_json("POST", f"/vaults/{vault_id}/transfers", body=body)))
+        external_id = body.get("external_id", "")
+        query = (yield from groups.query(external_id, body)) if groups else {}
+        response = yield from request_json("POST", f"/vaults/{vault_id}/transfers", query=query, body=body)
+        return self._wrap(response, external_id)
 
-    def get(self, id: str, wait_s: int = 0) -> Steps[T]:
+    def get(self, id: str, wait_s: int = 0, external_id: str = "") -> Steps[T]:
         """Fetch a transfer, waiting up to `wait_s` seconds for it to become final."""
-        return self.wrap((yield from request_json("GET", f"/transfers/{id}", wait_s=wait_s)))
+        return self._wrap((yield from request_json("GET", f"/transfers/{id}", wait_s=wait_s)), external_id)
 
     def find(self, vault_id: str, filters: TransferFilters, limit: int | None) -> Steps[list[T]]:
         """Fetch the vault's matching transfers, newest first."""
@@ -90,18 +99,25 @@ class TransferSteps(Generic[T]):
         if [] in query.values():
             return []
         rows = yield from steps.fetch_pages(f"/vaults/{vault_id}/transfers", query, limit)
-        return [self.wrap(row) for row in rows]
+        # With several ids in the filter, only the coordinator says which transfer has which.
+        wanted = query.get("external_id", "")
+        external_id, *others = [wanted] if isinstance(wanted, str) else wanted
+        return [self._wrap(row, "" if others else external_id) for row in rows]
 
-    def replace(self, transfer: TransferData, action: str, rise: int | None, note: str) -> Steps[T]:
+    def replace(
+        self, transfer: TransferData, action: str, rise: int | None, note: str, external_id: str = ""
+    ) -> Steps[T]:
         """Apply `action`, which is "speed_up" or "cancel", to a transfer."""
         # Nodes with `requesters` in their rules recognise the payment by the external id in the signed body.
-        body = {"rise": rise, "description": note, "external_id": transfer.external_id or None}
-        return self.wrap((yield from request_json("POST", f"/transfers/{transfer.id}/{action}", body=body)))
+        external_id = external_id or transfer.origin.external_id
+        body = {"rise": rise, "description": note, "external_id": external_id or None}
+        response = yield from request_json("POST", f"/transfers/{transfer.id}/{action}", body=body)
+        return self._wrap(response, external_id)
 
-    def wait(self, id: str, timeout: float) -> Steps[T]:
+    def wait(self, id: str, timeout: float, external_id: str = "") -> Steps[T]:
         """Poll until the transfer is confirmed. Raises `TransferNotPaid` or `TransferPending`."""
         transfer = yield from steps.poll(
-            lambda wait_s: self.get(id, wait_s), lambda each: each.is_final, timeout
+            lambda wait_s: self.get(id, wait_s, external_id), lambda each: each.is_final, timeout
         )
         if not transfer.is_final:
             raise TransferPending(transfer)

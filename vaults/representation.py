@@ -8,7 +8,18 @@ from django.utils import timezone
 
 from mpc.xpub import ExtendedPublicKey
 from vaults import policies, responses
-from vaults.models import ApiKey, Group, GroupStatus, Holder, HolderStatus, Node, NodeKind, Project, Vault
+from vaults.models import (
+    ApiKey,
+    Group,
+    GroupStatus,
+    GroupType,
+    Holder,
+    HolderStatus,
+    Node,
+    NodeKind,
+    Project,
+    Vault,
+)
 from wire.address_list import AddressQuery, list_addresses
 
 
@@ -41,6 +52,16 @@ def vault(row: Vault) -> responses.Vault:
         "created_timestamp": to_milliseconds(row.created_at),
         "exported_timestamp": to_milliseconds(exported) if (exported := exported_at(row)) else None,
     }
+
+
+def vault_with_signing_group(row: Vault) -> responses.Vault:
+    """Serialize a vault with the only group that can sign. Prefetch `root_keys` and `groups` for a list."""
+    usable = [each for each in row.groups.all() if each.status == GroupStatus.VALID and not each.retired_at]
+    signing, main = (
+        [str(each.id) for each in usable if each.type == type] for type in (GroupType.SIGNING, GroupType.MAIN)
+    )
+    ids = signing or main
+    return {**vault(row), "signing_group_id": ids[0]} if len(ids) == 1 else vault(row)
 
 
 def addresses(row: Vault, query: AddressQuery) -> responses.AddressList:

@@ -87,6 +87,7 @@ class Vault(TypedDict):
     created_timestamp: Timestamp
     # R19: exporting the root key exports every key below it.
     exported_timestamp: Annotated[Timestamp | None, doc("When the private keys were first exported")]
+    signing_group_id: NotRequired[Annotated[Uuid, doc("The group that signs, if exactly one can")]]
 
 
 class DerivedAddress(TypedDict):

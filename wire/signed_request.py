@@ -14,7 +14,9 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from itertools import pairwise
 from typing import Annotated
+from urllib.parse import parse_qsl
 
 from chains.bitcoin.replace_by_fee import NotReplaceableError
 from chains.bitcoin.spend import BitcoinSpend
@@ -41,7 +43,10 @@ from wire.vault_policy import VaultPolicy
 MAX_CREATION_DELAY_MS = 10 * 60 * 1000
 # The limit counts the request that created a payment and all requests that have replaced it since.
 MAX_HTTP_REQUESTS = 32
-_MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|[^|]*\|(.*)", re.DOTALL)
+# The query parameter with the group that a client expects to sign. Unlike `target_group_id`, it leaves the
+# body as it was, so that older nodes can parse it and an Idempotency-Key still finds its request.
+EXPECTED_GROUP = "expected_group_id"
+_MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|([^|]*)\|(.*)", re.DOTALL)
 _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/(requests|transfers)")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
 _REPLACE_TRANSFER = re.compile(rb"/v2/transfers/[0-9A-Za-z_-]{1,64}/(speed_up|cancel)")
@@ -60,6 +65,12 @@ class SignedHttpRequest(Record):
 
     message: Annotated[bytes, Codec(_parse_message, lambda message: b64encode(message).decode())]
     signature: Annotated[bytes, data(high=MAX_SIGNATURE)]
+
+    @property
+    def content_hash(self) -> str:
+        """Return the hash of PATH|BODY, by which a replacement names this request and all its retries."""
+        _, path, _, _, body = self.message.split(b"|", 4)
+        return sha256(path + b"|" + body).hexdigest()
 
 
 @dataclass(frozen=True)
@@ -83,6 +94,7 @@ class VerifiedRequest:
     but not the fees. `message_hash` identifies the last HTTP request. `first_signed_at` and `signed_at` are
     the timestamps of the first and the last HTTP request, in Unix milliseconds. `transfer_hash` covers the
     vault and the payment of a transfer without its nonce, and is "" for any other request.
+    `is_complete` means that the client also signed the group, and what each of its fee bumps replaces.
     """
 
     requester: str
@@ -92,6 +104,7 @@ class VerifiedRequest:
     first_signed_at: int
     signed_at: int
     transfer_hash: str
+    is_complete: bool
 
 
 @dataclass(frozen=True)
@@ -100,6 +113,8 @@ class _ParsedHttpRequest:
     signed_at: int
     json: Json
     body: ClientFields
+    groups: tuple[str, ...]
+    content_hash: str
 
 
 def verify(
@@ -143,8 +158,8 @@ def _verify(
         last.body.take("description") if last.body.has("description") else "",
         intent.description,
     )
-    # If the body names no group or no holders, the coordinator chooses them.
-    if first.body.has("target_group_id") and (group := first.body.text("target_group_id", empty=True)):
+    # If the client names no group or no holders, the coordinator chooses them.
+    for group in first.groups:
         _require_equal("target_group_id", group.lower(), intent.target.group_id)
     if last is first and first.body.has("source_node_ids"):
         _require_equal("source_node_ids", first.body.texts("source_node_ids"), intent.eligible)
@@ -159,7 +174,22 @@ def _verify(
         first_signed_at=first.signed_at,
         signed_at=last.signed_at,
         transfer_hash=transfer_hash,
+        is_complete=_check_replaced_hashes(requests) and bool(first.groups),
     )
+
+
+def _check_replaced_hashes(requests: Sequence[_ParsedHttpRequest]) -> bool:
+    """Check that each fee bump follows the request that it names, and return whether all of them name one.
+
+    Otherwise the coordinator could leave out a cancellation, and bump the payment instead. The speed-up and
+    the cancellation of a transfer mean the same whatever they follow.
+    """
+    named = []
+    for replaced, request in pairwise(requests):
+        named.append(request.body.has("replaces_hash") or not _REPLACE.fullmatch(request.path))
+        if request.body.has("replaces_hash"):
+            _require_equal("replaces_hash", request.body.text("replaces_hash").lower(), replaced.content_hash)
+    return all(named)
 
 
 def _check_sign_request(requests: Sequence[_ParsedHttpRequest], intent: Intent) -> str:
@@ -267,8 +297,12 @@ def _verify_http_request(request: SignedHttpRequest, api_key: str) -> _ParsedHtt
     parts = _MESSAGE.fullmatch(request.message)
     if parts is None:
         raise WireError("message", "is not a POST request")
-    body = parse_json(parts[3], compose=True)
-    return _ParsedHttpRequest(parts[1], int(parts[2]), body, ClientFields(body, ""))
+    json = parse_json(parts[4], compose=True)
+    body = ClientFields(json, "")
+    groups = [value for name, value in parse_qsl(parts[3].decode("latin-1")) if name == EXPECTED_GROUP]
+    if body.has("target_group_id") and (group := body.text("target_group_id", empty=True)):
+        groups.append(group)
+    return _ParsedHttpRequest(parts[1], int(parts[2]), json, body, tuple(groups), request.content_hash)
 
 
 def _with_batch(intent: Intent, batch: SignBatch) -> Intent:

@@ -5,13 +5,14 @@ The file has these entries (signers/checks/policy.example.toml is a full example
 * `version`: 4. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
   and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
-  that introduced its version.
+  that introduced its version. Version 4 needs more signed fields from a listed requester.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
   default is none, and Export and Erase are never allowed.
 * `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
   operator has not pinned (R5, `signers/checks/introduced_nodes.py`). The default is none.
+* `allow_old_ecdsa`: whether the node signs with `sign-ecdsa/1`. The default is true below version 4.
 * `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
   (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.
@@ -43,6 +44,7 @@ from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
 from chains.decoders.effects import UnknownEffect
+from mpc.signing import SIGN_ECDSA_1
 from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.rule_input import LATEST_VERSION, LEGACY_VERSION, RuleInput
 from signers.checks.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
@@ -54,7 +56,7 @@ from signers.outbound_http import is_loopback
 from wire.allowed_calls import AllowedCall
 from wire.fields import FieldReader, WireError
 from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
-from wire.record import integer, text
+from wire.record import Codec, integer, text
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
@@ -230,6 +232,7 @@ class LocalPolicy(TomlTable):
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
+    allow_old_ecdsa: Annotated[bool | None, Codec(FieldReader.boolean)] = None
     keep_requests_days: Annotated[int, integer(low=MIN_KEEP_DAYS, high=MAX_KEEP_DAYS)] = 30
     rules: Annotated[tuple[LocalRule, ...], table_list(LocalRule, "rule")] = ()
 
@@ -250,6 +253,11 @@ class LocalPolicy(TomlTable):
     def calls(self) -> tuple[AllowedCall, ...]:
         """Return the entries of `calls` in all rules."""
         return tuple(entry for rule in self.rules for entry in rule.calls or ())
+
+    @property
+    def signs_old_ecdsa(self) -> bool:
+        """Return whether the node may sign with the first ECDSA protocol, which has a smaller margin."""
+        return self.version < 4 if self.allow_old_ecdsa is None else self.allow_old_ecdsa
 
     def allows_introductions(self, vault_id: str) -> bool:
         """Return whether other holders may introduce nodes in this vault."""
@@ -283,10 +291,19 @@ class LocalPolicy(TomlTable):
     def rule_for(self, request: RuleInput) -> LocalRule:
         """Return the first rule that matches the request.
 
-        Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor, or `NOT_NOW` if
-        a rule will match later.
+        Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor,
+        protocol_downgrade, or `NOT_NOW` if a rule will match later.
         """
         intent = request.intent
+        if intent.protocol == SIGN_ECDSA_1 and not self.signs_old_ecdsa:
+            raise RefusalError(
+                "protocol_downgrade",
+                f"policy.toml does not allow {SIGN_ECDSA_1}, which only nodes of release 0.1.0 need: send the"
+                " request again, so that the coordinator leaves those nodes out. If they must sign, upgrade"
+                " them, or write `allow_old_ecdsa = true` at the top of policy.toml",
+            )
+        if self.version >= 4:
+            request = request.with_complete_requester()
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
         candidates = self._list_candidates(applicable, request)
         rule = next((rule for rule in candidates if intent.sign is None or rule.limits_allow(request)), None)

@@ -28,6 +28,7 @@ class VerifiedRequester:
     api_key: str = ""
     external_id: str = ""
     problem: str = "no API client signed the request with an `external_id`"
+    is_complete: bool = False
 
     def __str__(self) -> str:
         if self.api_key:
@@ -80,6 +81,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
                 verified.signed_at - verified.first_signed_at > intent.expires - intent.not_before
             ),
             transfer_hash=verified.transfer_hash,
+            is_complete=int(verified.is_complete),
         )
         if store.signed_requests.add(record, now):
             return
@@ -126,7 +128,7 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
             problem="this node already signed different payments or nonces for the same `external_id`, in"
             f" request {bound.request_id}; check on the chain whether that request was paid"
         )
-    return VerifiedRequester(record.requester, record.external_id, "")
+    return VerifiedRequester(record.requester, record.external_id, "", bool(record.is_complete))
 
 
 def vetoed_id_subject(record: SignedRequestRecord) -> str:

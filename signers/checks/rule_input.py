@@ -36,6 +36,10 @@ from wire.summaries.effects import is_fully_decoded
 
 # The newest version of policy.toml, and the version of release 0.2.0, whose decoding is `legacy_effects`.
 LATEST_VERSION, LEGACY_VERSION = 4, 2
+_INCOMPLETE_REQUESTER = VerifiedRequester(
+    problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
+    " a fee bump; add these fields, or upgrade the Python client"
+)
 
 
 @dataclass(frozen=True)
@@ -69,6 +73,15 @@ class RuleInput:
     def as_of(self, version: int) -> "RuleInput":
         """Return the facts as the release that introduced this version of policy.toml decoded them."""
         return replace(self, version=version)
+
+    def with_complete_requester(self) -> "RuleInput":
+        """Return the facts without a requester that left the group or a fee bump's target unsigned."""
+
+        def load() -> VerifiedRequester:
+            requester = self.requester()
+            return requester if requester.is_complete or not requester.api_key else _INCOMPLETE_REQUESTER
+
+        return replace(self, requester=load)
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""

@@ -14,6 +14,7 @@ class SignedRequestRecord:
     `problem` says why the signed request proves nothing; the fields after it are then empty. `message_hash`
     is unique, so that a signed request can back only one intent. `first_expired` is 1 if the request replaces
     one that had expired. `transfer_hash` is "" unless the client requested a transfer.
+    `is_complete` is 1 if the client signed all that version 4 of policy.toml requires.
     """
 
     digest: str
@@ -25,6 +26,7 @@ class SignedRequestRecord:
     payments_hash: str = ""
     first_expired: int = 0
     transfer_hash: str = ""
+    is_complete: int = 0
 
 
 @dataclass(frozen=True)

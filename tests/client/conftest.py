@@ -56,6 +56,12 @@ class ClientWorld:
         self.site.sign(self.site.start(self.site.approve(self.row(request))))
 
 
+@pytest.fixture(autouse=True)
+def _no_extra_lookups(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a slow test from reading the vault again, which would use up one of its `faults`."""
+    monkeypatch.setattr(steps, "_GROUP_MAX_AGE_S", 3600.0)
+
+
 @pytest.fixture
 def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> ClientWorld:
     throttle.reset()

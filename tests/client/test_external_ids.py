@@ -2,6 +2,8 @@
 verification (R35).
 """
 
+import uuid
+
 import pytest
 
 from client import ApiError, steps
@@ -14,7 +16,7 @@ from tests.client.test_client import PAYMENT
 from tests.tss.simulation import SYSTEM
 from tss import proofs
 from tss.documents import parse_intent
-from vaults import services
+from vaults import representation, services
 from vaults.scopes import ALL_SCOPES
 from wire.signed_request import verify
 
@@ -75,5 +77,45 @@ def test_only_the_same_key_with_the_same_external_id_is_the_requester_of_a_repla
     other = services.generate_api_key(
         actor=SYSTEM, organisation=world.site.organisation, name="other", scopes=ALL_SCOPES
     )
-    replacement = world.client(key=other.secret).request(first.id).replace()
+    replacement = world.client(key=other.secret).request(first.id).replace(external_id="inv-17")
     assert (replacement.external_id, verify_forwarded_request(world, replacement)) == ("inv-17", None)
+
+
+@pytest.mark.paired
+def test_a_replacement_signs_what_the_client_sent_and_not_what_the_coordinator_returned(world):
+    first = world.client().vault("Treasury").sign(evm=PAYMENT, idempotency_key="inv-17")
+    world.decide(first)
+    paid = first.wait(0)
+    paid.answer = {**paid.answer, "external_id": "other"}
+    cancellation = paid.replace(call_off=True)
+    world.decide(cancellation)
+    with pytest.raises(ApiError, match="replaces_hash: must be the SHA-256"):
+        cancellation.replace(replaces_hash=first.origin.content_hash)
+    with pytest.raises(ApiError, match="replaces_hash: must be 64 hex digits"):
+        cancellation.replace(replaces_hash="1")
+    for request in (first, cancellation, bump := cancellation.wait(0).replace()):
+        verified = verify_forwarded_request(world, request)
+        assert (verified.external_id, verified.is_complete) == ("inv-17", True)
+    world.decide(bump)
+    assert verify_forwarded_request(world, world.client().request(bump.id).replace()) is None
+
+
+def test_an_external_id_keeps_its_group_and_a_new_one_follows_the_vault(world, monkeypatch):
+    vault, group, other = world.client().vault("Treasury"), str(world.site.group.id), str(uuid.uuid4())
+    first = vault.sign(text="I agree", idempotency_key="a")
+    serialize = representation.vault_with_signing_group
+    monkeypatch.setattr(
+        representation, "vault_with_signing_group", lambda row: serialize(row) | {"signing_group_id": other}
+    )
+    monkeypatch.setattr(steps, "_GROUP_MAX_AGE_S", -1.0)
+
+    def expected_group(vault, key):
+        request = vault.sign(text="I agree", idempotency_key=key)
+        return world.seen[-1].url.params.get("expected_group_id"), request.id == first.id
+
+    assert expected_group(vault, "a") == (group, True)
+    assert expected_group(vault, "b") == (other, False)
+    # After a restart, the key still finds its request.
+    assert expected_group(world.client().vault("Treasury"), "a") == (other, True)
+    monkeypatch.setattr(representation, "vault_with_signing_group", representation.vault)
+    assert expected_group(world.client().vault("Treasury"), "a") == (None, True)

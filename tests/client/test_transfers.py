@@ -3,6 +3,7 @@
 import inspect
 import json
 import re
+from contextlib import suppress
 from decimal import Decimal
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 
 import client
 from client import ApiError, TransferNotPaid, TransferPending, steps
+from client.responses import TransferData
 from config.middleware.response_signing import public_key
 from tests.client.conftest import ClientWorld
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
@@ -103,7 +105,8 @@ def test_nodes_can_verify_a_transfer_and_each_of_its_replacements(world, vault, 
     transfer = vault.transfer(**PAYMENT, **named, note="cafe\u0301", group=str(world.site.group.id))
 
     def replace_request(**changes):
-        return world.client().request(world.client().transfer(transfer.id).request_id).replace(**changes)
+        request = world.client().request(world.client().transfer(transfer.id).request_id)
+        return request.replace(external_id="inv-17", **changes)
 
     verified = [verify_like_a_node(pipeline.newest_request())]
     for replace in (
@@ -191,3 +194,43 @@ def test_the_asyncio_client_does_the_same(world, pipeline):
             inspect.signature(getattr(each, name)) for each in (client.Transfer, client.AsyncTransfer)
         )
         assert blocking.parameters == awaited.parameters
+
+
+@pytest.fixture
+def lying(monkeypatch):
+    """Make every response name another payment's external id."""
+    wrap = TransferData.__init__
+    monkeypatch.setattr(
+        TransferData, "__init__", lambda self, answer: wrap(self, {**answer, "external_id": "other"})
+    )
+
+
+@pytest.mark.usefixtures("lying")
+def test_a_replacement_signs_only_the_external_id_that_the_caller_gave(world, vault):
+    created = vault.transfer(**PAYMENT)
+    with pytest.raises(TransferPending) as pending:
+        created.wait(0)
+    fetched = world.client().transfer(created.id)
+
+    def signed_id(replace, **arguments):
+        with suppress(ApiError):
+            replace(**arguments)
+        return json.loads(world.seen[-1].content)["external_id"]
+
+    for known in (created, pending.value.transfer, *vault.transfers(external_id="inv-17")):
+        assert signed_id(known.speed_up) == "inv-17"
+    for unknown in (fetched, *vault.transfers(), *vault.transfers(external_id=["other", "inv-17"])):
+        assert signed_id(unknown.speed_up) is None
+    assert signed_id(fetched.speed_up, external_id="inv-17") == "inv-17"
+    assert signed_id(created.cancel().cancel) == "inv-17"
+
+
+def test_a_transfer_names_its_group_outside_the_body_that_older_nodes_parse(world, vault, pipeline):
+    transfer = vault.transfer(**PAYMENT)
+    assert dict(world.seen[-1].url.params) == {"expected_group_id": str(world.site.group.id)}
+    assert json.loads(world.seen[-1].content).keys() == {*PAYMENT, "from"}
+    assert verify_like_a_node(pipeline.newest_request()).is_complete
+    pipeline.sign()
+    pipeline.track()
+    transfer.speed_up()
+    assert verify_like_a_node(pipeline.newest_request()).is_complete

@@ -20,6 +20,7 @@ from tests.tss.test_passkey_votes import sync_response_for
 from tests.tss.test_signing import sign_params
 from tests.wire import builders as wire
 from tss.builders import node_versions
+from tss.models import Refusal
 from tss.representation import milliseconds
 from tss.services import freeze_vault
 from vaults.models import Node
@@ -278,3 +279,16 @@ def test_what_0_1_0_does_not_know_has_its_version() -> None:
         new |= {f"{name}.{each}" for each in members(documents[name], known) - known}
     assert new == {"policy.book", "policy.spending", "policy.Erase"}
     assert new <= set(node_versions.FEATURE_VERSIONS)
+
+
+@pytest.mark.paired
+def test_the_old_ecdsa_protocol_is_avoided_once_a_voter_has_refused_it(keyed: SimulatedCoordinator) -> None:
+    params = sign_params("ecdsa")
+    set_versions(keyed, "0.4.0", "0.4.0", "0.1.0")
+    first = keyed.request(**params)
+    assert intent(first).protocol == "sign-ecdsa/1"
+    Refusal.objects.create(request=first, node_id=keyed.signers[0].node_id, code="protocol_downgrade")
+    assert intent(keyed.request(**params)).protocol == "sign-ecdsa/2"
+    # The holder can still allow the old protocol, and nothing else could work here.
+    set_versions(keyed, "0.4.0", "0.1.0", "0.1.0")
+    assert intent(keyed.request(**params)).protocol == "sign-ecdsa/1"

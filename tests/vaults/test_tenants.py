@@ -234,6 +234,9 @@ OTHERWISE = {
     # The client's own name for a payment, by which the coordinator looks nothing up.
     ("POST /vaults/{vault_id}/requests", "external_id"),
     ("POST /requests/{tss_request_id}/replace", "external_id"),
+    # Only nodes compare this id.
+    ("POST /vaults/{vault_id}/requests", "expected_group_id"),
+    ("POST /vaults/{vault_id}/transfers", "expected_group_id"),
     # An external id counts only within a vault, and a chain id is no object. The group of a transfer is
     # looked up like that of a request.
     *itertools.product(

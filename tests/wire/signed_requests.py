@@ -19,8 +19,8 @@ class ApiClient:
             self.key = PrivateKey(secret).public_key.format().hex()
             self._sign = lambda digest: PrivateKey(secret).sign(digest, hasher=None)
 
-    def call(self, path, body, time, method="POST"):
-        message = f"{method}|/v2{path}|{time}||{json.dumps(body)}".encode()
+    def call(self, path, body, time, method="POST", query=""):
+        message = f"{method}|/v2{path}|{time}|{query}|{json.dumps(body)}".encode()
         return SignedHttpRequest(message, self._sign(sha256(sha256(message).digest()).digest()))
 
 

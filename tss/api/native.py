@@ -1,5 +1,6 @@
 """Native API views, which Cobo's API does not have: requests of every type, and reports on a request."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
@@ -9,7 +10,7 @@ from tss import responses, selectors, services
 from tss.api import filters
 from tss.api.cobo_compatible import parse_description
 from tss.api.key_import import KeyImportBody
-from tss.api.schemas import LIST_PARAMETERS
+from tss.api.schemas import EXPECTED_GROUP_PARAMETER, HASH_PATTERN, LIST_PARAMETERS
 from tss.builders.params import NATIVE, RequestParams
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
@@ -22,7 +23,7 @@ from vaults.api.body import RequestBody
 from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import as_api_errors
+from vaults.errors import as_api_errors, invalid
 from vaults.selectors import get_vault, vault_queries
 from vaults.services import HolderChoice
 from wire.batch_input import parse_batch_input
@@ -66,11 +67,13 @@ class VaultRequestListView(ApiView):
         "mpc_key_group.create",
         "Create a request of any type",
         "Requests",
+        (EXPECTED_GROUP_PARAMETER,),
         body=ref("NewRequest"),
         waits_until=_UNTIL_ENDED,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(request, ids["vault_id"])
+        filters.parse_uuids(request, EXPECTED_GROUP_PARAMETER.name)
         body = request.body()
         holders = body.records("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
         key_import = body.optional_record("import", KeyImportBody)
@@ -110,6 +113,14 @@ def _parse_batch(body: RequestBody) -> SignBatch | None:
 
 def _parse_external_id(body: RequestBody) -> str:
     return read_external_id(body) if body.has("external_id") else ""
+
+
+def _parse_replaces_hash(body: RequestBody) -> str:
+    if not body.has("replaces_hash"):
+        return ""
+    if not re.fullmatch(HASH_PATTERN, value := body.text("replaces_hash")):
+        raise invalid("replaces_hash", "must be 64 hex digits")
+    return value
 
 
 class RequestListView(ApiView):
@@ -272,6 +283,7 @@ class RequestReplaceView(ApiView):
             description=parse_description(body),
             external_id=external_id,
             signed_call=request.credential.signed_request if external_id else None,
+            replaces_hash=_parse_replaces_hash(body),
         )
         return serialize_request(replacement)
 

@@ -27,9 +27,14 @@ from wire.fee_bump import MAX_RISE, MIN_RISE
 from wire.intent import CURVES
 from wire.manifest import MAX_PARTICIPANTS
 from wire.sign_batch import PAYLOAD_KINDS, PROTOCOLS
+from wire.signed_request import EXPECTED_GROUP
 
 _TYPE = choice(*RequestType.values)
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}
+HASH_PATTERN = "^[0-9a-fA-F]{64}$"
+EXPECTED_GROUP_PARAMETER = QueryParameter(
+    EXPECTED_GROUP, UUID, "For rules with `requesters`: nodes of other groups ignore your signature"
+)
 _EXTERNAL_ID = schema_of(ExternalId)
 _HEX = schema_of(HexString)
 _DATA: Schema = {
@@ -147,6 +152,11 @@ REQUEST_BODIES: dict[str, Schema] = {
             "call_off": BOOLEAN,
             "rise": {"type": "integer", "minimum": MIN_RISE, "maximum": MAX_RISE},
             "external_id": _EXTERNAL_ID,
+            "replaces_hash": {
+                "type": "string",
+                "pattern": HASH_PATTERN,
+                "description": "The SHA-256 of PATH|BODY of the POST that created the replaced request",
+            },
             "description": _DESCRIPTION,
         },
     ),

@@ -21,6 +21,7 @@ from mpc.signing import (
     SIGN_ED25519,
     SIGN_ED25519_COBO,
 )
+from tss.models import Refusal
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Holder, HolderStatus, Node, Vault
 from vaults.policies import current_policy
@@ -198,9 +199,11 @@ class RequestVoters:
     def choose_protocol(self, protocols: Iterable[str], feature: str = "") -> tuple[str, str]:
         """Choose one of several equivalent protocols, and return it with the node version that it requires.
 
-        `protocols` is ordered newest first. The chosen protocol excludes the fewest nodes as too old, and the
-        remaining nodes must be able to win every vote. The request uses `feature` whichever protocol is
-        chosen. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
+        `protocols` is ordered newest first. The chosen protocol excludes the fewest nodes as too old, unless
+        a voter has refused a downgrade. The remaining nodes must be able to win every vote. The request
+        uses `feature` whichever protocol is chosen.
+
+        Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
         """
         base_version = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[feature], key=parse_version)
         choices = [
@@ -214,7 +217,12 @@ class RequestVoters:
         ]
         if not possible:
             raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(feature, ""))
-        return min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
+        best = min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
+        return possible[0] if best != possible[0] and self._has_refused_downgrade() else best
+
+    def _has_refused_downgrade(self) -> bool:
+        """Return whether a voter has refused an older protocol. Nodes do not report their rules."""
+        return Refusal.objects.filter(node__in=all_voters(self.votes), code="protocol_downgrade").exists()
 
     def _find_older_nodes(self, version: str) -> set[str]:
         """Return the ids of the voters whose nodes last reported a version older than `version`."""

@@ -9,7 +9,7 @@ from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, wrong_state
 from vaults.models import GroupStatus
 from wire.fee_bump import build_replacement_batch, can_be_replaced
-from wire.signed_request import SignedHttpRequest
+from wire.signed_request import SignedHttpRequest, SignedRequestChain
 
 
 def replace_request(
@@ -21,13 +21,14 @@ def replace_request(
     description: str = "",
     external_id: str = "",
     signed_call: SignedHttpRequest | None = None,
+    replaces_hash: str = "",
 ) -> TssRequest:
     """Create a Sign request that reuses the nonces or coins of a successful Sign request.
 
     The chain accepts only one of the two transactions. `call_off` cancels the payment with a transaction to
     the vault's own account. `rise` is the fee increase in percent. `external_id`, if given, must be that of
-    the replaced request. Raises ServiceError like `create_request`, and 2029 if the request cannot be
-    replaced.
+    the replaced request, and `replaces_hash` that of the HTTP request that created it. Raises ServiceError
+    like `create_request`, and 2029 if the request cannot be replaced.
     """
     if problem := explain_not_replaceable(request):
         raise wrong_state(problem)
@@ -36,6 +37,13 @@ def replace_request(
         raise invalid(
             "external_id", f"must be the same as the external_id of the replaced request ({original_id})"
         )
+    if replaces_hash and request.signed_request:
+        created_by = SignedRequestChain.parse(request.signed_request.encode()).calls[-1]
+        if replaces_hash.lower() != created_by.content_hash:
+            raise invalid(
+                "replaces_hash",
+                f"must be the SHA-256 of PATH|BODY of the HTTP request that created request {request.pk}",
+            )
     try:
         with as_api_errors():
             batch = build_replacement_batch(parse_intent(request.intent), rise, call_off=call_off)

@@ -26,6 +26,7 @@ from vaults.api.authentication import ApiCredential
 from vaults.api.errors import SerializedResponse, as_service_error, describe_request, serialize_error
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
+from wire.signed_request import EXPECTED_GROUP
 
 logger = logging.getLogger("quorate.api")
 
@@ -70,7 +71,9 @@ class _RequestClaim:
             raise invalid(
                 IDEMPOTENCY_HEADER, f"must be 1 to {_MAX_IDEMPOTENCY_KEY} printable ASCII characters"
             )
-        method_and_path = ((request.method or "").encode(), request.get_full_path().encode())
+        # The client adds this parameter by itself, and its value may change between two tries.
+        target = request.path if list(request.GET) == [EXPECTED_GROUP] else request.get_full_path()
+        method_and_path = ((request.method or "").encode(), target.encode())
         return cls(
             credential.api_key,
             # The tag ensures that no header value can produce the hash of a signature.

@@ -69,7 +69,10 @@ class VaultListView(ApiView):
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
         return paginate(
-            rows, request, total=sum(map(row_counts.get_total, scopes)), shape=representation.vault
+            rows.prefetch_related("groups"),
+            request,
+            total=sum(map(row_counts.get_total, scopes)),
+            shape=representation.vault_with_signing_group,
         )
 
     @ApiOperation(
@@ -92,13 +95,14 @@ class VaultListView(ApiView):
 class VaultDetailView(ApiView):
     @ApiOperation("mpc_vault.read", "Get a vault", "Vaults")
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Vault:
-        return representation.vault(require_vault(request, ids["vault_id"]))
+        return representation.vault_with_signing_group(require_vault(request, ids["vault_id"]))
 
     @ApiOperation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
     def handle_put(self, request: ApiRequest, **ids: str) -> responses.Vault:
         vault = require_vault(request, ids["vault_id"])
         name = request.body().text("name")
-        return representation.vault(services.update_vault(actor=request.actor, vault=vault, name=name))
+        renamed = services.update_vault(actor=request.actor, vault=vault, name=name)
+        return representation.vault_with_signing_group(renamed)
 
 
 class ServiceSignerListView(ApiView):

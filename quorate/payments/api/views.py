@@ -16,6 +16,7 @@ from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepa
 from quorate.payments.provider import configured_chains, has_provider
 from quorate.payments.representation import serialize_balances, serialize_transfer
 from tss.api import filters
+from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults import policies
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
@@ -57,6 +58,7 @@ class VaultTransferListView(PreparingApiView[Transfer | _NewTransfer]):
 
     def prepare(self, request: ApiRequest, **ids: str) -> Transfer | _NewTransfer:
         vault = require_vault(request, ids["vault_id"])
+        filters.parse_uuids(request, EXPECTED_GROUP_PARAMETER.name)
         with as_api_errors():
             body = TransferRequest.parse(request.body().fields(), policies.current_policy(vault).book)
         sender = accounts.find_sender(vault, body.sender)
@@ -75,6 +77,7 @@ class VaultTransferListView(PreparingApiView[Transfer | _NewTransfer]):
         _WRITE_SCOPE,
         "Create a transfer on an EVM chain",
         _TAG,
+        (EXPECTED_GROUP_PARAMETER,),
         body=ref("NewTransfer"),
         description="A repeated `external_id` returns the existing transfer, however old it is.",
         waits_until=_UNTIL_FINAL,
