@@ -178,6 +178,23 @@ def test_the_modules_and_their_tests_are_there() -> None:
     for modules, tests in HELD:
         assert not [name for name in (*modules, *tests) if not (ROOT / name).is_file()]
     assert tomllib.loads(SURVIVORS.read_text()).keys() <= {"*", *MODULES}
+    assert json.loads(settled.SETTLED.read_text()).keys() <= {*MODULES}
+
+
+def test_every_module_that_may_check_money_or_approvals_is_a_target_or_has_a_reason() -> None:
+    targets = tomllib.loads(SURVIVORS.with_name("mutation_targets.toml").read_text())
+    exempt = [module for modules in targets["exempt"].values() for module in modules]
+    listed = [*MODULES, *exempt]
+    present = {
+        str(path.relative_to(ROOT))
+        for package in ("signers/checks", "signers/workflow", "signers/store", "wire")
+        for path in (ROOT / package).rglob("*.py")
+        if path.name != "__init__.py"
+    }
+    assert not present - {*listed}, "add these modules to a group or to `exempt` in mutation_targets.toml"
+    assert not {*exempt} - present
+    assert not [module for module in listed if listed.count(module) > 1]
+    assert not [module for module in exempt if module.startswith("signers/checks/")]
 
 
 def test_a_reason_may_be_for_many_changes() -> None:
