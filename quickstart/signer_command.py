@@ -74,6 +74,11 @@ def serve(descriptor: int) -> None:
     # This is imported here, so that clients of the fork server do not have to import it.
     from signers.cli import main
 
+    # The command line imports a command when it is first used, which every fork would repeat.
+    context = click.Context(main)
+    for name in {*main.list_commands(context)} - {"api"}:
+        main.get_command(context, name)
+
     # Nothing waits for the forks, so let the kernel reap them.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     commands = socket.socket(fileno=descriptor)

@@ -4,6 +4,7 @@ Each error is printed as one line with its code, and never contains a secret.
 """
 
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import click
@@ -11,23 +12,6 @@ from click.core import ParameterSource
 
 import product
 from signers import __version__
-from signers.cli import (
-    addresses,
-    audit,
-    backup,
-    card,
-    decode,
-    governance_changes,
-    join,
-    key_import_export,
-    node_admin,
-    notify,
-    requests,
-    shares,
-    systemd_unit,
-    trust,
-    wallets,
-)
 from signers.cli.context import CliContext, ErrorReportingGroup
 from signers.daemon import forbid_core_dumps
 from signers.errors import NodeError
@@ -52,24 +36,56 @@ HELP_SECTIONS = {
     "Maintain and troubleshoot": ("log", "audit", "evidence", "clock", "change-password"),
     "Use the node API and user wallets": ("api", "wallet-signer", "wallet-party"),
 }
+# The modules of this package, each with the commands in its `COMMANDS`.
+_MODULES = {
+    "addresses": ("addresses",),
+    "api": ("api",),
+    "audit": ("audit",),
+    "backup": ("backup", "restore"),
+    "card": ("card",),
+    "decode": ("decode",),
+    "governance_changes": ("changes",),
+    "join": ("join",),
+    "key_import_export": ("import", "export", "private-keys"),
+    "node_admin": ("init", "info", "enrol", "log", "policy", "clock", "change-password"),
+    "notify": ("notify",),
+    "requests": ("requests", "show", "approve", "reject", "withdraw", "confirm-page", "freeze"),
+    "run": ("run",),
+    "shares": ("keys", "shares", "evidence", "quarantine"),
+    "systemd_unit": ("unit",),
+    "trust": ("pin", "unpin", "pins", "anchor"),
+    "wallets": ("wallet-signer", "wallet-party"),
+}
 
 
 class _MainGroup(ErrorReportingGroup):
-    """The root command group. It imports `api` lazily, because that web framework is slow to load."""
+    """The root command group. It imports only the command that runs, so that less code must be trusted."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return sorted([*super().list_commands(ctx), "api"])
+        return sorted(name for names in _MODULES.values() for name in names)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name != "api":
-            return super().get_command(ctx, cmd_name)
+        module = next((module for module, names in _MODULES.items() if cmd_name in names), None)
+        if module is None:
+            return None
         try:
-            from signers.cli.api import api
+            commands: tuple[click.Command, ...] = import_module(f"signers.cli.{module}").COMMANDS
         except ImportError as error:
-            if error.name not in ("starlette", "uvicorn"):
+            if module != "api" or error.name not in ("starlette", "uvicorn"):
                 raise
             return _without_api
-        return api
+        return next(command for command in commands if command.name == cmd_name)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        try:
+            return super().resolve_command(ctx, args)
+        except click.NoSuchCommand as error:
+            # Click suggests only the commands that are already imported.
+            raise click.NoSuchCommand(
+                error.command_name, possibilities=self.list_commands(ctx), ctx=ctx
+            ) from None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands under task headings, with the summaries of all sections in one column."""
@@ -168,24 +184,3 @@ def main(
 
 def _is_from_command_line(ctx: click.Context, name: str) -> bool:
     return ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
-
-
-for _module in (
-    node_admin,
-    join,
-    systemd_unit,
-    card,
-    trust,
-    requests,
-    decode,
-    governance_changes,
-    notify,
-    shares,
-    addresses,
-    key_import_export,
-    backup,
-    audit,
-    wallets,
-):
-    for _command in _module.COMMANDS:
-        main.add_command(_command)

@@ -9,12 +9,12 @@ import click
 from mpc.curves import ED25519
 from mpc.errors import InvalidParameters, MPCError
 from mpc.xpub import COBO, parse_path
+from signers import key_import_export
 from signers.cli.arguments import ed25519_hex_option, vault_argument
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc
 from signers.input_files import decode_text, read_file
 from signers.private_key_formats import ParsedPrivateKey, parse_private_key
-from signers.workflow import key_import_export
 from wire.intent import CURVES
 from wire.user_input import BYTE_ORDER_MARK
 

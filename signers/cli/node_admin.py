@@ -1,4 +1,4 @@
-"""Commands that manage the node itself: init, info, enrol, run, log, policy, clock and change-password."""
+"""Commands that manage the node itself: init, info, enrol, log, policy, clock and change-password."""
 
 import json
 from collections.abc import Collection, Iterator
@@ -14,8 +14,6 @@ from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.intent_checks import load_vault_policy
 from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_policy
 from signers.cli.context import CliContext, pass_context
-from signers.coordinator.transport import check_url
-from signers.daemon import run_node
 from signers.errors import NodeError, RefusalError, format_utc, sanitize
 from signers.store.anchors import holders_of
 from signers.store.identity import Fingerprint
@@ -87,20 +85,6 @@ def enrol(context: CliContext, url: str, code: str) -> None:
     with context.unlock_node() as node:
         name = node.enrol(url, code)
         click.echo(sanitize(f"Enrolled with {url} as {name}."))
-
-
-@click.command()
-@click.option(
-    "--coordinator", default="", help="The coordinator's new URL, if it has changed since enrolment."
-)
-@pass_context
-def run(context: CliContext, coordinator: str) -> None:
-    """Run the node and process requests until stopped."""
-    with context.open_node_store() as store:
-        store.card()
-        if coordinator:
-            store.set_setting("coordinator", check_url(coordinator))
-        run_node(store, context.load_secret(store), context.state)
 
 
 @click.command()
@@ -300,7 +284,6 @@ COMMANDS: tuple[click.Command, ...] = (
     init,
     info,
     enrol,
-    run,
     log,
     policy,
     clock_commands,

@@ -11,13 +11,13 @@ import pytest
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
+from signers import key_import_export
 from signers.private_key_formats import ParsedPrivateKey
 from signers.store.held_keys import open_share
 from signers.store.share_set_rules import ERASED, FINAL
 from signers.store.shares import ShareStore
 from signers.store.undelivered import STATEMENT
 from signers.store.waiting_keys import import_name
-from signers.workflow import key_import_export
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.tampering import Answers, sync_until_round

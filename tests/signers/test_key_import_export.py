@@ -14,9 +14,9 @@ import pytest
 
 from mpc.export import ExportContext, seal_shares
 from mpc.signing import EXPORT
+from signers import key_import_export
 from signers.errors import NodeError
 from signers.private_key_formats import ParsedPrivateKey
-from signers.workflow import key_import_export
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory, refusal
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.intent import RetiredSets

@@ -18,6 +18,7 @@ import pytest
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
+from signers import key_import_export
 from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
@@ -29,7 +30,6 @@ from signers.store.identity import NodeIdentity
 from signers.store.pins import Pin
 from signers.store.requests import ASK, OPERATOR, RequestRecord
 from signers.store.store import NodeStore
-from signers.workflow import key_import_export
 from signers.workflow.node import SignerNode
 from wire.approval import APPROVE, NodeApproval
 from wire.ceremony_context import allowed_protocols, session_context
