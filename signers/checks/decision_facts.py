@@ -21,7 +21,7 @@ from signers.store.approved_payments import payment_keys
 from signers.store.facts import Fact
 from signers.store.requests import PEER, RULE
 from signers.store.spending import DAY_MS
-from signers.store.store import NodeStore
+from signers.store.store import NodeStore, clock
 from wire.approval import REJECT
 from wire.conflict_keys import payload_conflict_keys
 from wire.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
@@ -58,7 +58,8 @@ def record_veto(store: NodeStore, digest: str) -> None:
         return
     # A holder must be able to reject a request that this node cannot parse or decode.
     with suppress(RefusalError), refuse_on_error():
-        intent, now = Intent.parse(record.intent.encode()), store.now()
+        # This uses the system clock, so that an upgraded node can be unlocked while that is behind (R15).
+        intent, now = Intent.parse(record.intent.encode()), clock()
         if not load_requester(store, intent).api_key:
             for key in _slots_by_payment(intent):
                 until = now + PAYMENT_MEMORY_MS

@@ -131,7 +131,7 @@ class LocalRule(SigningConditions, SpendingLimits):
         else:
             could_cancel = request.follows_automatic_filler
         # A service signer has nobody to ask, and does not protect against the coordinator anyway (R1).
-        return could_cancel and not request.is_service_signer()
+        return could_cancel and not request.is_service_signer
 
     def shadows(self, other: "LocalRule", type: str, vault: str, organisation: str) -> bool:
         """Return whether this rule matches every request of this type, vault and organisation that `other`

@@ -89,7 +89,7 @@ def take_snapshot(
         context=load_context(store, intent),
         main=main,
         rule_input=rule_input,
-        decided_payment=decision_facts.explain_decided_payment(store, intent, rule_input.requester(), now),
+        decided_payment=decision_facts.explain_decided_payment(store, intent, rule_input.requester, now),
         restored=intent.sign is not None and request_warnings.is_restored(store, now),
         load_warnings=partial(request_warnings.list_warnings, store, intent, request.policy.book),
     )
@@ -99,7 +99,6 @@ def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPoli
     """Collect the facts about a request that the local rules are matched against."""
     intent, digest, card = request.intent, request.digest.hex(), store.card()
     decision = store.requests.own_decision(digest, card.node_id)
-    requester, nonces = load_requester(store, intent), gap_fillers.load_nonce_history(store, intent)
     spent = []
     if intent.sign is not None and any(rule.per_day is not None for rule in rules.rules):
         spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, conflict_keys(intent).keys())
@@ -109,8 +108,8 @@ def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPoli
         now,
         decision.time if decision else 0,
         partial(store.payments.last_24_hours, intent.vault_id, now, digest),
-        lambda: requester,
-        lambda: nonces,
-        lambda: card.kind == "service",
-        sum_recent_payments=lambda _: spent,
+        load_requester(store, intent),
+        gap_fillers.load_nonce_history(store, intent),
+        card.kind == "service",
+        spent=spent,
     )

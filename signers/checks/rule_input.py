@@ -1,7 +1,7 @@
 """The facts about a request that a node's local rules are matched against (R34, R35)."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from chains.amounts import Amounts
@@ -49,12 +49,10 @@ class RuleInput:
     `book` is the vault's address book, and `now` is in Unix milliseconds. `approved_at` is the time at which
     this node approved the request, or 0 if it has not. `load_recent_payments` is a function that returns the
     payments that this node signed for the vault in the last 24 hours, except those of this request.
-    `sum_recent_payments` takes the request's conflict keys, and returns a short list with the same total.
-    If it is None, limits add up the result of `load_recent_payments`.
-    `requester` is a function that returns the API client whose signature this node has verified.
-    `load_nonce_history` is a function that returns what this node has signed for the request's nonces.
-    `is_service_signer` is a function that returns whether the coordinator's operator runs this node. `calls`
-    is the allowlist of the rule that is being matched, by which contract calls count as operations.
+    `spent` is a short list with the same total beside this request, or None to add up the single payments.
+    `requester` is the API client whose signature this node has verified, and `nonces` is what this node has
+    signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
+    `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
     `version` is set by `as_of`.
     """
 
@@ -63,11 +61,11 @@ class RuleInput:
     now: int = 0
     approved_at: int = 0
     load_recent_payments: Callable[[], Sequence[SignedPayment]] = tuple
-    requester: Callable[[], VerifiedRequester] = VerifiedRequester
-    load_nonce_history: Callable[[], NonceHistory] = NonceHistory
-    is_service_signer: Callable[[], bool] = bool
+    requester: VerifiedRequester = field(default_factory=VerifiedRequester)
+    nonces: NonceHistory = field(default_factory=NonceHistory)
+    is_service_signer: bool = False
     calls: tuple[AllowedCall, ...] = ()
-    sum_recent_payments: Callable[[Collection[str]], Sequence[SignedPayment]] | None = None
+    spent: Sequence[SignedPayment] | None = None
     version: int = LATEST_VERSION
 
     def as_of(self, version: int) -> "RuleInput":
@@ -76,12 +74,8 @@ class RuleInput:
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
-
-        def load() -> VerifiedRequester:
-            requester = self.requester()
-            return requester if requester.is_complete or not requester.api_key else _INCOMPLETE_REQUESTER
-
-        return replace(self, requester=load)
+        is_kept = self.requester.is_complete or not self.requester.api_key
+        return self if is_kept else replace(self, requester=_INCOMPLETE_REQUESTER)
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""
@@ -90,12 +84,12 @@ class RuleInput:
     @cached_property
     def is_gap_filler(self) -> bool:
         """Return whether the request only uses up nonces for which this node has signed no payment."""
-        return has_only_empty_transactions(self.intent) and not self.load_nonce_history().has_payment
+        return has_only_empty_transactions(self.intent) and not self.nonces.has_payment
 
     @cached_property
     def follows_automatic_filler(self) -> bool:
         """Return whether the coordinator could cancel this payment with a filler that a rule approved."""
-        return not has_only_empty_transactions(self.intent) and self.load_nonce_history().has_automatic_filler
+        return not has_only_empty_transactions(self.intent) and self.nonces.has_automatic_filler
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:

@@ -40,12 +40,12 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
     ):
         return _no_rule(
             "this empty transaction to the sender itself: for gap fillers, set `fill_gaps = true` in a rule,"
-            f' or add a rule with action = "ask"; this node has verified {request.requester()}'
+            f' or add a rule with action = "ask"; this node has verified {request.requester}'
         )
     if not rules and for_texts:
         return _no_rule("anything other than plain text messages")
     if rules and not any(rule.accepts_requester(request) for rule in rules):
-        return _no_rule(f"this request from its requester; this node has verified {request.requester()}")
+        return _no_rule(f"this request from its requester; this node has verified {request.requester}")
     rules = [rule for rule in rules if rule.accepts_requester(request)]
     recipients = (
         _join_names(

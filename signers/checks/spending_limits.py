@@ -136,7 +136,7 @@ class SpendingLimits(TomlTable):
 
     def lists_requester(self, request: RuleInput) -> bool:
         """Return whether `requesters` has the key of the API client that signed the request."""
-        return request.requester().api_key in (self.requesters or ())
+        return request.requester.api_key in (self.requesters or ())
 
     def fills_gap(self, request: RuleInput) -> bool:
         """Return whether the request is a gap filler, and the rule allows those."""
@@ -310,10 +310,7 @@ class SpendingLimits(TomlTable):
 
 def _has_room_now(per_day: Amounts, request: RuleInput) -> bool:
     """Return whether the request fits into `per_day` beside the payments of the last 24 hours."""
-    if request.sum_recent_payments is None:
-        return _fits(per_day, request, request.load_recent_payments())
-    conflict_keys = {key for payment in request.payments for key in payment.slots}
-    return _fits(per_day, request, request.sum_recent_payments(conflict_keys))
+    return _fits(per_day, request, request.load_recent_payments() if request.spent is None else request.spent)
 
 
 def _fits(per_day: Amounts, request: RuleInput, earlier: Iterable[SignedPayment]) -> bool:

@@ -46,7 +46,7 @@ def shown(world, request):
 
 
 def move_clock(monkeypatch, milliseconds):
-    for module in (store_module, request_warnings, double_payments):
+    for module in (store_module, request_warnings, double_payments, decision_facts):
         monkeypatch.setattr(module, "clock", lambda: now_ms() + milliseconds)
 
 
