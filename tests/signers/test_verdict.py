@@ -111,6 +111,23 @@ def test_r1_a_recovery_that_keeps_a_known_service_signer_is_no_alarm(with_servic
     assert not any(row.alarm for row in list_changes(documents))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("holders", "alarm"), [("abs", True), ("abcs", False), ("abc", False)])
+def test_r1_it_is_an_alarm_if_a_service_signer_becomes_indispensable(
+    with_service: VaultHistory, holders, alarm
+) -> None:
+    reshare, change = with_service.reshare(holders, 3), with_service.change_policy(required_approvals=3)
+    roster = replace(reshare.manifest, threshold=2)
+    for documents in (
+        ParsedDocuments(reshare.intent, reshare.manifest, reshare.source_manifest, reshare.policy, None),
+        ParsedDocuments(change.intent, roster, roster, change.policy, change.new_policy),
+    ):
+        alarms = [row.what for row in list_changes(documents) if row.alarm]
+        assert alarms == ["The group can act without its service signers"] * alarm
+    already = ParsedDocuments(reshare.intent, reshare.manifest, reshare.manifest, reshare.policy, None)
+    assert not any(row.alarm for row in list_changes(already))
+
+
 EVENTS = {
     "frozen": freeze,
     "no_rule": lambda world: write_policies(world, "version = 1", "a"),

@@ -41,6 +41,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     if intent.type == POLICY_CHANGE:
         rules = list(policy_changes(documents))
         yield from rules
+        yield from _list_service_changes(documents, GroupQuorum.of(manifest))
         # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
         # here.
         if documents.context.lifts_freeze or intent.lifts or not rules:
@@ -59,7 +60,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
-    yield from _list_fewer_people(documents, old_quorum)
+    yield from _list_service_changes(documents, old_quorum)
     if intent.makes_shares:
         epoch = intent.target.epoch
         yield ChangeRow("Share epoch", str(epoch - 1) if epoch > 1 else "none", str(epoch))
@@ -83,19 +84,25 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         )
 
 
-def _list_fewer_people(documents: ParsedDocuments, old: GroupQuorum | None) -> Iterable[ChangeRow]:
-    """Yield an alarm if a service signer's share or vote takes the place of a person's (R1)."""
-    new, policy = GroupQuorum.of(documents.manifest), documents.policy
-    if documents.intent.type == RECOVERY and old is None:
+def _list_service_changes(documents: ParsedDocuments, old: GroupQuorum | None) -> Iterable[ChangeRow]:
+    """Yield an alarm if a service signer takes a person's place, or can block the group afterwards (R1)."""
+    new, policy, type = GroupQuorum.of(documents.manifest), documents.policy, documents.intent.type
+    if type == RECOVERY and old is None:
         # Unless the old roster is known, every service signer may have replaced a person.
         old = documents.context.old_main or new._replace(services=0)
-    if old is None or new.services <= old.services:
+    if old is None or not new.services:
         return
-    tiers = (tier.approvals for tier in policy.spending)
+    blocked_before, blocked_after = (
+        max(group.threshold, rules.required_approvals) > group.participants - group.services
+        for group, rules in ((old, policy), (new, documents.new_policy or policy))
+    )
+    if blocked_after and not blocked_before and type != KEY_GEN_FROM_KEY_GROUP:
+        yield ChangeRow("The group can act without its service signers", "yes", "no", alarm=True)
     # With no approvals counted, the numbers say how many people could use their shares directly.
+    tiers = (tier.approvals for tier in policy.spending)
     for approvals in (0, policy.required_approvals, policy.export_approvals, *tiers):
         before, after = (max(each.threshold, approvals) - each.services for each in (old, new))
-        if after < before:
+        if after < before and new.services > old.services:
             yield ChangeRow("People needed besides the service signers", str(before), str(after), alarm=True)
             return
 
