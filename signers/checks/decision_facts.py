@@ -4,6 +4,7 @@ The coordinator can show the same payment or change again under another digest, 
 client's signature, and can deliver an approval after it was withdrawn. The node therefore records:
 
 * for ever, each Erase, RoleChange and PolicyChange that it has approved;
+* for ever, each governance change that its holder has accepted despite a withdrawal;
 * for ever, the external id of each vetoed request;
 * for `PAYMENT_MEMORY_MS`, each payment that its holder approved, or that was vetoed without an external id.
 """
@@ -66,6 +67,15 @@ def record_veto(store: NodeStore, digest: str) -> None:
                 store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, "", until))
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
             store.facts.add(Fact(vetoed_id_subject(signed), digest, intent.request_id, now))
+
+
+def record_acceptance(store: NodeStore, digest: str) -> None:
+    """Record that the holder accepts a governance change that the other holders' nodes have applied."""
+    store.facts.add(Fact(f"accepted change {digest}", digest, "", store.now()))
+
+
+def is_accepted(store: NodeStore, change: Intent) -> bool:
+    return bool(store.facts.about(f"accepted change {change.digest().hex()}"))
 
 
 def record_older_decisions(store: NodeStore) -> None:

@@ -7,7 +7,8 @@ that it knows; otherwise a replayed change could make a former Main group the cu
 
 Former holders cannot decide anything. A node may nevertheless learn of a group's newer share set before it
 learns of a change that the older set decided. It then accepts the change if enough of the approvers are still
-holders, or if the current holders have since acted on the change.
+holders, or if the current holders have since acted on the change. The node's holder can also accept a change,
+because a withdrawal or an Erase can keep the node from following the others.
 """
 
 from collections.abc import Sequence
@@ -19,6 +20,7 @@ from mpc.errors import MPCError
 from signers.checks.approvals import load_exclusions
 from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.checks.checked_request import CheckedRequest
+from signers.checks.decision_facts import is_accepted
 from signers.checks.erase_checks import check_not_erased
 from signers.checks.intent_checks import check_new_policy, check_vault_policy
 from signers.checks.roster import TrustedPeers
@@ -101,7 +103,8 @@ class VaultChanges:
             raise RefusalError("vault_mismatch", "the governance change belongs to another vault")
         if intent.source is None or not _starts_from_anchor(intent, intent.source, anchor):
             return
-        check_not_erased(self._store, intent)
+        if not (accepted := is_accepted(self._store, intent)):
+            check_not_erased(self._store, intent)
         if moves_main(intent, anchor):
             certificate = self._verify_certificate(intent, documents)
             anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
@@ -109,10 +112,14 @@ class VaultChanges:
         else:
             try:
                 self._verify_decided_by_current_holders(anchor, intent, documents)
-            except RefusalError:
-                if not self._is_confirmed(anchor, intent):
-                    raise
+            except RefusalError as refusal:
                 self._verify_approvals(_as_before(anchor, intent), intent, documents, Exclusions())
+                if not accepted and not self._is_confirmed(anchor, intent):
+                    raise RefusalError(
+                        refusal.code,
+                        f"{refusal.message}. If the other holders' nodes have applied {intent.type} request"
+                        f" {intent.request_id}, run `changes accept {intent.digest().hex()}` on this node",
+                    ) from None
         # The change is saved before the anchor is updated, so that the node can always prove the state that
         # it enforces.
         self._store.history.save(documents, proved=True)

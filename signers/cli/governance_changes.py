@@ -1,4 +1,6 @@
-"""Commands for policy changes and role changes: see whether they are in force, and lift a restriction."""
+"""Commands for policy changes and role changes: list them, lift a restriction, and accept a change."""
+
+import re
 
 import click
 
@@ -65,6 +67,38 @@ def lift_change(context: CliContext, request: str, yes: bool) -> None:
             click.confirm("Allow this node again to sign requests that this change would forbid?", abort=True)
         node.lift_restriction(change)
     click.echo(sanitize(f"Lifted the restriction of request {change.request_id}."))
+
+
+@changes.command("accept")
+@click.argument("digest", help="The whole digest of the change, as `log` or `show` prints it in hex.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_context
+def accept_change(context: CliContext, digest: str, yes: bool) -> None:
+    """Follow a change that the other holders' nodes have applied.
+
+    Your node ignores a change that needs a withdrawn approval, or that promotes a group whose Erase you
+    approved. It then refuses later requests. Ask the other holders first, and compare the digest with them.
+    """
+    digest = "".join(digest.split()).lower()
+    if not re.fullmatch("[0-9a-f]{64}", digest):
+        raise click.BadParameter("must have 64 hex digits", param_hint="DIGEST")
+    with context.unlock_node() as node:
+        if (record := node.store.requests.get(digest)) is not None:
+            if not governance_status.is_governance_change(record):
+                raise NodeError(
+                    "not_a_change", f"request {record.request_id} is no PolicyChange or RoleChange"
+                )
+            click.echo(request_status.full_description(node.store, record))
+        else:
+            click.echo(
+                "This node has not stored a request with this digest, and cannot show what it changes."
+            )
+        if not yes:
+            click.confirm(
+                "Have the other holders confirmed that their nodes applied this change?", abort=True
+            )
+        node.accept_change(digest)
+    click.echo("Accepted. The node applies the change when the coordinator next shows it.")
 
 
 COMMANDS: tuple[click.Command, ...] = (changes,)

@@ -46,13 +46,17 @@ def vault_status(store: NodeStore, anchor: TrustAnchor) -> str:
     return f"enforced by this node, but other nodes may still sign without it: {gaps}"
 
 
+def is_governance_change(record: RequestRecord) -> bool:
+    return bool(record.intent) and Intent.parse(record.intent.encode()).type in GOVERNANCE_TYPES
+
+
 def change_status(store: NodeStore, record: RequestRecord) -> str:
     """Return the status of the governance change that a request makes, or "" for other types and before any
     approval.
     """
-    intent = Intent.parse(record.intent.encode()) if record.intent else None
-    if intent is None or intent.type not in GOVERNANCE_TYPES:
+    if not is_governance_change(record):
         return ""
+    intent = Intent.parse(record.intent.encode())
     if store.pending_changes.get(record.digest) is not None:
         return PENDING
     anchor = store.anchors.unauthenticated(intent.vault_id)

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from signers.checks import CheckedRequest, RequestChecks
+from signers.checks import CheckedRequest, RequestChecks, decision_facts
 from signers.checks.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.responses import ListedPeer, StreamEvent
@@ -271,6 +271,15 @@ class SignerNode:
                 "restriction_lifted",
                 f"the holder lifted the restriction from governance change {change.request_id}",
             )
+
+    def accept_change(self, digest: str) -> None:
+        """Follow a governance change despite what this node holds against it, at the holder's request (R12).
+
+        The change still needs valid approvals from the share sets that it names.
+        """
+        with self.store.database.transaction():
+            decision_facts.record_acceptance(self.store, digest)
+            self.store.log("change_accepted", f"the holder accepted the governance change {digest}")
 
     def resume_rules(self) -> None:
         """Let the rules of a restored node approve payments again, at the holder's request (R30)."""

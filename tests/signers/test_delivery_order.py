@@ -2,9 +2,13 @@
 
 import pytest
 
+from signers.checks.decision_facts import is_accepted
+from signers.errors import RefusalError
 from tests.signers.test_erase_and_promotion import withdraw
 from tests.signers.test_erase_verification import approve_on_node
 from tests.signers.test_governance_changes import record_governance_change
+from tests.signers.test_passkeys import stored_record
+from tests.signers.test_weaker_protection import change_policy as withdrawable_change
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory, refusal
 
 pytestmark = pytest.mark.slow
@@ -144,3 +148,42 @@ def test_a_second_change_of_the_same_state_has_a_warning(vault: VaultHistory, ty
     verdict = vault.judge("a", propose(True)).verdict
     assert (verdict.action, verdict.warnings[0].partition(":")[0]) == ("node", "CONFLICTING CHANGE")
     assert vault.judge("b", propose(True)).by_code
+
+
+@pytest.mark.parametrize("obstacle", ["withdrawal", "Erase", "other holders"])
+def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
+    vault: VaultHistory, obstacle: str
+) -> None:
+    proposal = vault.change_role(SIGNING)
+    if obstacle == "withdrawal":
+        approve_on_node(vault, "a", proposal)
+        withdraw(vault, "a", proposal)
+    elif obstacle == "Erase":
+        approve_on_node(vault, "a", vault.erase(SIGNING))
+    else:
+        run(vault, vault.reshare("axy", 2), "ab", told="a")
+    promotion, too_few = (vault.decree(vault.decide(proposal, *names)) for names in ("abde", "abd"))
+    if obstacle == "Erase":
+        deliver(vault, promotion, to="a")
+    else:
+        with pytest.raises(RefusalError, match=f"run `changes accept {promotion.digest}`"):
+            deliver(vault, promotion, to="a")
+    assert vault.anchor("a").main_group_id == MAIN
+    vault.node("a").accept_change(promotion.digest)
+    assert refusal(lambda: deliver(vault, too_few, to="a")) == "bad_decree"
+    deliver(vault, promotion, to="a")
+    assert vault.anchor("a").main_group_id == SIGNING
+
+
+def test_the_command_accepts_only_a_whole_digest_of_a_change(keyed) -> None:
+    change, refresh = withdrawable_change(keyed, required_approvals=3), keyed.ask.refresh()
+    keyed.approve(change, "a", "b")
+    keyed.nodes["a"].withdraw(stored_record(keyed, change), "it was reported as failed")
+    assert "64 hex digits" in keyed.command("a", "changes", "accept", change.digest[:16], "--yes").output
+    assert "not_a_change" in keyed.command("a", "changes", "accept", refresh.digest, "--yes").output
+    declined = keyed.command("a", "changes", "accept", change.digest, input="n\n")
+    assert (declined.exit_code, "2 -> 3" in declined.output) == (1, True)
+    assert not is_accepted(keyed.store("a"), change.intent)
+    assert keyed.command("a", "changes", "accept", change.digest.upper(), input="y\n").exit_code == 0
+    keyed.announce("a")
+    assert keyed.nodes["a"].anchor(change.intent.vault_id).policy_hash == change.new_policy.hash()
