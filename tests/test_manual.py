@@ -138,6 +138,9 @@ RELEASED_MIGRATIONS = {
     "0.1.0": {"tss": "0002", "rpc": "zero", "payments": "zero"},
     "0.2.0": {"tss": "0014", "audit": "0003", "payments": "zero"}
     | dict.fromkeys(("accounts", "relay", "rpc", "vaults", "waas", "webhooks"), "0002"),
+    "0.3.0": {"tss": "0027", "payments": "0002", "relay": "0002", "webhooks": "0003"}
+    | dict.fromkeys(("accounts", "audit", "vaults", "waas"), "0004")
+    | dict.fromkeys(("dashboard", "rpc"), "0005"),
 }
 
 
@@ -166,6 +169,7 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
         version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
         for version in RELEASES
     }
+    assert f"{later['0.3.0']} steps from 0.3.0" in page
     assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
     assert all(step.only_adds for step in STEPS)
 

@@ -29,6 +29,7 @@ from tests.services import provide_postgres, provide_redis
 RELEASES = {
     "0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107",
     "0.2.0": "87d306ed09f83557e9ba0822d6230bc412af4368",
+    "0.3.0": "c792520817268c21a31318631e3596869389ed81",
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")
@@ -200,8 +201,12 @@ class Installation:
             queue = ("--concurrency", "2", "--queues", "coordinator")
             self.processes.start("worker", program.argv(*celery, "worker", *queue), environment)
             self.processes.start("beat", program.argv(*celery, "beat"), environment)
+        self.api = self.client(client or program)
+
+    def client(self, program: Program) -> Any:
+        """Return the API client of `program`, as soon as the coordinator responds."""
         key = self.wait_for("the coordinator", self._response_key)
-        self.api = (client or program).client(f"{self.url}/v2", self.setup["api_secret"], key)
+        return program.client(f"{self.url}/v2", self.setup["api_secret"], key)
 
     def _response_key(self) -> str | None:
         try:

@@ -19,12 +19,14 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from mpc.signing import SIGN_ECDSA
+from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessDied
 from tests.campaigns.releases import (
     RELEASES,
@@ -37,10 +39,27 @@ from tests.campaigns.releases import (
     production_installation,
 )
 from tests.services import ServiceError
+from wire.software_version import parse_version
 
 HOLDERS = ("alice", "bob", "carol")
 OLD_ECDSA = "sign-ecdsa/1"
 _DAY_MS = 86_400_000
+_REQUESTER_RULES = """version = {version}
+[[rule]]
+types = ["Sign"]
+vaults = ["*"]
+requesters = ["{key}"]
+per_day = {{ ETH = "1" }}
+action = "auto"
+"""
+_PAYMENT = {
+    "chainId": 1,
+    "to": "0x52908400098527886E0F7030069857D2E4169EE7",
+    "value": 10**16,
+    "gas": 21_000,
+    "maxFeePerGas": 30 * 10**9,
+    "maxPriorityFeePerGas": 10**9,
+}
 # These programs compact all requests, as the coordinator and a node would do a year from now.
 _COMPACT_COORDINATOR = """
 import datetime, django
@@ -71,7 +90,7 @@ class Upgrade:
         self._before, self._at, self._say = before, at, say
         # The ECDSA protocol of a quorum in which a released node may sign.
         self._released_ecdsa = OLD_ECDSA if before.version == "0.1.0" else SIGN_ECDSA
-        self._policy_changes = 0
+        self._policy_changes, self._nonces = 0, count()
         self._records: dict[str, list[Any]] = {}
 
     def run(self) -> None:
@@ -101,6 +120,8 @@ class Upgrade:
         self._root_keys = at.root_keys(self._vault_id)
         self._creators = at.api.get(f"/vaults/{self._vault_id}/policy")["policy"]["creators"]
         at.sign(self._vault_id)
+        if parse_version(self._before.version) >= parse_version("0.3.0"):
+            self._pay_as_listed_requester(TODAY)
 
     def the_site_goes_first(self) -> None:
         """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
@@ -109,8 +130,11 @@ class Upgrade:
         self._all_of_it("old nodes", self._released_ecdsa)
         # Old nodes parse strictly, so they must not be sent the signed request that this field brings.
         at.sign(self._vault_id, schemes=("ed25519",), external_id="with old nodes")
-        with pytest.raises(Exception, match="software_too_old"):
-            at.ask(self._vault_id, "PolicyChange", policy=self._policy_with_erase())
+        if parse_version(self._before.version) < parse_version("0.3.0"):
+            with pytest.raises(Exception, match="software_too_old"):
+                at.ask(self._vault_id, "PolicyChange", policy=self._policy_with_erase())
+        else:
+            self._pay_as_listed_requester(TODAY)
 
     def the_nodes_follow(self) -> None:
         """alice's node new, then bob's: the same with mixed quorums"""
@@ -140,6 +164,9 @@ class Upgrade:
         at, vault_id, voters = self._at, self._vault_id, HOLDERS[:2]
         at.start_site(TODAY)
         at.sign(vault_id, schemes=("ed25519",), external_id="with new nodes")
+        self._pay_as_listed_requester(TODAY, version=4)
+        if parse_version(self._before.version) >= parse_version("0.3.0"):
+            self._pay_as_listed_requester(self._before)
         group_id = at.group(vault_id, "SigningGroup", HOLDERS[1:], 2)
         at.succeed(vault_id, "KeyGenFromKeyGroup", source_group_id=self._group_id, target_group_id=group_id)
         for name in HOLDERS:
@@ -221,6 +248,19 @@ class Upgrade:
         protocols = self._at.sign(self._vault_id, signers)
         assert protocols[0] == ecdsa, protocols
 
+    def _pay_as_listed_requester(self, client: Program, version: int = 3) -> None:
+        """Pay, speed up and cancel with this version's client, under rules that approve only its API key."""
+        at = self._at
+        rules = _REQUESTER_RULES.format(version=version, key=at.setup["api_public_key"])
+        for name in HOLDERS:
+            write_atomically(at.folder / "nodes" / name / "policy.toml", rules)
+        payment = _PAYMENT | {"nonce": next(self._nonces)}
+        with at.client(client) as api:
+            paid = api.vault(self._vault_id).signed(evm=payment, timeout=120)
+            paid.replace().wait(120).replace(call_off=True).wait(120)
+        for name in HOLDERS:
+            at.write_policy(name, "PolicyChange")
+
     def _policy_with_erase(self) -> dict[str, Any]:
         return {"creators": {**self._creators, "Erase": ["robot"]}, "erase_grace": 0}
 
@@ -262,7 +302,8 @@ def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None
     for program in (before, TODAY):
         began = time.monotonic()
         # Up to 0.2.0, the demo has no --verbose and always prints the root keys.
-        command = (program.root / "bin" / "quickstart", *demo, *(["--verbose"] if program is TODAY else []))
+        verbose = ["--verbose"] if parse_version(program.version) > parse_version("0.2.0") else []
+        command = (program.root / "bin" / "quickstart", *demo, *verbose)
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert done.returncode == 0, f"{program.version}: {done.stdout}{done.stderr}"
         # Up to 0.2.0, the demo prints "same root keys".
