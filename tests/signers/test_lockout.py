@@ -4,8 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from tests.signers.builders import vault_policy
 from tests.signers.test_erase_verification import approve_on_node
 from tests.signers.test_governance_changes import record_governance_change
+from tests.signers.test_passkeys import stored_record
 from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory, refusal
 from wire.intent import POLICY_CHANGE, SIGN
 
@@ -81,3 +83,12 @@ def test_all_holders_can_change_a_policy_that_requires_more_than_all(vault: Vaul
     assert refusal(lambda: vault.judge("a", vault.sign())) == "bad_decree"
     vault.decrees[-1] = vault.decree(vault.decide(repair, *"abc"))
     assert vault.judge("a", vault.sign()).voter
+
+
+def test_a_first_policy_that_allows_no_change_is_an_alarm(world) -> None:
+    """Earlier releases allowed such a vault, but its holders must know."""
+    for creators, by_code in ((POLICY.creators, True), ({"KeyGen": ("robot",)}, False)):
+        policy = vault_policy(creators=creators, export_approvals=2 * by_code)
+        request = world.open_request(policy=policy)
+        world.sync("a")
+        assert world.nodes["a"].check(stored_record(world, request)).by_code == by_code

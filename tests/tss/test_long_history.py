@@ -146,7 +146,7 @@ def restore(site: CoordinatorWithRealNodes, name: str, path: Path) -> SignerNode
         SECRET,
         site.folder / name,
         CHEAP,
-    )
+    ).resume_rules()
     store.close()
     return site.open(name)
 

@@ -81,7 +81,7 @@ def restore_from_backup(site, name, *, with_attachments=False):
     shutil.rmtree(folder)
     store = open_store(folder)
     contents = backup_restore.verify_backup(file_format.read(path), test_backup.PASSWORD)
-    backup_restore.restore_node(contents, store, SECRET, folder, CHEAP)
+    backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
     store.close()
     return site.open(name)
 

@@ -58,6 +58,8 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", before, after, is_lower)
     elif intent.type in KEY_CREATION_TYPES:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
+        if not documents.policy.creators.get(POLICY_CHANGE):
+            yield ChangeRow("The vault policy can be changed later", "yes", "never", alarm=True)
     elif _replaces_main(documents):
         yield ChangeRow("Holders needed to use the key", "unknown, possibly more", after, alarm=True)
     yield from _list_service_changes(documents, old_quorum)
