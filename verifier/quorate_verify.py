@@ -388,7 +388,7 @@ def intent_shape(value: Any, what: str) -> None:
     if kind == "Erase" and "remaining_recovery" in value:
         members["remaining_recovery"] = hexadecimal(32)
     if kind == "PolicyChange" and value.get("lifts"):
-        members["lifts"] = list_of(hexadecimal(32), limit=1024)
+        members["lifts"] = list_of(record(node_id=IDENTIFIER, time=integer()), limit=1024)
     record(**INTENT_FIELDS, **members)(value, what)
 
 

@@ -14,7 +14,7 @@ from wire.approval import APPROVE
 from wire.canonical_json import canonical_bytes
 from wire.fields import WireError
 from wire.holder_card import HolderCard
-from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN, Intent
+from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN, Intent, LiftedFreeze
 from wire.passkey_approval import PasskeyApproval
 from wire.record import Codec, Id, Record, Time, nested, text
 from wire.signed_record import verify_signature
@@ -24,8 +24,8 @@ from wire.webauthn_assertion import PasskeyError
 # Request types that a freeze stops.
 FROZEN_TYPES = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
 MAX_REASON = 500
-# How far the time of a freeze may be ahead of the verifier's clock. A PolicyChange that names no freezes
-# cannot lift a freeze before that time.
+# How far the time of a freeze may be ahead of the verifier's clock. No vote can lift a freeze before that
+# time.
 MAX_AHEAD_MS = 5 * 60 * 1000
 _TAG = "quorate/freeze/v1"
 
@@ -54,7 +54,13 @@ class SignedFreeze(Record):
 
     def is_lifted_by(self, change: Intent) -> bool:
         """Return whether this PolicyChange lifts the freeze."""
-        return self.digest().hex() in change.lifts if change.names_freezes else self.time < change.not_before
+        if not change.names_freezes:
+            return self.time < change.not_before
+        return any(each.node_id == self.card.node_id and self.time <= each.time for each in change.lifts)
+
+    def reference(self) -> LiftedFreeze:
+        """Return the entry by which a PolicyChange names this freeze."""
+        return LiftedFreeze(self.card.node_id, self.time)
 
     def signed_by(self, sign: Callable[[bytes], bytes]) -> Self:
         """Return a copy that is signed with the key of the holder's node."""

@@ -3,7 +3,6 @@
 Members and nodes approve the intent's digest (R8).
 """
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
@@ -143,6 +142,14 @@ class RetiredSets(Record):
 
 
 @dataclass(frozen=True)
+class LiftedFreeze(Record):
+    """A holder's freeze that a PolicyChange lifts, together with the same holder's earlier freezes."""
+
+    node_id: Id
+    time: Time
+
+
+@dataclass(frozen=True)
 class Intent(Record):
     """Everything that a request would do. Times are in Unix milliseconds.
 
@@ -162,8 +169,7 @@ class Intent(Record):
     * `protocol` is "" if no ceremony runs, and `domain` is the authority domain (R2).
     * `remaining_recovery` is for the Erase of a Recovery group. It is the certificate hash of another
       Recovery group, or empty if none remains.
-    * `lifts` is for PolicyChange only. It holds the hex digests of the freezes that the change lifts
-      (`wire/freeze.py`).
+    * `lifts` is for PolicyChange only. It names the freezes that the change lifts (`wire/freeze.py`).
     """
 
     NAME, VERSION = "intent", 1
@@ -196,7 +202,7 @@ class Intent(Record):
     importer: Annotated[Importer | None, nested(Importer, name="import", sparse=True)] = None
     remaining_recovery: Annotated[bytes, replace(hexadecimal(32), sparse=True)] = b""
     domain: Annotated[str, text(choices=("vault",))] = "vault"
-    lifts: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_LIFTED), sparse=True)] = ()
+    lifts: Annotated[tuple[LiftedFreeze, ...], replace(list_of(LiftedFreeze, _MAX_LIFTED), sparse=True)] = ()
 
     @property
     def makes_shares(self) -> bool:
@@ -290,9 +296,10 @@ class Intent(Record):
             "is not allowed",
         )
         require(
-            all(self.names_freezes and re.fullmatch("[0-9a-f]{64}", digest) for digest in self.lifts),
+            all(self.names_freezes and freeze.time <= self.not_before for freeze in self.lifts),
             "lifts",
-            f"needs hex digests, a PolicyChange and min_software {NAMED_FREEZES_SINCE}, so it is invalid",
+            f"needs a PolicyChange with min_software {NAMED_FREEZES_SINCE}, and no time after not_before, so"
+            " it is invalid",
         )
         require(
             bool(self.new_policy_hash) == (self.type == POLICY_CHANGE),

@@ -6,7 +6,7 @@ client's signature, and can deliver an approval after it was withdrawn. The node
 * for ever, each Erase, RoleChange and PolicyChange that it has approved;
 * for ever, each governance change that its holder has accepted despite a withdrawal;
 * for ever, the external id of each vetoed request;
-* for `PAYMENT_MEMORY_MS`, each payment that its holder approved, or that was vetoed without an external id.
+* for `PAYMENT_MEMORY_MS`, each payment that its holder approved or that was vetoed, with its requester.
 """
 
 import json
@@ -15,6 +15,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import NamedTuple
 
+from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
 from signers.checks.gap_fillers import has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
 from signers.errors import RefusalError, refuse_on_error
@@ -26,6 +27,7 @@ from signers.store.store import NodeStore, clock
 from wire.approval import REJECT
 from wire.conflict_keys import payload_conflict_keys
 from wire.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+from wire.payloads import DecodedPayload
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
@@ -47,9 +49,9 @@ def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) ->
         subject = _change_subject(intent, intent.type)
         store.facts.add(Fact(subject, digest, intent.request_id, time, intent.encode().decode()))
     elif origin != RULE:
-        external_id = _identify(load_requester(store, intent))
-        for key, slots in _slots_by_payment(intent).items():
-            value, until = json.dumps([external_id, sorted(slots)]), time + PAYMENT_MEMORY_MS
+        requester, until = load_requester(store, intent), time + PAYMENT_MEMORY_MS
+        for key, transactions in _slots_by_payment(intent).items():
+            value = json.dumps([requester.api_key, requester.external_id, sorted(set().union(*transactions))])
             store.facts.add(Fact(f"approved payment {key}", digest, intent.request_id, time, value, until))
 
 
@@ -61,10 +63,9 @@ def record_veto(store: NodeStore, digest: str) -> None:
     with suppress(RefusalError), refuse_on_error():
         # This uses the system clock, so that an upgraded node can be unlocked while that is behind (R15).
         intent, now = Intent.parse(record.intent.encode()), clock()
-        if not load_requester(store, intent).api_key:
-            for key in _slots_by_payment(intent):
-                until = now + PAYMENT_MEMORY_MS
-                store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, "", until))
+        api_key, until = load_requester(store, intent).api_key, now + PAYMENT_MEMORY_MS
+        for key in _list_veto_keys(intent):
+            store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, api_key, until))
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
             store.facts.add(Fact(vetoed_id_subject(signed), digest, intent.request_id, now))
 
@@ -106,24 +107,28 @@ def load_approved_changes(store: NodeStore, intent: Intent, type: str) -> list[A
 def explain_decided_payment(store: NodeStore, intent: Intent, requester: VerifiedRequester, now: int) -> str:
     """Return a warning if holders have already decided on what may be the same payment, or else "".
 
-    Equal payments are different ones only if the node has verified a different external id for each.
+    Equal payments are different ones only if one API key has signed another external id for each. Any other
+    key may be the coordinator's own.
     """
     if not requester.api_key:
         return ""
-    digest = intent.digest().hex()
-    for key, slots in _slots_by_payment(intent).items():
+    for key in _list_veto_keys(intent):
         for fact in store.facts.about(f"vetoed payment {key}", now):
-            return (
-                f"REJECTED BEFORE: a holder rejected or withdrew the same payment in request"
-                f" {fact.request_id}, which had no verified `external_id`. This may be the same request."
-            )
+            # `load_requester` handles the vetoes of this key's own requests.
+            if fact.value != requester.api_key:
+                return (
+                    f"REJECTED BEFORE: a holder rejected or withdrew the same payment in request"
+                    f" {fact.request_id}, which this API client had not signed. This may be the same request."
+                )
+    for key, transactions in _slots_by_payment(intent).items():
         for fact in store.facts.about(f"approved payment {key}", now):
-            external_id, earlier_slots = json.loads(fact.value)
-            may_be_same = fact.digest != digest and external_id in ("", _identify(requester))
-            if may_be_same and slots.isdisjoint(earlier_slots):
+            api_key, external_id, earlier_slots = json.loads(fact.value)
+            is_another = api_key == requester.api_key and external_id != requester.external_id
+            if not is_another and any(slots.isdisjoint(earlier_slots) for slots in transactions):
                 return (
                     f"POSSIBLE DOUBLE PAYMENT: you approved the same payment in request {fact.request_id},"
-                    " which had no other verified `external_id`. Check on the chain whether it was paid."
+                    " for which this API client had signed no other `external_id`. Check on the chain"
+                    " whether it was paid."
                 )
     return ""
 
@@ -132,18 +137,38 @@ def _change_subject(intent: Intent, type: str) -> str:
     return f"approved {type} {intent.vault_id} {intent.policy_hash.hex() if type == POLICY_CHANGE else ''}"
 
 
-def _identify(requester: VerifiedRequester) -> str:
-    return f"{requester.api_key} {requester.external_id}" if requester.api_key else ""
+def _list_payloads(intent: Intent) -> tuple[DecodedPayload, ...]:
+    """Return what the intent signs, unless it only cancels or fills nonces: those all look alike."""
+    return () if has_only_empty_transactions(intent) else intent.decoded_payloads
 
 
-def _slots_by_payment(intent: Intent) -> dict[str, set[str]]:
-    """Return the conflict keys and message hashes of the transactions that make each payment of the intent.
+def _list_veto_keys(intent: Intent) -> set[str]:
+    """Return a hash of each payment, and of everything that each message does apart from paying a fee."""
+    keys = set()
+    for decoded in _list_payloads(intent):
+        effects = [
+            each for each in decoded.effects if not isinstance(each, PaymentEffect) or each.to != NETWORK
+        ]
+        # Messages that cannot be decoded all have the same effects.
+        is_unknown = any(isinstance(each, UnknownEffect) for each in effects)
+        keys |= {
+            *payment_keys(intent, decoded),
+            _hash((intent.vault_id, decoded.items if is_unknown else effects)),
+        }
+    return keys
+
+
+def _slots_by_payment(intent: Intent) -> dict[str, list[set[str]]]:
+    """Return, for each payment, the conflict keys and the hash of each transaction that makes it.
 
     Of two transactions that share one of these, only one can be executed.
     """
-    slots = defaultdict[str, set[str]](set)
-    for decoded in () if has_only_empty_transactions(intent) else intent.decoded_payloads:
+    slots = defaultdict[str, list[set[str]]](list)
+    for decoded in _list_payloads(intent):
         for key in payment_keys(intent, decoded):
-            slots[key] |= {*payload_conflict_keys(intent, decoded)}
-            slots[key] |= {sha256(repr(decoded.items).encode()).hexdigest()}
+            slots[key].append({*payload_conflict_keys(intent, decoded), _hash(decoded.items)})
     return slots
+
+
+def _hash(value: object) -> str:
+    return sha256(repr(value).encode()).hexdigest()

@@ -24,15 +24,17 @@ _MAX_CANDIDATES = 64
 def find_double_payments(store: NodeStore, intent: Intent, *, unintended_only: bool = False) -> list[str]:
     """Return a warning for each recent request with an equal payment that could be executed as well.
 
-    `unintended_only` leaves out a request if API clients have signed different external ids for the two.
+    `unintended_only` leaves out a request if one API client has signed different external ids for the two.
     """
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now = clock()
     candidates = store.approved_payments.find_equal(intent, now, _MAX_CANDIDATES)
     if unintended_only and (own := load_requester(store, intent)).api_key:
-        others = ((each, store.signed_requests.get(each.digest)) for each in candidates)
+        earlier = ((each, store.signed_requests.get(each.digest)) for each in candidates)
         candidates = [
-            each for each, signed in others if not signed or signed.external_id in ("", own.external_id)
+            each
+            for each, signed in earlier
+            if signed is None or signed.requester != own.api_key or signed.external_id == own.external_id
         ]
     messages = [text for record in candidates if (text := _warning(store, intent, record, now))]
     if more := len(messages[_MAX_WARNINGS:]):

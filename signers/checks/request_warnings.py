@@ -10,7 +10,7 @@ from signers.checks import decision_facts
 from signers.checks.double_payments import find_double_payments
 from signers.checks.freeze_checks import describe_freeze
 from signers.checks.requesters import load_requester
-from signers.errors import sanitize
+from signers.errors import format_utc, sanitize
 from signers.store.pending_changes import change_outcome
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from wire.address_book import AddressBook
@@ -100,10 +100,10 @@ def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[s
 
 def _warn_of_lifted_freezes(store: NodeStore, intent: Intent) -> Iterator[str]:
     """Yield a warning for each freeze that a PolicyChange names."""
-    known = {freeze.digest().hex(): freeze for freeze in store.freezes.active(intent.vault_id)}
-    yield from (f"LIFTS A FREEZE: {describe_freeze(known[each])}" for each in intent.lifts if each in known)
-    if unseen := len({*intent.lifts} - known.keys()):
-        yield (
-            f"LIFTS A FREEZE: {unseen} of the freezes that this request lifts never reached this node. Ask"
-            " the other holders who froze the vault, and why."
+    known = {freeze.reference(): freeze for freeze in store.freezes.active(intent.vault_id)}
+    for named in intent.lifts:
+        unseen = (
+            f"Node {named.node_id} is said to have frozen the vault at {format_utc(named.time)}, but that"
+            " freeze never reached this node. Ask that node's holder why."
         )
+        yield f"LIFTS A FREEZE: {describe_freeze(known[named]) if named in known else unseen}"

@@ -2,11 +2,12 @@
 
 from signers.store.change_journal import ChangeJournal
 from signers.store.database import NodeDatabase
-from signers.store.facts import Fact, Facts
 from signers.store.rows import upsert
 from wire.canonical_json import canonical_bytes, parse_json
 from wire.freeze import SignedFreeze
 from wire.intent import Intent
+
+_IS_NEWER = "freezes.time < excluded.time"
 
 
 class Freezes:
@@ -18,12 +19,9 @@ class Freezes:
     def __init__(self, database: NodeDatabase) -> None:
         self._database = database
         self._changes = ChangeJournal(database, "freezes")
-        self._facts = Facts(database)
 
     def add(self, freeze: SignedFreeze) -> bool:
         """Store a freeze and return True, unless it was lifted or this holder has a later one."""
-        if self._facts.about(_lifted_subject(freeze.vault_id, freeze.digest().hex())):
-            return False
         row = {
             "vault_id": freeze.vault_id,
             "node_id": freeze.card.node_id,
@@ -32,9 +30,7 @@ class Freezes:
             "lifted": 0,
         }
         with self._database.transaction():
-            is_new = upsert(
-                self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time"
-            )
+            is_new = upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)
             if is_new:
                 self._changes.add(freeze.vault_id)
         return is_new
@@ -51,18 +47,14 @@ class Freezes:
         """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""
         sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND node_id = ? AND time = ?"
         with self._database.transaction():
-            for digest in change.lifts:
-                subject = _lifted_subject(change.vault_id, digest)
-                self._facts.add(Fact(subject, change.digest().hex(), change.request_id, change.not_before))
             for freeze in self.active(change.vault_id):
                 if freeze.is_lifted_by(change):
                     self._database.execute(sql, (freeze.vault_id, freeze.card.node_id, freeze.time))
-                    self._changes.add(change.vault_id)
+            for named in change.lifts:
+                row = {"vault_id": change.vault_id, **vars(named), "word": "", "lifted": 1}
+                upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)
+            self._changes.add(change.vault_id)
 
     def revision(self) -> str:
         """Return a value that changes whenever a freeze is added or lifted."""
         return self._changes.revision()
-
-
-def _lifted_subject(vault_id: str, digest: str) -> str:
-    return f"lifted freeze {vault_id} {digest}"

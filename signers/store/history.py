@@ -33,9 +33,11 @@ class RequestHistory:
             ON CONFLICT (digest) DO UPDATE SET documents = excluded.documents, proved = excluded.proved""",
             (documents.digest, intent.vault_id, intent.request_id, _encode(documents), int(proved)),
         )
+        # The coordinator chooses the ids, and a running ceremony needs its request's votes again.
         self._database.execute(
             """DELETE FROM history WHERE vault_id = ? AND digest NOT IN (SELECT digest FROM history
-            WHERE vault_id = ? ORDER BY request_id DESC LIMIT ?)""",
+            WHERE vault_id = ? ORDER BY request_id DESC LIMIT ?)
+            AND digest NOT IN (SELECT digest FROM sessions WHERE state = 'running')""",
             (intent.vault_id, intent.vault_id, MAX_HISTORY_PER_VAULT),
         )
 

@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import decision_facts, double_payments, request_warnings
+from signers.checks.requesters import VerifiedRequester
 from signers.store import store as store_module
 from signers.workflow import compaction, request_status
-from tests.chains.evm_builders import PAYEE, abi_call, transaction
+from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.notifications import NotificationInbox
 from tests.signers.test_backup import back_up, restore_from
@@ -16,6 +17,7 @@ from tests.signers.test_requesters import (
     AUTO,
     FIRST,
     RULE,
+    SECOND,
     client_signed_request,
     replacement_request,
     unsigned_request,
@@ -23,7 +25,9 @@ from tests.signers.test_requesters import (
 from tests.signers.test_spending_limits import make_batch
 from tests.signers.test_transfer_requests import PAYMENT, Transfers
 from tests.signers.world import DAY, now_ms
+from tests.wire.signed_requests import ApiClient
 from wire.approval import REJECT, NodeApproval
+from wire.sign_batch import BatchItem, SignBatch
 
 ASK = f'{RULE}action = "ask"\n'
 NEXT_NONCE = replace(PAYMENT, nonce=PAYMENT.nonce + 1)
@@ -133,6 +137,53 @@ def test_a_payment_that_was_rejected_without_its_id_is_not_paid_by_rule(transfer
     again = transfers.present(PAYMENT, transfers.create())
     assert transfers.verdict(again) == "ask"
     assert f"same payment in request {stripped.intent.request_id}" in shown(world, again)
+
+
+@pytest.mark.parametrize("decision", ["approve", "reject"])
+def test_a_copy_that_another_key_signed_has_no_id_of_its_own(transfers, decision):
+    world = transfers.world
+    copy = client_signed_request(world, SECOND, ApiClient(2), external_id="inv-99")
+    world.approve(copy, "a") if decision == "approve" else reject(world, copy)
+    assert transfers.verdict(client_signed_request(world, FIRST)) == "ask"
+
+
+def test_one_shared_nonce_does_not_hide_the_other_payments_of_a_batch(transfers):
+    def batch(*nonces):
+        messages = (transaction(PAYEE, value=PAYMENT.value, nonce=nonce) for nonce in nonces)
+        return unsigned_request(transfers.world, make_batch(*messages))
+
+    transfers.world.approve(batch(1, 9), "a")
+    store, client = transfers.world.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
+    for nonces, is_warned in (((1, 2), True), ((9, 1), False)):
+        assert (
+            bool(decision_facts.explain_decided_payment(store, batch(*nonces).intent, client, now_ms()))
+            == is_warned
+        )
+
+
+def test_a_rejected_allowance_is_remembered_too(keyed):
+    Transfers(keyed, f"version = 3\n{ASK}")
+
+    def allow(amount, nonce):
+        return transaction(
+            USDC, abi_call("approve(address,uint256)", int.from_bytes(PAYEE), amount), nonce=nonce
+        )
+
+    reject(keyed, unsigned_request(keyed, make_batch(allow(5, nonce=1))))
+    assert "REJECTED BEFORE" in shown(keyed, client_signed_request(keyed, allow(5, nonce=2)))
+    assert "REJECTED BEFORE" not in shown(keyed, client_signed_request(keyed, allow(6, nonce=2)))
+
+
+def test_a_rejected_digest_says_nothing_about_other_digests(keyed):
+    first, same, other = (
+        keyed.ask.sign(SignBatch("ed25519", "none", (BatchItem(bytes([n]) * 32),))) for n in (1, 1, 2)
+    )
+    reject(keyed, first)
+    store, client = keyed.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
+    warnings = [
+        decision_facts.explain_decided_payment(store, each.intent, client, now_ms()) for each in (same, other)
+    ]
+    assert [bool(each) for each in warnings] == [True, False]
 
 
 def test_a_rejected_payment_can_be_sent_again_under_a_new_id(transfers):

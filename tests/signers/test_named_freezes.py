@@ -20,9 +20,9 @@ def frozen_by(world: World, name: str):
 
 def lift(world: World, *freezes, **changes):
     request, now = change_policy(world, **changes), now_ms()
-    digests = tuple(each.digest().hex() for each in freezes)
+    named = tuple(each.reference() for each in freezes)
     request.intent = replace(
-        request.intent, min_software=NAMED_FREEZES_SINCE, lifts=digests, not_before=now, expires=now + DAY
+        request.intent, min_software=NAMED_FREEZES_SINCE, lifts=named, not_before=now, expires=now + DAY
     )
     return request
 
@@ -35,11 +35,25 @@ def test_a_freeze_that_the_approvers_never_saw_stays(keyed: World) -> None:
     assert [keyed.store(name).freezes.active(VAULT) for name in "ac"] == [[], [hidden]]
 
 
+def test_a_holder_s_earlier_freezes_are_lifted_with_the_named_one_but_no_later_one(keyed: World) -> None:
+    first = frozen_by(keyed, "a")
+    second, third = (
+        replace(first, time=first.time + step).signed_by(keyed.nodes["a"].identity.sign) for step in (1, 2)
+    )
+    request = lift(keyed, second)
+    request.intent = replace(request.intent, not_before=second.time, expires=second.time + DAY)
+    keyed.nodes["c"].updates.accept_freeze(third)
+    keyed.approve(request, "a", "b")
+    keyed.announce()
+    assert not keyed.nodes["b"].updates.accept_freeze(first)
+    assert [keyed.store(name).freezes.active(VAULT) for name in "abc"] == [[], [], [third]]
+
+
 def test_the_approver_is_told_which_freezes_are_lifted(keyed: World) -> None:
     request = lift(keyed, frozen_by(keyed, "a"), frozen_by(keyed, "c"), required_approvals=3)
     for text in renderings(keyed, request):
         assert f"LIFTS A FREEZE: Node {keyed.node_id('a')} froze" in text
-        assert "1 of the freezes that this request lifts never reached this node" in text
+        assert f"Node {keyed.node_id('c')} is said to have frozen the vault" in text
         assert "lifts every freeze" not in text
     assert all("Vault freeze: possibly frozen" in text for text in renderings(keyed, request, "b"))
 
@@ -73,6 +87,10 @@ def test_only_a_new_policy_change_has_the_field(keyed: World) -> None:
     change = lift(keyed, frozen_by(keyed, "a")).intent
     assert Intent.parse(change.encode()) == change
     refresh = replace(keyed.ask.refresh().intent, min_software=NAMED_FREEZES_SINCE, lifts=change.lifts)
-    for wrong in (replace(change, min_software="0.3.0"), replace(change, lifts=("AB" * 32,)), refresh):
+    for wrong in (
+        replace(change, min_software="0.3.0"),
+        replace(change, not_before=change.lifts[0].time - 1),
+        refresh,
+    ):
         with pytest.raises(WireError, match="lifts"):
             Intent.parse(wrong.encode())

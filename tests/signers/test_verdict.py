@@ -152,3 +152,11 @@ def test_no_share_leaves_after_the_node_has_learned_something_against_it(keyed: 
     keyed.sync(*"bbaaa")
     assert (request.state == SUCCEEDED, request.ceremony.spoke(1, 1)) == (False, False)
     assert code in logged_codes(keyed)
+
+
+@pytest.mark.slow
+def test_requests_with_high_ids_do_not_push_a_running_ceremony_out_of_the_history(
+    keyed: World, monkeypatch
+) -> None:
+    monkeypatch.setattr("signers.store.history.MAX_HISTORY_PER_VAULT", 1)
+    keyed.run(keyed.ask.refresh(request_id="0"))

@@ -49,7 +49,7 @@ def test_an_empty_policy_change_names_and_lifts_the_known_freezes(site: Coordina
     first, anchor = freeze(site, "Alice"), site.nodes["Alice"].anchor(str(site.vault.id)).to_json()
     request = site.ask("PolicyChange", policy={})
     later = freeze(site, "Bob")
-    assert (intent(request).min_software, intent(request).lifts) == ("0.4.0", (first.digest().hex(),))
+    assert (intent(request).min_software, intent(request).lifts) == ("0.4.0", (first.reference(),))
     assert site.run(request).state == "Succeeded"
     assert freezes.list_active_freezes(site.vault.pk) == [later]
     _, fault = check(

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from tss.models import ShareSet
 from vaults.models import Group, Holder
-from wire.intent import ExpectedKey, GroupReference, NodeReplacement, RetiredSets
+from wire.intent import ExpectedKey, GroupReference, LiftedFreeze, NodeReplacement, RetiredSets
 from wire.manifest import Manifest
 from wire.sign_batch import SignBatch
 
@@ -56,8 +56,8 @@ class Draft:
 
     `manifest` is the roster that the target group would have, and `held` is the share set that it has now.
     `seats` describes the target holders by node id. `told` maps node ids to the names of old holders who are
-    notified but have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the digests
-    of the freezes that a PolicyChange names, or is None if it lifts all older freezes.
+    notified but have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the freezes
+    that a PolicyChange names, or is None if it lifts all older freezes.
     """
 
     target: Group
@@ -74,7 +74,7 @@ class Draft:
     original_main: str = ""
     batch: SignBatch | None = None
     remaining_recovery: bytes = b""
-    lifts: tuple[str, ...] | None = None
+    lifts: tuple[LiftedFreeze, ...] | None = None
 
     def target_reference(self) -> GroupReference:
         """Return the intent's reference to the target group, which names its current share set, if any."""

@@ -98,7 +98,7 @@ def build_policy_change(params: RequestParams) -> Draft:
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
-        lifts=tuple(freeze.digest().hex() for freeze in active) if by_name else None,
+        lifts=tuple(freeze.reference() for freeze in active) if by_name else None,
     )
 
 

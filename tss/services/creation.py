@@ -258,7 +258,9 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
     ):
         feature = max(feature, NAMED_FREEZES, key=lambda each: parse_version(FEATURE_VERSIONS[each]))
     protocol, min_software = request_voters.choose_protocol(protocols, feature)
-    intent = replace(intent, protocol=protocol, min_software=min_software, lifts=draft.lifts or ())
+    # A holder's clock may be ahead, and no request can name a freeze before its time.
+    lifts = tuple(freeze for freeze in draft.lifts or () if freeze.time <= intent.not_before)
+    intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)
     if draft.lifts is None and intent.names_freezes:
         # The operator's `MIN_SOFTWARE` must not change which freezes the request lifts.
         intent = replace(intent, min_software=FEATURE_VERSIONS[feature])
