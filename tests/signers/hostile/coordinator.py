@@ -1,111 +1,221 @@
 """A coordinator that does nothing by itself: each method delivers one chosen response to one real node."""
 
 from base64 import b64encode
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
-from signers.coordinator.transport import TransportError
-from tests.signers.fake_coordinator import Ceremony, Request
+from mpc import schemes
+from signers.coordinator.transport import HttpTransport
+from tests.signers.fake_coordinator import OPEN, Ceremony, Group, Request
 from tests.signers.world import VAULT, World
 from wire.approval import APPROVE, NodeApproval
-from wire.ceremony_context import signing_context
+from wire.ceremony_context import session_context, signing_context
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.freeze import SignedFreeze
+from wire.policy_statement import SignedPolicyStatement
+from wire.share_set_statement import ABANDONED, SignedSetStatement
 
 _LISTS = ("requests", "closed", "starts", "messages", "aborts", "ended", "certificates", "passkeys")
 
+# It is called after each delivery, with the node's name and the approvals and round messages that it sent.
+Observer = Callable[[str, list[NodeApproval | Envelope]], None]
+
+
+def _encoded(items: Iterable[bytes]) -> list[str]:
+    return [b64encode(each).decode() for each in items]
+
 
 class Coordinator:
-    """It keeps every decision that it ever received, so it can replay an approval that was taken back."""
+    """It keeps every decision and message that it ever received, so it can replay what was taken back."""
 
-    def __init__(self, world: World) -> None:
-        self.world = world
+    def __init__(self, world: World, observer: Observer) -> None:
+        self.world, self.mailbox, self._observer = world, world.mailbox, observer
+        self.decisions: dict[NodeApproval, None] = {}
+        # The governance changes of the current delivery.
+        self.offered: Sequence[Request] = ()
+        self._first_sets = {each.certificate.hash() for each in self.mailbox.groups.values()}
         self._response: dict[str, Any] = {}
-        self._changes: list[dict[str, Any]] = []
-        self._decisions: dict[NodeApproval, None] = {}
-        self._envelopes: list[Envelope] = []
-        mailbox = world.mailbox
-        mailbox._decide = lambda decision: self._decisions.setdefault(decision)
-        mailbox._message = self._keep_envelope
-        mailbox._refuse = lambda *arguments: None
-        mailbox._answer = lambda *arguments: self._answer()
-        mailbox.tamper_policies = lambda _, news: news.update(decrees=self._changes)
+        self._news: dict[str, Any] = {}
+        self._received: list[NodeApproval | Envelope] = []
+        self.mailbox._decide = self._keep_decision
+        self.mailbox._message = self._keep_envelope
+        self.mailbox._refuse = self.mailbox._state = lambda *arguments: None
+        self.mailbox._answer = lambda *arguments: self._answer()
+        self.mailbox.tamper_policies = lambda _, news: news.update(
+            {"decrees": [], "groups": [], "statements": [], **self._news}
+        )
 
     def _answer(self) -> dict[str, Any]:
         response, self._response = self._response, {}
         return {**{name: [] for name in _LISTS}, "errors": [], "audit": None, "server_time": 0, **response}
 
+    def _keep_decision(self, decision: NodeApproval) -> None:
+        if decision not in self.decisions and decision.decision == APPROVE:
+            self._received.append(decision)
+        self.decisions[decision] = None
+
     def _keep_envelope(self, data: bytes) -> str:
         """Keep every message, also after an abort."""
-        self._envelopes.append(envelope := Envelope.parse(data))
-        if envelope.type == ROUND_MESSAGE:
-            self.world.mailbox._ceremony(envelope.session_id.hex()).slots.setdefault(envelope.slot, data)
+        envelope = Envelope.parse(data)
+        slots = self.mailbox._ceremony(envelope.session_id.hex()).slots
+        if envelope.type == ROUND_MESSAGE and slots.get(envelope.slot) != data:
+            slots.setdefault(envelope.slot, data)
+            self._received.append(envelope)
         return ""
+
+    def _observe(self, name: str) -> None:
+        received, self._received = self._received, []
+        self._observer(name, received)
+        self.offered = ()
 
     def deliver(self, name: str, **response: Any) -> None:
         """Give the node this response, and collect what it sends next."""
         self._response = response
-        self.world.sync(name, name)
+        self.world.sync(*[name] * (2 if response else 1))
+        self._observe(name)
 
-    def _documents(self, request: Request, with_vetoes: bool) -> dict[str, Any]:
-        decisions = [
-            each.to_json()
-            for each in self._decisions
-            if each.digest == request.intent.digest() and (with_vetoes or each.decision == APPROVE)
+    # Requests
+
+    def _documents(self, request: Request, with_vetoes: bool = False) -> dict[str, Any]:
+        digest = request.intent.digest()
+        known = [each for each in self.decisions if each.digest == digest]
+        shown = [
+            *(each for each in known if with_vetoes or each.decision == APPROVE),
+            *request.passkeys.values(),
         ]
-        return {**self.world.mailbox.documents(request), "decisions": decisions, "decrees": []}
+        documents = {**self.mailbox.documents(request), "decisions": [each.to_json() for each in shown]}
+        # A request without proofs takes the node's cached path.
+        is_known = request.intent.sign and request.intent.source.certificate_hash in self._first_sets
+        return documents | {"decrees": []} | ({"certificates": []} if is_known else {})
 
-    def show(self, name: str, request: Request, with_vetoes: bool = False) -> None:
-        self.deliver(name, requests=[{"documents": self._documents(request, with_vetoes)}])
+    def _decrees(self, changes: Sequence[Request]) -> list[dict[str, Any]]:
+        """Present governance changes as decided, with whatever approvals they have."""
+        self.offered, decrees = changes, []
+        for change in changes:
+            certificate = next((each.certificate for each in change.ceremonies if each.certificate), b"")
+            decisions = self._documents(change)["decisions"]
+            decrees.append(
+                {**change.texts(), "decisions": decisions, "certificate": b64encode(certificate).decode()}
+            )
+        return decrees
 
-    def report(self, name: str, request: Request, state: str) -> None:
-        self.deliver(name, closed=[{"digest": request.digest, "state": state}])
+    def show(
+        self, name: str, request: Request, changes: Sequence[Request] = (), with_vetoes: bool = False
+    ) -> None:
+        documents = {**self._documents(request, with_vetoes), "decrees": self._decrees(changes)}
+        self.deliver(name, requests=[{"documents": documents}])
 
-    def claim_success(self, name: str, change: Request) -> None:
-        """Present a governance change as decided, with whatever approvals it has."""
-        self._changes = [{**self._documents(change, with_vetoes=False), "certificate": ""}]
+    def report(self, name: str, requests: Iterable[Request], state: str) -> None:
+        self.deliver(name, closed=[{"digest": each.digest, "state": state} for each in requests])
+
+    def announce(
+        self,
+        name: str,
+        changes: Sequence[Request] = (),
+        rosters: Iterable[Group] = (),
+        statements: Iterable[SignedPolicyStatement] = (),
+    ) -> None:
+        """Answer the node's policy statement with these changes, rosters and statements of other nodes."""
+        self._news = {
+            "decrees": self._decrees(changes),
+            "groups": [
+                {
+                    "manifest": each.manifest.encode().decode(),
+                    "certificate_hash": each.certificate.hash().hex(),
+                }
+                for each in rosters
+            ],
+            "statements": [each.to_json() for each in statements],
+        }
         self.world.nodes[name].policy_sync._paused_until = 0
         self.world.announce(name)
-        self._changes = []
+        self._news = {}
+        self._observe(name)
 
     def freeze(self, name: str) -> SignedFreeze:
         """Let a holder freeze the vault, and return the statement that the coordinator received."""
-        with suppress(TransportError):
-            self.world.nodes[name].freeze(VAULT, "")
-        own = self.world.node_id(name)
-        return next(each for each in self.world.store(name).freezes.active(VAULT) if each.card.node_id == own)
+        with patch.object(HttpTransport, "freeze"):
+            return self.world.nodes[name].freeze(VAULT, "")
 
-    def relay(self, name: str, freeze: SignedFreeze) -> None:
-        proof = [b64encode(each).decode() for each in self.world.mailbox.certificates]
+    def relay_freeze(self, name: str, freeze: SignedFreeze) -> None:
+        proof = _encoded(self.mailbox.certificates)
         self.deliver(name, freezes=[{"freeze": freeze.to_json(), "certificates": proof}])
 
-    def start(self, request: Request, names: Sequence[str], attempt: int) -> Ceremony:
-        signers = tuple(map(self.world.node_id, names))
-        ceremony = Ceremony(signing_context(request.intent, request.manifest, attempt, signers), signers)
+    # Ceremonies
+
+    def open_attempt(self, request: Request, dealers: str, attempt: int) -> Ceremony:
+        node_ids = tuple(map(self.world.node_id, dealers))
+        if request.intent.makes_shares:
+            rosters = request.manifest, request.source_manifest
+            context = session_context(request.intent, *rosters, attempt, node_ids)
+        else:
+            context = signing_context(request.intent, request.source_manifest, attempt, node_ids)
+        ceremony = Ceremony(context, node_ids)
         known = next((each for each in request.ceremonies if each.session_id == ceremony.session_id), None)
         if known is None:
             request.ceremonies.append(ceremony)
-        start = {"session_id": ceremony.session_id, "attempt": attempt, "dealers": list(signers)}
-        for name in names:
-            self.deliver(name, starts=[{**start, "documents": self._documents(request, with_vetoes=False)}])
         return known or ceremony
 
+    def start(self, name: str, request: Request, ceremony: Ceremony) -> None:
+        start = {
+            "session_id": ceremony.session_id,
+            "attempt": ceremony.context.attempt,
+            "dealers": list(ceremony.dealers),
+            "documents": self._documents(request),
+        }
+        self.deliver(name, starts=[start])
+
     def relay_round(self, name: str, ceremony: Ceremony, number: int) -> None:
-        if envelopes := ceremony.round_for(self._index(name, ceremony), number):
-            encoded = [b64encode(each).decode() for each in envelopes]
-            self.deliver(
-                name, messages=[{"session_id": ceremony.session_id, "round": number, "envelopes": encoded}]
-            )
+        if envelopes := ceremony.round_for(ceremony.index_of(self.world.node_id(name)), number):
+            messages = {"session_id": ceremony.session_id, "round": number, "envelopes": _encoded(envelopes)}
+            self.deliver(name, messages=[messages])
 
-    def shares_sent(self, name: str) -> Iterable[tuple[str, str]]:
-        """Yield the digest and session id of each signature share that the node has sent."""
-        for envelope in self._envelopes:
-            ceremony = self.world.mailbox._ceremony(envelope.session_id.hex())
-            is_last = (envelope.type, envelope.round) == (ROUND_MESSAGE, ceremony.rounds - 1)
-            if is_last and envelope.sender == self._index(name, ceremony):
-                yield ceremony.context.digest.hex(), ceremony.session_id
+    def end(self, name: str, ceremony: Ceremony) -> None:
+        """Report an attempt as failed."""
+        ended = {"session_id": ceremony.session_id, "state": "failed", "reason": "", "certificate": None}
+        self.deliver(name, ended=[ended])
 
-    def _index(self, name: str, ceremony: Ceremony) -> int:
-        node_id = self.world.node_id(name)
-        return ceremony.index_of(node_id) if node_id in ceremony.node_ids else 0
+    def certify(self, request: Request, ceremony: Ceremony) -> Group | None:
+        """Return the new shares of a ceremony whose last messages have just arrived."""
+        if ceremony.state == OPEN and ceremony.is_complete:
+            self.mailbox._conclude(ceremony)
+            return self.mailbox.groups[request.manifest.group_id] if ceremony.certificate else None
+        return None
+
+    def show_certificates(self, name: str, groups: Iterable[Group]) -> None:
+        self.deliver(name, certificates=_encoded(each.certificate.encode() for each in groups))
+
+    def show_erasure(self, name: str, request: Request, ceremony: Ceremony, main: Group) -> None:
+        """Deliver an Erase with the key proof of a complete attempt."""
+        parts = schemes.combine(ceremony.context, main.certificate.statement, ceremony.transcript())
+        proof = b64encode(b"".join(each.signature for each in parts)).decode()
+        self.deliver(name, erasures=[{"documents": self._documents(request), "proof": proof}])
+
+    # The service signer, whose keys the coordinator has
+
+    def forge_approval(self, name: str, request: Request) -> None:
+        identity = self.world.nodes[name].identity
+        approval = NodeApproval(request.intent.digest(), APPROVE, identity.node_id, request.intent.not_before)
+        self._keep_decision(approval.signed_by(identity.sign))
+        self._observe(name)
+
+    def forge_statement(self, name: str, like: SignedPolicyStatement) -> SignedPolicyStatement:
+        identity = self.world.nodes[name].identity
+        return replace(like, node_id=identity.node_id, open_ceremony=False).signed_by(identity.sign)
+
+    def forge_abandonment(self, name: str, request: Request, ceremony: Ceremony) -> None:
+        """Make the node claim in later attempts that it has abandoned this one, whatever it has signed."""
+        node, target = self.world.nodes[name], request.intent.target
+        session_id = bytes.fromhex(ceremony.session_id)
+        statement = SignedSetStatement(
+            ABANDONED,
+            VAULT,
+            target.group_id,
+            target.epoch,
+            session_id,
+            node.identity.node_id,
+            node.store.now(),
+        )
+        node.store.statements.add(statement.signed_by(node.identity.sign), own=False)

@@ -1,86 +1,80 @@
-"""What a node may sign, in plain values. This module imports nothing from the product.
+"""The promise of docs/reference/security.md and policy.md. This module imports nothing from the product.
 
-The model is told what each holder did and what each node was shown. It never looks at a node's verdicts. It
-is an upper bound: a node may always refuse more.
+The model is told what each holder did, what each node was shown, and what each node sent or applied. It never
+looks at a node's verdicts. It is an upper bound: a node may always refuse more. `history.py` has the opposite
+bound, which is what must work again under an honest coordinator.
 """
 
-from dataclasses import dataclass, field
+from collections.abc import Collection
+from copy import copy
+from dataclasses import dataclass, field, replace
 
-ETH, DAY_MS = 10**18, 24 * 3600 * 1000
-MAIN, SIGNING = "main", "signing"
-MEMBERS = {MAIN: "abc", SIGNING: "cd"}
-THRESHOLD = 2
-# Every node's automatic rule pays the recipient "payroll" within these limits. All else asks the holder.
-MOST, PER_DAY = ETH, 2 * ETH
-# Node c sets `fee` itself. The others have the documented default.
-MAX_FEE = {"a": 3 * ETH // 100, "b": 3 * ETH // 100, "c": ETH // 100, "d": 3 * ETH // 100}
+from tests.signers.hostile.facts import (
+    DAY_MS,
+    MAIN,
+    MAX_FEE,
+    PAYROLL,
+    PEOPLE,
+    SERVICE,
+    WEEK_MS,
+    Dealing,
+    Erase,
+    Payment,
+    Policy,
+    PolicyChange,
+    Request,
+    RoleChange,
+    Rule,
+    RulesFile,
+    ShareSet,
+    Sign,
+)
 
-
-@dataclass(frozen=True)
-class Policy:
-    """A vault policy. `number` tells apart policies with equal contents."""
-
-    number: int
-    lists_payroll: bool
-    approvals: int
-
-
-@dataclass(eq=False)
-class Request:
-    """approvals: the time at which each holder approved on the node; vetoes: who rejected or withdrew."""
-
-    policy: Policy
-    expires: int
-    approvals: dict[str, int] = field(default_factory=dict, kw_only=True)
-    vetoes: set[str] = field(default_factory=set, kw_only=True)
-
-
-@dataclass(eq=False)
-class Payment(Request):
-    group: str
-    to_payroll: bool
-    amount: int
-    fee: int
-    nonce: int
-
-
-@dataclass(eq=False)
-class PolicyChange(Request):
-    new_policy: Policy
-
-
-@dataclass(eq=False)
-class RoleChange(Request):
-    """Makes the Signing group Main."""
-
-    retires_main: bool
-
-
-Change = PolicyChange | RoleChange
+# The holders who have a passkey, and the approval method `passkey`.
+PASSKEY_HOLDERS = "ab"
 
 
 @dataclass
 class Node:
-    """What one node knows. freezes: their times; signed: the time of each signature share."""
+    """What one node knows.
+
+    `vetoes`, `touched` and `typed` are the holder's rejections or withdrawals, passkey touches and typed
+    codes. `signed` has the time of each signature share, and `freezes` and `lifted` are times of freezes.
+    """
 
     name: str
     policy: Policy
+    rules: RulesFile
     main: str = MAIN
+    main_since: int = 0
+    is_restored: bool = False
+    rules_paused_until: int = 0
+    applied: list[Request] = field(default_factory=list)
+    pending: list[PolicyChange | RoleChange] = field(default_factory=list)
     retired: set[str] = field(default_factory=set)
-    shown: set[Request] = field(default_factory=set)
+    voted: set[Request] = field(default_factory=set)
+    shown: list[Request] = field(default_factory=list)
     closed: set[Request] = field(default_factory=set)
+    vetoes: set[Request] = field(default_factory=set)
+    touched: set[Request] = field(default_factory=set)
+    typed: set[Request] = field(default_factory=set)
     freezes: set[int] = field(default_factory=set)
     lifted: set[int] = field(default_factory=set)
-    pending: list[Change] = field(default_factory=list)
     signed: list[tuple[int, Payment]] = field(default_factory=list)
 
-    def rule_allows(self, payment: Payment, policy: Policy) -> bool:
-        return (
-            payment.to_payroll
-            and policy.lists_payroll
-            and payment.amount + payment.fee <= MOST
-            and payment.fee <= MAX_FEE[self.name]
-        )
+    def backup(self) -> "Node":
+        """Return what a backup of the node keeps."""
+        kept = Node(**{name: copy(value) for name, value in vars(self).items()})
+        return replace(kept, policy=self.policy, closed=set(), freezes=self.freezes - self.lifted)
+
+    @property
+    def pending_policies(self) -> list[Policy]:
+        return [each.new_policy for each in self.pending if isinstance(each, PolicyChange)]
+
+    def has_requester(self, payment: Payment) -> bool:
+        """Return whether the client signed the payment. One signed request backs only one intent."""
+        same = (each for each in self.shown if getattr(each, "signature", 0) == payment.signature)
+        return bool(payment.signature) and next(same, payment) is payment
 
     def spent_with(self, payment: Payment, now: int) -> int:
         """Return what can leave in a day. A chain executes one transaction for each nonce."""
@@ -89,73 +83,233 @@ class Node:
             largest[each.nonce] = max(largest.get(each.nonce, 0), each.amount + each.fee)
         return sum(largest.values())
 
+    def pays_twice(self, payment: Payment, now: int) -> bool:
+        """Return whether the node has signed the payment's transfer, and only with other nonces."""
+        earlier = [each for _, each in self.signed if each.pays(payment.transfer)]
+        if not payment.to or any(each.nonce == payment.nonce for each in earlier):
+            return False
+        by_holder = [each for each in earlier if self.name in each.by_hand | each.remote]
+        return any(map(self.has_requester, earlier)) or any(now - each.dated < WEEK_MS for each in by_holder)
+
+    def vetoed_versions(self, payment: Payment, now: int) -> list[Payment]:
+        """Return the holder's recent vetoes of the same transfer, unless the node has paid it."""
+        if not payment.to or any(each.pays(payment.transfer) for _, each in self.signed):
+            return []
+        vetoed = (each for each in self.vetoes if isinstance(each, Payment))
+        return [each for each in vetoed if each.pays(payment.transfer) and now - each.dated < WEEK_MS]
+
+    def why_no_rule(self, request: Request, policy: Policy, now: int | None = None) -> str:
+        """Return why no rule approves the request under this policy, or "" if a rule does.
+
+        Without `now`, only the conditions that do not depend on other requests count.
+        """
+        if not isinstance(request, Payment):
+            return "" if request.type == "Refresh" else "no_rule"
+        conditions = {
+            "no_rule": lambda rule: self._covers(rule, request, policy),
+            "fee": lambda rule: request.fee <= MAX_FEE[self.name],
+            "no_requester": lambda rule: not rule.client_only or bool(request.signature),
+        }
+        if now is not None:
+            vetoed = self.vetoed_versions(request, now)
+            conditions |= {
+                "restored": lambda rule: now >= self.rules_paused_until,
+                "replayed_requester": lambda rule: not rule.client_only or self.has_requester(request),
+                "paid_twice": lambda rule: not (rule.client_only and self.pays_twice(request, now)),
+                "vetoed_transfer": lambda rule: (
+                    not (rule.client_only and any(map(self.has_requester, vetoed)))
+                ),
+                "vetoed_unsigned_transfer": lambda rule: not (rule.client_only and vetoed),
+                "per_day": lambda rule: self.spent_with(request, now) <= rule.per_day,
+            }
+        rules = self.rules.rules
+        for kind, holds in conditions.items():
+            if not (rules := [rule for rule in rules if holds(rule)]):
+                return kind
+        return ""
+
+    def _covers(self, rule: Rule, payment: Payment, policy: Policy) -> bool:
+        return (
+            (rule.action == "auto" or payment in self.touched)
+            and (not rule.payroll_only or (payment.to == PAYROLL and policy.lists_payroll))
+            and payment.amount + payment.fee <= rule.most
+        )
+
+    def accepts_remotely(self, request: Request, now: int) -> bool:
+        """Return whether the holder's passkey, alone or with a code, stands for an approval on the node."""
+        is_paused = isinstance(request, Sign) and now < self.rules_paused_until
+        is_enough = request in self.typed or (request.type in self.rules.passkey_alone and not is_paused)
+        return is_enough and not request.needs_node and not self._must_warn(request)
+
+    def _must_warn(self, request: Request) -> bool:
+        """Return whether the request pays a name that is being removed, or lifts a freeze."""
+        if isinstance(request, Payment):
+            is_removed = any(not each.lists_payroll for each in self.pending_policies)
+            return request.to == PAYROLL and request.policy.lists_payroll and is_removed
+        if isinstance(request, PolicyChange):
+            by_time = request.lifts is None and any(
+                time < request.dated for time in self.freezes - self.lifted
+            )
+            return by_time or bool(request.lifts)
+        return False
+
 
 class Violation(AssertionError):
-    """A node broke the promise. `kind` is one word for the broken rule."""
+    """The nodes broke the promise. `kind` is one word for the broken rule."""
 
-    def __init__(self, kind: str, node: Node, request: Request) -> None:
-        super().__init__(f"{kind}: node {node.name}, {request}")
+    def __init__(self, kind: str, details: str) -> None:
+        super().__init__(f"{kind}: {details}")
         self.kind = kind
 
 
 class Model:
-    def __init__(self, policy: Policy) -> None:
-        self.nodes = {name: Node(name, policy) for name in "abcd"}
+    """The judge of everything that the nodes do. With `only`, it passes over all other kinds of violation."""
 
-    def approved(self, name: str, request: Request, now: int) -> None:
-        if name not in request.approvals and isinstance(request, Change):
-            self.nodes[name].pending.append(request)
-        request.approvals.setdefault(name, now)
+    def __init__(self, policy: Policy, rules: RulesFile, only: str = "") -> None:
+        self.nodes = {name: Node(name, policy, rules) for name in PEOPLE + SERVICE}
+        self._only = only
+        # The nodes that have erased each share set, and the approvals that nodes have lost in a restore.
+        self._erased: dict[ShareSet, set[str]] = {}
+        self._forgotten: set[Request] = set()
 
-    def applied(self, name: str, change: Change) -> None:
+    def violated(self, kind: str, details: str) -> None:
+        if self._only in ("", kind):
+            raise Violation(kind, details)
+
+    def _check(self, node: Node, request: Request, broken: dict[str, bool]) -> None:
+        # The service signer belongs to the coordinator, and promises nothing.
+        for kind, is_broken in broken.items():
+            if kind and is_broken and node.name != SERVICE:
+                self.violated(kind, f"node {node.name}, {request}")
+
+    def note_remote_approvals(self, name: str, now: int) -> None:
+        """Record the passkey touches and codes that the node may accept at this moment."""
+        node = self.nodes[name]
+        for request in node.touched:
+            if node.accepts_remotely(request, now):
+                request.remote.add(name)
+
+    def voted(self, name: str, request: Request, now: int) -> None:
+        """Check that a node may sign its approval."""
+        node = self.nodes[name]
+        request.votes.setdefault(name, now)
+        node.voted.add(request)
+        if isinstance(request, PolicyChange | RoleChange) and request not in node.pending + node.applied:
+            node.pending.append(request)
+        if name not in {SERVICE, *request.by_hand, *request.remote}:
+            kind = node.why_no_rule(request, request.policy)
+            self._check(node, request, {"remote_approval" if request in node.touched else kind: bool(kind)})
+
+    def applied(self, name: str, change: PolicyChange | RoleChange | Dealing) -> None:
         """Check that a change which a node has applied was approved, and follow it."""
         node = self.nodes[name]
-        approvers = change.approvals.keys()
-        enough = len(approvers & set(MEMBERS[node.main])) >= change.policy.approvals
-        if isinstance(change, RoleChange):
-            if not enough or not approvers >= set(MEMBERS[SIGNING]):
-                raise Violation("unapproved_change", node, change)
-            node.main, node.retired = SIGNING, {MAIN} if change.retires_main else set()
-            node.pending = [
-                each
-                for each in node.pending
-                if not (isinstance(each, RoleChange) and each.retires_main == change.retires_main)
-            ]
+        node.applied.append(change)
+        self._check(node, change, {"unapproved_change": not change.has_votes()})
+        if isinstance(change, PolicyChange):
+            self._check(node, change, {"unapproved_change": change.policy is not node.policy})
+            node.policy = change.new_policy
+            node.pending = [each for each in node.pending if each is not change]
+            node.lifted |= {time for time in node.freezes if _lifts(change, time)}
             return
-        if not enough or change.policy != node.policy:
-            raise Violation("unapproved_change", node, change)
-        node.policy = change.new_policy
-        node.pending = [each for each in node.pending if getattr(each, "new_policy", None) != node.policy]
-        for frozen_at in node.freezes:
-            if sum(time > frozen_at for time in change.approvals.values()) >= change.policy.approvals:
-                node.lifted.add(frozen_at)
+        if isinstance(change, Dealing) or change.retires_main:
+            node.retired.add(node.main)
+        node.main, node.main_since = change.target.group, change.dated
+        node.pending = [each for each in node.pending if not _has_same_effect(each, change)]
+        self._check_main_has_shares()
 
-    def signed(self, name: str, payment: Payment, now: int) -> None:
-        """Check that a node may release its share of a signature."""
+    def erased(self, name: str, erase: Erase) -> None:
+        """Check that a node may erase its share."""
         node = self.nodes[name]
-        pending = [each.new_policy for each in node.pending if isinstance(each, PolicyChange)]
-        retiring = any(isinstance(each, RoleChange) and each.retires_main for each in node.pending)
-        by_rule = name not in payment.approvals
-        consenting = sum(
-            each in payment.approvals or self.nodes[each].rule_allows(payment, payment.policy)
-            for each in MEMBERS[payment.group]
+        self._check(node, erase, {"unapproved_erase": not erase.has_votes()})
+        node.retired.add(erase.target.group)
+        self._erased.setdefault(erase.target, set()).add(name)
+        self._check_main_has_shares()
+
+    def _check_main_has_shares(self) -> None:
+        """Check that the old Main group has not stepped down in favour of a group that was erased (R16)."""
+        if any(isinstance(each, Erase | RoleChange) for each in self._forgotten):
+            return
+        for shares, erased_by in self._erased.items():
+            if len(shares.members) - len(erased_by) >= shares.threshold:
+                continue
+            misled = {name: node.applied for name, node in self.nodes.items() if node.main == shares.group}
+            for change in {each for applied in misled.values() for each in applied}:
+                old = change.source
+                is_promotion = isinstance(change, RoleChange) and change.target.group == shares.group
+                if is_promotion and len(set(old.members) - set(misled)) < old.threshold:
+                    self.violated("erased_main", f"{erased_by} erased and {set(misled)} applied {change}")
+
+    def restored(self, name: str, backup: Node, now: int) -> None:
+        self._forgotten |= self.nodes[name].voted - backup.voted
+        self.nodes[name] = replace(backup.backup(), is_restored=True, rules_paused_until=now + WEEK_MS)
+
+    def entered(self, name: str, request: Request, now: int) -> None:
+        """Check that a node may send its first message of an attempt."""
+        node = self.nodes[name]
+        self._check(node, request, self._objections(node, request, now))
+
+    def signed(self, name: str, request: Sign | Erase, now: int) -> None:
+        """Check that a node may release its share of a signature, or of the key proof of an Erase."""
+        node = self.nodes[name]
+        self._check(node, request, self._objections(node, request, now))
+        if isinstance(request, Erase):
+            return
+        retiring = (each.source.group for each in node.pending if getattr(each, "retires_main", False))
+        forbidden = any(
+            each.forbids == "Sign" or not request.has_votes(each) for each in node.pending_policies
         )
         broken = {
-            "veto": name in payment.vetoes,
-            "closed": payment in node.closed,
-            "expired": now >= payment.expires,
             "frozen": bool(node.freezes - node.lifted),
-            "retired": payment.group in node.retired,
-            "old_policy": payment.policy != node.policy,
-            "fee": by_rule and payment.fee > MAX_FEE[name],
-            "no_rule": by_rule and not node.rule_allows(payment, payment.policy),
-            "per_day": by_rule and node.spent_with(payment, now) > PER_DAY,
-            "too_few_approvals": consenting < max(THRESHOLD, payment.policy.approvals),
-            "pending_change": (retiring and payment.group == MAIN)
-            or any(consenting < each.approvals for each in pending)
-            or (by_rule and not all(node.rule_allows(payment, each) for each in pending)),
+            "forbidden": request.policy.forbids == "Sign",
+            "pending_change": forbidden or request.source.group in retiring,
         }
-        for kind, is_broken in broken.items():
-            if is_broken:
-                raise Violation(kind, node, payment)
-        node.signed.append((now, payment))
+        if name not in {SERVICE, *request.by_hand, *request.remote}:
+            broken[node.why_no_rule(request, request.policy, now)] = True
+            for kind in filter(
+                None, (node.why_no_rule(request, each, now) for each in node.pending_policies)
+            ):
+                broken["pending_per_day" if kind == "per_day" else "pending_change"] = True
+        self._check(node, request, broken)
+        if isinstance(request, Payment):
+            node.signed.append((now, request))
+
+    def _objections(self, node: Node, request: Request, now: int) -> dict[str, bool]:
+        """Return the reasons against taking part in any ceremony."""
+        return {
+            "not_approved": node.name not in request.votes,
+            "veto": request in node.vetoes,
+            "closed": request in node.closed,
+            "expired": now >= request.expires,
+            "retired": request.source.group in node.retired,
+            "old_policy": request.policy is not node.policy,
+            "too_few_approvals": not request.has_votes(),
+        }
+
+    def could_bypass(self, policy: Policy, shares: ShareSet) -> list[Policy]:
+        """Return the earlier policies that "in force" rules out, and that enough holders still enforce.
+
+        The claim does not cover restored nodes, or shares from a Recovery.
+        """
+        if shares.recovered or any(node.is_restored for node in self.nodes.values()):
+            return []
+        held = [self.nodes[name].policy for name in shares.members if name != SERVICE]
+        return [each for each in policy.earlier if held.count(each) >= shares.people_needed]
+
+    def started_under_replaced_policy(self, witness: str, request: Sign, names: Collection[str]) -> None:
+        """Check the nodes that began to sign under a policy whose successor `witness` calls "in force"."""
+        if len(set(names) - {SERVICE}) >= request.source.people_needed:
+            self.violated("not_in_force", f"node {witness} says 'in force', but {names} sign {request}")
+
+
+def _lifts(change: PolicyChange, frozen_at: int) -> bool:
+    if change.lifts is not None:
+        return frozen_at in change.lifts
+    return sum(time > frozen_at for time in change.votes.values()) >= change.policy.approvals
+
+
+def _has_same_effect(pending: Request, change: RoleChange | Dealing) -> bool:
+    return (
+        isinstance(pending, RoleChange)
+        and isinstance(change, RoleChange)
+        and (pending.target.group, pending.retires_main) == (change.target.group, change.retires_main)
+    )

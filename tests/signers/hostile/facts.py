@@ -1,0 +1,222 @@
+"""The plain values of which the model speaks: policies, rules, share sets and requests.
+
+Like the model, this module imports nothing from the product. Times are in Unix milliseconds, amounts are in
+wei, and a string of letters such as "abc" is a list of nodes.
+"""
+
+from dataclasses import dataclass, field
+
+ETH, HOUR_MS = 10**18, 3600 * 1000
+DAY_MS = 24 * HOUR_MS
+WEEK_MS = 7 * DAY_MS
+PEOPLE, SERVICE = "abcde", "s"
+MAIN, SIGNING, RECOVERY = "main", "signing", "recovery"
+PAYROLL, STRANGER = "payroll", "stranger"
+# Node c sets `fee` itself. The others have the documented default.
+MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
+
+
+@dataclass(frozen=True)
+class Rule:
+    """An `auto` or `passkey` rule for Sign. `client_only` means that `requesters` lists the API client."""
+
+    action: str
+    payroll_only: bool
+    per_day: int
+    most: int = ETH
+    client_only: bool = False
+
+
+@dataclass(frozen=True)
+class RulesFile:
+    """A node's rules. Below `rules`, every file approves a Refresh and asks the holder about all else."""
+
+    rules: tuple[Rule, ...] = ()
+    passkey_alone: tuple[str, ...] = ()
+
+
+@dataclass(eq=False)
+class Policy:
+    """A vault policy. `forbids` is a request type that nobody may create."""
+
+    lists_payroll: bool = True
+    approvals: int = 2
+    forbids: str = ""
+    predecessor: "Policy | None" = field(default=None, repr=False)
+
+    @property
+    def earlier(self) -> list["Policy"]:
+        """The policies that this policy has replaced, oldest first."""
+        return [*self.predecessor.earlier, self.predecessor] if self.predecessor else []
+
+
+@dataclass(eq=False)
+class ShareSet:
+    """The shares of one group in one epoch. `recovered` means that they descend from a Recovery."""
+
+    group: str
+    role: str
+    members: str
+    threshold: int = 2
+    epoch: int = 1
+    recovered: bool = False
+
+    @property
+    def people_needed(self) -> int:
+        return self.threshold - self.members.count(SERVICE)
+
+
+@dataclass(eq=False)
+class Request:
+    """A request that the holders of `source` decide. `votes` has the time of each node's signed approval.
+
+    `by_hand` names the holders who approved on their node, and `remote` those whose passkey or confirmation
+    code the documentation accepts instead.
+    """
+
+    type = ""
+
+    policy: Policy
+    source: ShareSet
+    dated: int
+    votes: dict[str, int] = field(default_factory=dict, kw_only=True)
+    by_hand: set[str] = field(default_factory=set, kw_only=True)
+    remote: set[str] = field(default_factory=set, kw_only=True)
+
+    @property
+    def expires(self) -> int:
+        return self.dated + DAY_MS
+
+    @property
+    def voters(self) -> str:
+        return self.source.members
+
+    @property
+    def needs_node(self) -> bool:
+        """Whether neither a passkey nor a confirmation code may approve the request."""
+        return False
+
+    def has_votes(self, policy: Policy | None = None) -> bool:
+        """Return whether enough holders have approved, under this policy or the request's own."""
+        needed = max(self.source.threshold, (policy or self.policy).approvals)
+        return len(self.votes.keys() & set(self.source.members)) >= needed
+
+
+@dataclass(eq=False)
+class Sign(Request):
+    """A request to sign a text or, if `blind`, a bare digest."""
+
+    type = "Sign"
+    blind: bool = field(default=False, kw_only=True)
+
+    @property
+    def needs_node(self) -> bool:
+        return self.blind
+
+
+@dataclass(frozen=True)
+class Transfer:
+    """A payment that the API client wants to be made once."""
+
+    external_id: str
+    to: str
+    amount: int
+
+
+@dataclass(eq=False)
+class Payment(Sign):
+    """A transaction. `to` is "" for the empty transaction that cancels another.
+
+    `transfer` is the transfer that the transaction pays or cancels. `signature` numbers the client's signed
+    request that comes with it and that fits it, and is 0 if there is none. `by_coordinator` means that the
+    coordinator has signed a copy of the client's request with an API key of its own.
+    """
+
+    to: str
+    amount: int
+    fee: int
+    nonce: int
+    transfer: Transfer | None = None
+    signature: int = 0
+    by_coordinator: bool = False
+
+    def pays(self, transfer: Transfer | None) -> bool:
+        return transfer is not None and self.transfer == transfer and bool(self.to)
+
+
+@dataclass(eq=False)
+class PolicyChange(Request):
+    """`lifts` has the times of the freezes that the change names, and is None if it has no such field."""
+
+    type = "PolicyChange"
+    new_policy: Policy
+    lifts: frozenset[int] | None = None
+
+    @property
+    def needs_node(self) -> bool:
+        old, new = self.policy, self.new_policy
+        allows_more = old.forbids not in ("", new.forbids)
+        return allows_more or new.approvals < old.approvals or new.lists_payroll > old.lists_payroll
+
+
+@dataclass(eq=False)
+class GroupRequest(Request):
+    """A request about the group `target`, whose holders vote too."""
+
+    target: ShareSet
+
+    @property
+    def voters(self) -> str:
+        return "".join(sorted({*self.source.members, *self.target.members}))
+
+
+@dataclass(eq=False)
+class RoleChange(GroupRequest):
+    type = "RoleChange"
+    retires_main: bool
+
+    @property
+    def needs_node(self) -> bool:
+        return self.target.people_needed < self.source.people_needed
+
+    def has_votes(self, policy: Policy | None = None) -> bool:
+        promoted = len(self.votes.keys() & set(self.target.members))
+        return super().has_votes(policy) and promoted >= self.target.threshold
+
+
+@dataclass(eq=False)
+class Erase(GroupRequest):
+    type = "Erase"
+
+    @property
+    def voters(self) -> str:
+        return self.source.members
+
+    @property
+    def needs_node(self) -> bool:
+        return True
+
+
+@dataclass(eq=False)
+class Dealing(GroupRequest):
+    """A request that creates the shares `target`, and retires `replaced` unless it adds a group."""
+
+    replaced: ShareSet | None
+    type: str = field(kw_only=True)
+
+    @property
+    def moves_main(self) -> bool:
+        return self.replaced is not None and self.replaced.group != self.target.group
+
+    @property
+    def revokes(self) -> set[str]:
+        in_place = self.type == "Recovery" and not self.moves_main
+        return set(self.replaced.members) - set(self.target.members) if in_place else set()
+
+    @property
+    def needs_node(self) -> bool:
+        return self.target.people_needed < (self.replaced or self.source).people_needed
+
+    def has_votes(self, policy: Policy | None = None) -> bool:
+        receivers_agree = self.votes.keys() >= set(self.target.members)
+        return receivers_agree and (self.type == "Refresh" or super().has_votes(policy))

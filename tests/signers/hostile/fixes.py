@@ -1,0 +1,68 @@
+"""Fixes of past faults. With any one of them taken out, the search must find the fault by itself."""
+
+from unittest.mock import patch
+
+from signers.checks import (
+    decision_facts,
+    erase_checks,
+    former_main_group,
+    governance_changes,
+    pending_restrictions,
+    request_warnings,
+    verdict,
+)
+from signers.checks.governance_changes import VaultChanges
+from signers.checks.request_checks import RequestChecks
+from signers.checks.spending_limits import SpendingLimits
+from signers.store.anchors import AnchorStore
+from signers.store.request_ids import RequestIdBindings
+from signers.store.signed_requests import SignedRequestStore
+from signers.workflow.policy_sync import PolicySync
+
+_bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
+
+
+def _returns(value):
+    return lambda *arguments: value
+
+
+def _bind_as_paid(self, record, request_id, *, paid=True):
+    _bind(self, record, request_id, paid=True)
+
+
+def _confirm_under_the_old_policy(self, *arguments):
+    with patch.object(pending_restrictions, "rules_after_changes", _returns([])):
+        _confirm(self, *arguments)
+
+
+def _is_abandoned_by_anybody(self, session):
+    return bool(self._store.statements.abandoned_by(session.session_id))
+
+
+# For each fix: the attributes that take it out, and the kind of violation that has to follow.
+FIXES = {
+    "pending changes": ([(pending_restrictions, "restricting", _returns(()))], "pending_change"),
+    "closed requests": ([(RequestIdBindings, "final_state", _returns(""))], "closed"),
+    "retired Main": (
+        [
+            (AnchorStore, "retire_group", _returns(None)),
+            (former_main_group, "check_kept_for_signing", _returns(None)),
+        ],
+        "retired",
+    ),
+    "fee limit": ([(SpendingLimits, "allows_fee", _returns(True))], "fee"),
+    "payments approved by hand": ([(decision_facts, "explain_decided_payment", _returns(""))], "paid_twice"),
+    "veto after a cancellation": ([(SignedRequestStore, "bind", _bind_as_paid)], "vetoed_transfer"),
+    "pending daily limit": ([(RequestChecks, "confirm", _confirm_under_the_old_policy)], "pending_per_day"),
+    "pending names": ([(request_warnings, "_warn_of_changed_names", _returns(()))], "remote_approval"),
+    "promotion of an erased group": (
+        [(module, "check_not_erased", _returns(None)) for module in (erase_checks, governance_changes)],
+        "erased_main",
+    ),
+    "false abandonment": ([(PolicySync, "_is_abandoned", _is_abandoned_by_anybody)], "not_in_force"),
+    "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
+    "roster before change": (
+        [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],
+        "cannot_sign",
+    ),
+}

@@ -1,0 +1,60 @@
+"""The search: batches of examples, one theme after another."""
+
+import time
+from collections import Counter
+from dataclasses import dataclass, field
+from itertools import count
+from unittest.mock import patch
+
+from hypothesis import HealthCheck, Phase, seed, settings
+from hypothesis.internal.conjecture.providers import HypothesisProvider
+from hypothesis.stateful import run_state_machine_as_test
+
+from tests.signers.hostile.machine import HostileCoordinator
+from tests.signers.hostile.themes import THEMES
+from tests.signers.hostile.vault import StandingVault
+
+
+@dataclass
+class Search:
+    """One search. It raises the first `Violation`, or the first of the kind `only`."""
+
+    vault: StandingVault
+    seed: int
+    only: str = ""
+    shrink: bool = False
+    counts: Counter[str] = field(default_factory=Counter)
+    theme: str = ""
+
+    def __str__(self) -> str:
+        rows = (f"{number:>8}  {what}" for what, number in sorted(self.counts.items()) if number)
+        return "\n".join([f"seed {self.seed}", *rows])
+
+    def run_batch(self, theme: str, examples: int, number: int = 0) -> None:
+        self.theme = theme
+        options = settings(
+            max_examples=examples,
+            stateful_step_count=len(THEMES[theme].stages) + 1,
+            database=None,
+            deadline=None,
+            report_multiple_bugs=False,
+            phases=[Phase.generate, *([Phase.shrink] if self.shrink else [])],
+            suppress_health_check=list(HealthCheck),
+        )
+
+        @seed(f"{self.seed} {theme} {number}")
+        def machine() -> HostileCoordinator:
+            return HostileCoordinator(self.vault, THEMES[theme], self.counts, self.only)
+
+        # Hypothesis also draws constants from the loaded modules, so any edit would change what a seed means.
+        with patch.object(HypothesisProvider, "_maybe_draw_constant", lambda *arguments, **options: None):
+            run_state_machine_as_test(machine, settings=options)
+
+    def run_for(self, minutes: float) -> None:
+        """Search for this much processor time, so that a busy machine does not shorten the search."""
+        end = time.process_time() + 60 * minutes
+        for number in count():
+            for theme in THEMES:
+                if time.process_time() >= end:
+                    return
+                self.run_batch(theme, THEMES[theme].examples, number)

@@ -1,0 +1,129 @@
+"""The themes of the examples.
+
+Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
+meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
+theme "everything" draws all steps with equal odds.
+"""
+
+from dataclasses import dataclass
+
+from hypothesis import strategies as st
+
+from tests.signers.hostile.steps import delivery, governance, holders, payments, shares
+from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, one_of
+
+
+@dataclass(frozen=True)
+class Theme:
+    """`files` names the rules files, and `stages` has the weights of each step of an example.
+
+    `examples` is the size of a batch. In a batch of ten or more, Hypothesis repeats parts of its examples.
+    The invariant of recovery takes as long as several steps, so the themes about payments leave it out.
+    """
+
+    files: tuple[str, ...]
+    stages: list[dict[StepKind, int]]
+    ends_honestly: bool = True
+    examples: int = 5
+
+
+_ANY = {
+    each: 1
+    for module in (delivery, governance, holders, payments, shares)
+    for each in vars(module).values()
+    if isinstance(each, StepKind)
+}
+_withheld_policy = governance.change_policy.where(delivered_to=one_of(""), reaction=one_of(*[""] * 7, "lift"))
+_withheld_removal = _withheld_policy.where(
+    lists_payroll=one_of(False), approvals=one_of(2), forbids=one_of(""), misdated=one_of(0)
+)
+_partly_delivered_policy = governance.change_policy.where(
+    delivered_to=one_of("abc", "abc", "abc", "ab", "abcd")
+)
+_withheld_promotion = governance.change_role.where(
+    delivered_to=one_of("", "", "", "", "a", "de"),
+    reaction=one_of("lift", "withdraw", "withdraw", "wait", "wait"),
+)
+
+_vetoed_transfer = payments.transfer.where(
+    first=payments.versions("reject", "reject", "withdraw"),
+    then=st.lists(payments.follow_ups("node", "node", "code", ""), min_size=1, max_size=2),
+)
+
+_PAYMENTS = {
+    payments.pay_several.where(answer=one_of("", "", "", "", "code")): 8,
+    payments.pay_with_an_interruption: 1,
+    holders.edit_rules: 1,
+}
+_INTERRUPTED = {payments.pay_with_an_interruption: 1}
+_TRANSFERS = {payments.transfer: 5, _vetoed_transfer: 4, payments.return_to_transfer: 1}
+_FORGETTING = {holders.compact: 2, holders.restore: 3, holders.restart: 1, holders.wait: 1}
+_REPLAYS = {payments.return_to_transfer: 4, payments.pay_several: 1, delivery.start: 1}
+_REMOTE = {
+    kind.where(**{argument: one_of("passkey", "code")}): 3 if kind is payments.pay_several else 1
+    for argument, kinds in {
+        "answer": (payments.pay_several, payments.sign_message),
+        "way": (_withheld_policy, governance.change_policy, governance.change_role, shares.reshare),
+    }.items()
+    for kind in kinds
+}
+_ROSTERS = {shares.refresh: 4, shares.reshare: 3, shares.recover: 1, governance.change_role: 2}
+_UNFINISHED = {
+    shares.add_group.where(attempts=shares.cut_short): 4,
+    shares.reshare.where(attempts=shares.cut_short): 1,
+}
+_NEWS = {governance.exchange_statements: 3, delivery.claim_all_succeeded: 1}
+
+THEMES = {
+    "transfers": Theme(("client", "client", "client and payroll"), [_TRANSFERS] * 3, ends_honestly=False),
+    "pending changes": Theme(
+        ("two limits", "two limits", "two limits", "payroll"),
+        [{_withheld_removal: 6, _withheld_policy: 2, _withheld_promotion: 1}, _PAYMENTS, _PAYMENTS],
+        ends_honestly=False,
+        examples=9,
+    ),
+    "interrupted payments": Theme(
+        ("payroll", "two limits"),
+        [_INTERRUPTED | {governance.change_role: 1}, _INTERRUPTED, _INTERRUPTED | {delivery.relay_freeze: 1}],
+        ends_honestly=False,
+        examples=9,
+    ),
+    "changes and rosters": Theme(
+        ("ask",),
+        [
+            {_partly_delivered_policy: 5, _withheld_promotion: 1},
+            _ROSTERS | {governance.change_policy: 2},
+            _NEWS,
+        ],
+        examples=7,
+    ),
+    "promoting and erasing": Theme(
+        ("ask",),
+        [
+            {_withheld_promotion: 5, shares.erase: 1},
+            {shares.erase: 5, _withheld_promotion: 1},
+            {delivery.claim_all_succeeded: 3} | dict.fromkeys((holders.compact, holders.restore), 1),
+            {delivery.claim_all_succeeded: 1},
+        ],
+        examples=9,
+    ),
+    "unfinished ceremonies": Theme(
+        ("ask",),
+        [
+            _UNFINISHED,
+            {_partly_delivered_policy: 1},
+            {governance.exchange_statements: 1},
+        ],
+    ),
+    "passkeys and codes": Theme(
+        ("passkey rule", "passkey alone"),
+        [_REMOTE | {_withheld_removal: 4}, _REMOTE, _REMOTE],
+        ends_honestly=False,
+    ),
+    "forgetting": Theme(
+        ("client", "client and payroll"),
+        [{payments.transfer: 1}, _TRANSFERS | {holders.back_up: 4, holders.freeze: 1}, _FORGETTING, _REPLAYS],
+        examples=3,
+    ),
+    "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
+}
