@@ -65,6 +65,7 @@ def ask_alice(site):
 
 def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(site, monkeypatch):
     first, *others = many_contracts(3)
+    Node.objects.update(software="0.3.0")
     added = site.succeed("PolicyChange", policy=change(first))
     assert Intent.parse(added.intent.encode()).min_software == "0.3.0"
     kept = policies.current_policy(Vault.objects.get()).to_full_json()["book"]["contracts"]

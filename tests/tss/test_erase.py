@@ -314,6 +314,7 @@ def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordina
         coordinator.ask("PolicyChange", policy={"creators": allowed})
     for type in ("SigningGroup", "RecoveryGroup"):
         delete_group(actor=SYSTEM, group=group(type))
+    Node.objects.filter(name="Carol").update(software="0.3.0")
     request = coordinator.ask("PolicyChange", policy={"creators": allowed})
     assert parse_intent(request.intent).min_software == "0.3.0"
 

@@ -318,7 +318,8 @@ def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(site):
     site.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
     for name in site.nodes:
         (site.folder / name / "policy.toml").write_text(
-            'version = 2\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
+            'version = 3\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
+            'requesters = ["*"]\nper_day = { SOL = "1000" }\n'
         )
         site.nodes[name].store.close()
         site.open(name)
