@@ -63,7 +63,7 @@ def record_veto(store: NodeStore, digest: str) -> None:
     with suppress(RefusalError), refuse_on_error():
         # This uses the system clock, so that an upgraded node can be unlocked while that is behind (R15).
         intent, now = Intent.parse(record.intent.encode()), clock()
-        api_key, until = load_requester(store, intent).api_key, now + PAYMENT_MEMORY_MS
+        api_key, until = load_requester(store, intent).api_key, min(now, intent.expires) + PAYMENT_MEMORY_MS
         for key in _list_veto_keys(intent):
             store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, api_key, until))
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
@@ -79,12 +79,15 @@ def is_accepted(store: NodeStore, change: Intent) -> bool:
     return bool(store.facts.about(f"accepted change {change.digest().hex()}"))
 
 
-def record_older_decisions(store: NodeStore) -> None:
-    """Record the facts of the decisions that older releases have stored. Later calls do nothing."""
-    if store.setting(_UPGRADED):
+def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:
+    """Record the facts of the decisions that older releases have stored.
+
+    Later calls do nothing without `again`, which covers a rollback followed by another upgrade.
+    """
+    if store.setting(_UPGRADED) and not again:
         return
     with store.database.transaction():
-        for text, decision, origin in store.requests.notable_decisions():
+        for text, decision, origin in store.requests.decided_by_people():
             record_veto(store, decision.digest.hex())
             with suppress(RefusalError), refuse_on_error():
                 # A withdrawal has replaced an approval, and so may a rejection have.

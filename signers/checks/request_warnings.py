@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 from signers.checks import decision_facts
 from signers.checks.double_payments import find_double_payments
-from signers.checks.freeze_checks import describe_freeze
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.pending_changes import change_outcome
@@ -101,9 +100,15 @@ def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[s
 def _warn_of_lifted_freezes(store: NodeStore, intent: Intent) -> Iterator[str]:
     """Yield a warning for each freeze that a PolicyChange names."""
     known = {freeze.reference(): freeze for freeze in store.freezes.active(intent.vault_id)}
+    labels = {pin.node_id: f"{sanitize(pin.label)} ({pin.node_id})" for pin in store.pins.all()}
+    labels[store.card().node_id] = "Your node"
     for named in intent.lifts:
-        unseen = (
-            f"Node {named.node_id} is said to have frozen the vault at {format_utc(named.time)}, but that"
-            " freeze never reached this node. Ask that node's holder why."
-        )
-        yield f"LIFTS A FREEZE: {describe_freeze(known[named]) if named in known else unseen}"
+        who, when = labels.get(named.node_id, f"Node {named.node_id}"), format_utc(named.time)
+        if named in known:
+            reason = sanitize(known[named].reason) or "no reason given"
+            yield f"LIFTS A FREEZE: {who} froze the vault at {when}: {reason}"
+        else:
+            yield (
+                f"LIFTS A FREEZE: {who} is said to have frozen the vault at {when}, but that freeze never"
+                " reached this node. Ask its holder why."
+            )

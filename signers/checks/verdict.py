@@ -179,10 +179,8 @@ def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapsho
         )
     # Several approvals can be collected while `per_day` has room for each of them, and be started together.
     if BY_STRICTNESS.index(verdict.action) > BY_STRICTNESS.index(_SATISFIES[known.origin]):
-        raise RefusalError(
-            NOT_AUTOMATIC,
-            "the rule that approved this request no longer matches it, so the node's holder must decide",
-        )
+        reason = verdict.node_only_reason or "the rule that approved this request no longer matches it"
+        raise RefusalError(NOT_AUTOMATIC, f"the node's holder must decide, because {reason}")
     count = vote_counting.count_votes
     approved = count(intent, request.manifest, request.policy, attempt.approvers, known.exclusions)
     for state in pending_restrictions.restricting(known.pending, intent):

@@ -161,7 +161,7 @@ def restore(context: CliContext, path: Path, backup_password_file: Path | None) 
     _print_summary(backup_file)
     click.echo(
         "Start the node with `run`, then check `quarantine list`. Shares that were created after the backup"
-        " have not been restored."
+        " have not been restored. ECDSA signing needs a Refresh of each of this node's groups first."
     )
     if restored:
         click.echo(restored)

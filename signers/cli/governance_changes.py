@@ -70,19 +70,25 @@ def lift_change(context: CliContext, request: str, yes: bool) -> None:
 
 
 @changes.command("accept")
-@click.argument("digest", help="The whole digest of the change, as `log` or `show` prints it in hex.")
+@click.argument("request", help="The request ID of the change, or the whole digest that `log` prints.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @pass_context
-def accept_change(context: CliContext, digest: str, yes: bool) -> None:
+def accept_change(context: CliContext, request: str, yes: bool) -> None:
     """Follow a change that the other holders' nodes have applied.
 
     Your node ignores a change that needs a withdrawn approval, or that promotes a group whose Erase you
     approved. It then refuses later requests. Ask the other holders first, and compare the digest with them.
     """
-    digest = "".join(digest.split()).lower()
-    if not re.fullmatch("[0-9a-f]{64}", digest):
-        raise click.BadParameter("must have 64 hex digits", param_hint="DIGEST")
+    text = "".join(request.split()).lower()
     with context.unlock_node() as node:
+        digests = {text} if re.fullmatch("[0-9a-f]{64}", text) else node.store.request_ids.matching(text)
+        if len(digests) != 1:
+            raise NodeError(
+                "unknown_request", f"{request} does not identify a request: give the whole digest"
+            )
+        (digest,) = digests
+        if digest in node.store.history.digests():
+            raise NodeError("already_applied", f"this node has already applied request {request}")
         if (record := node.store.requests.get(digest)) is not None:
             if not governance_status.is_governance_change(record):
                 raise NodeError(

@@ -30,7 +30,10 @@ _NEW_IN_VERSION = {
         " must approve payments with a memo, operations such as staking and deposits, user operations, call"
         " data suffixes, batches of Safe 1.5.0 and the other forms that 0.3.0 first decoded."
     ),
-    4: "automatic and passkey rules do not approve the forms and coins that release 0.4.0 first decodes.",
+    4: (
+        "automatic and passkey rules do not approve the forms and coins that release 0.4.0 first decodes."
+        " They also accept API clients that sign neither the group nor what a fee bump replaces."
+    ),
 }
 
 

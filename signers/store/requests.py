@@ -288,14 +288,11 @@ class RequestStore:
         )
         return _parse_approval(rows[0][0]) if rows else None
 
-    def notable_decisions(self) -> list[tuple[str, NodeApproval, str]]:
-        """Return the intent, decision and origin of all decisions except rules' approvals of a Sign."""
-        pattern = '%"type":"Sign"%'
+    def decided_by_people(self) -> list[tuple[str, NodeApproval, str]]:
+        """Return the intent, the decision and its origin for each decision that no rule made."""
         sql = """SELECT intent, approval, origin FROM decisions JOIN requests USING (digest)
-            WHERE intent <> '' AND (origin <> ? OR intent NOT LIKE ?)"""
-        return [
-            (row[0], _parse_approval(row[1]), row[2]) for row in self._database.rows(sql, (RULE, pattern))
-        ]
+            WHERE origin <> ? AND intent <> '' """
+        return [(row[0], _parse_approval(row[1]), row[2]) for row in self._database.rows(sql, (RULE,))]
 
     def decision_origin(self, digest: str, node_id: str) -> str:
         """Return the origin of this node's own decision, such as `OPERATOR` or `RULE`, or "" if there is

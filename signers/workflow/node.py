@@ -447,6 +447,7 @@ class SignerNode:
         """
         back_off, event_loop = BackOff(), NodeEventLoop(self)
         _ = self.transport
+        decision_facts.record_older_decisions(self.store, again=True)
         while True:
             began = time.monotonic()
             try:

@@ -1,11 +1,13 @@
 """A rule that relies on `external_id` never signs a payment on which holders have already decided (R35)."""
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from signers.checks import decision_facts, double_payments, request_warnings
 from signers.checks.requesters import VerifiedRequester
+from signers.daemon import StopSignal
 from signers.store import store as store_module
 from signers.workflow import compaction, request_status
 from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
@@ -242,14 +244,20 @@ def test_a_veto_survives_compaction_and_a_restore(transfers, monkeypatch, with_i
     assert transfers.verdict(present_later(transfers, PAYMENT, days * DAY)) == verdict
 
 
-def test_the_decisions_of_an_older_release_get_their_facts(transfers):
+@pytest.mark.parametrize("after_a_rollback", [False, True])
+def test_the_decisions_of_an_older_release_get_their_facts(transfers, monkeypatch, after_a_rollback):
     world = transfers.world
     world.approve(transfers.present(PAYMENT), "a")
     twice = replace(PAYMENT, value=2 * PAYMENT.value)
     reject(world, transfers.present(twice, transfers.create(amount="2", external_id="inv-18")))
     world.store("a").database.execute("DELETE FROM facts")
-    world.store("a").set_setting(decision_facts._UPGRADED, "")
-    world.restart("a")
+    if after_a_rollback:
+        monkeypatch.setattr(compaction.CompactionSchedule, "run_if_due", Mock(side_effect=StopSignal))
+        with pytest.raises(StopSignal):
+            world.restart("a").run(pause=print)
+    else:
+        world.store("a").set_setting(decision_facts._UPGRADED, "")
+        world.restart("a")
     assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "ask"
     assert (
         transfers.verdict(transfers.present(twice, transfers.create(amount="2", external_id="inv-18")))

@@ -175,15 +175,16 @@ def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
     assert vault.anchor("a").main_group_id == SIGNING
 
 
-def test_the_command_accepts_only_a_whole_digest_of_a_change(keyed) -> None:
+def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
     change, refresh = withdrawable_change(keyed, required_approvals=3), keyed.ask.refresh()
     keyed.approve(change, "a", "b")
     keyed.nodes["a"].withdraw(stored_record(keyed, change), "it was reported as failed")
-    assert "64 hex digits" in keyed.command("a", "changes", "accept", change.digest[:16], "--yes").output
+    assert "give the whole digest" in keyed.command("a", "changes", "accept", "17", "--yes").output
     assert "not_a_change" in keyed.command("a", "changes", "accept", refresh.digest, "--yes").output
     declined = keyed.command("a", "changes", "accept", change.digest, input="n\n")
     assert (declined.exit_code, "2 -> 3" in declined.output) == (1, True)
     assert not is_accepted(keyed.store("a"), change.intent)
-    assert keyed.command("a", "changes", "accept", change.digest.upper(), input="y\n").exit_code == 0
+    assert keyed.command("a", "changes", "accept", change.intent.request_id, input="y\n").exit_code == 0
     keyed.announce("a")
     assert keyed.nodes["a"].anchor(change.intent.vault_id).policy_hash == change.new_policy.hash()
+    assert "already_applied" in keyed.command("a", "changes", "accept", change.digest.upper(), "--yes").output

@@ -52,8 +52,8 @@ def test_a_holder_s_earlier_freezes_are_lifted_with_the_named_one_but_no_later_o
 def test_the_approver_is_told_which_freezes_are_lifted(keyed: World) -> None:
     request = lift(keyed, frozen_by(keyed, "a"), frozen_by(keyed, "c"), required_approvals=3)
     for text in renderings(keyed, request):
-        assert f"LIFTS A FREEZE: Node {keyed.node_id('a')} froze" in text
-        assert f"Node {keyed.node_id('c')} is said to have frozen the vault" in text
+        assert "LIFTS A FREEZE: Your node froze" in text
+        assert f"c ({keyed.node_id('c')}) is said to have frozen the vault" in text
         assert "lifts every freeze" not in text
     assert all("Vault freeze: possibly frozen" in text for text in renderings(keyed, request, "b"))
 
