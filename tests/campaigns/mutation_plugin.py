@@ -285,7 +285,7 @@ def _clear_caches(modules: list[Module], now: set[tuple[str, int]]) -> None:
     if len(modules) == 1:
         modules[0].answers = [each for each in kept if _place(each) == modules[0].place]
     answers = modules[0].answers
-    others = [each for each in kept if each not in answers]
+    others = [each for each in kept if each not in answers and not _belongs_to_fixture(each)]
     worlds = [
         each
         for each in others
@@ -302,6 +302,11 @@ def _clear_caches(modules: list[Module], now: set[tuple[str, int]]) -> None:
     if now or asked != [each.cache_info() for each in answers]:
         for each in others:
             each.cache_clear()
+
+
+def _belongs_to_fixture(function: Any) -> bool:
+    """Return whether a session fixture has created this cache, which then stays as long as the fixture."""
+    return _place(function).endswith(".conftest") and "<locals>" in function.__qualname__
 
 
 def _place(function: Any) -> str:
