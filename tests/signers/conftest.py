@@ -7,9 +7,10 @@ from typing import Any, TypeVar
 
 import pytest
 
+from signers.store.store import NodeStore
 from tests import fixture_cache
 from tests.services.databases import temporary_database
-from tests.signers.vault_history import VaultHistory, build_three_group_vault
+from tests.signers.vault_history import Member, VaultHistory, build_three_group_vault
 from tests.signers.world import World
 
 T = TypeVar("T", World, VaultHistory)
@@ -100,3 +101,23 @@ def vault(_vault_template: Callable[[bool], VaultHistory], tmp_path: Path) -> It
     See `build_three_group_vault`.
     """
     yield from _copy(_vault_template(fixture_cache.PAIRED), tmp_path / "vault")
+
+
+@pytest.fixture(scope="session")
+def _lone_template(tmp_path_factory: pytest.TempPathFactory) -> VaultHistory:
+    made = VaultHistory(tmp_path_factory.mktemp("standing") / "lone", "a")
+    made.close()
+    return made
+
+
+@pytest.fixture
+def lone(_lone_template: VaultHistory, tmp_path: Path) -> Iterator[Member]:
+    """Yield a node that knows no vault and no other node."""
+    for made in _copy(_lone_template, tmp_path / "lone"):
+        yield made.members["a"]
+
+
+@pytest.fixture
+def store(lone: Member) -> NodeStore:
+    """Return the store of `lone`."""
+    return lone.store

@@ -1,5 +1,7 @@
 """A node catches up with a vault's changes in whichever order it learns of them and of share sets (R12)."""
 
+from dataclasses import replace
+
 import pytest
 
 from signers.checks.decision_facts import is_accepted
@@ -8,6 +10,7 @@ from tests.signers.test_erase_and_promotion import withdraw
 from tests.signers.test_erase_verification import approve_on_node
 from tests.signers.test_governance_changes import record_governance_change
 from tests.signers.test_passkeys import stored_record
+from tests.signers.test_past_main_changes import verified
 from tests.signers.test_weaker_protection import change_policy as withdrawable_change
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory, refusal
 
@@ -188,3 +191,97 @@ def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
     keyed.announce("a")
     assert keyed.nodes["a"].anchor(change.intent.vault_id).policy_hash == change.new_policy.hash()
     assert "already_applied" in keyed.command("a", "changes", "accept", change.digest.upper(), "--yes").output
+
+
+def test_a_change_of_another_vault_is_refused_and_one_without_an_anchor_is_ignored(
+    vault: VaultHistory,
+) -> None:
+    foreign = vault.decree(vault.change_policy(erase_grace=1).but(vault_id="other", policy_hash=bytes(32)))
+    assert refusal(lambda: deliver(vault, foreign)) == "bad_decree"
+    vault.members["d"].checks.update_history(replace(vault.anchor("d"), vault_id="other"), [], [foreign])
+
+
+def test_a_recovery_into_a_new_group_confirms_a_change_and_replaces_the_old_sets(vault: VaultHistory) -> None:
+    change = change_policy(vault)
+    run(vault, vault.reshare("abc", 3), "ab")
+    recovery = vault.recover_into("main-2", "xy", 2)
+    certificate = vault.run(recovery, "fg").certificate
+    vault.certificates.remove(certificate)
+    deliver(vault, change, vault.decree(recovery, certificate.encode()))
+    anchors = vault.members["d"].store.anchors
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+    assert anchors.newest_certificate("main-2") == certificate
+    assert anchors.is_retired(VAULT, MAIN, 2)
+
+
+def test_a_confirmed_change_still_needs_its_approvals_and_other_requests_hide_no_proof(
+    vault: VaultHistory,
+) -> None:
+    change = change_policy(vault)
+    reshare = run(vault, vault.reshare("abc", 3), "ab")
+    assert refusal(lambda: deliver(vault, replace(change, decisions=()), reshare)) == "bad_decree"
+    deliver(vault, change, reshare, vault.decree(vault.sign(SIGNING)), vault.decree(vault.key_gen("xy")))
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+
+
+def test_the_approvers_who_are_still_holders_must_meet_the_policy(vault: VaultHistory) -> None:
+    deliver(vault, change_policy(vault, required_approvals=3))
+    change = change_policy(vault, "abc")
+    run(vault, vault.reshare("abx", 2), "ab")
+    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+
+
+def test_the_promoted_group_s_approvers_do_not_count_towards_a_higher_threshold(vault: VaultHistory) -> None:
+    promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
+    run(vault, vault.reshare("abc", 3), "ab")
+    assert refusal(lambda: deliver(vault, promotion)) == "bad_decree"
+
+
+def test_a_rival_set_of_the_known_epoch_decides_nothing(vault: VaultHistory) -> None:
+    old_set = vault.sets[MAIN]
+    run(vault, vault.refresh().with_manifest(vault.manifest(MAIN, "abc", 2, "signing", 2)), "ab")
+    vault.sets[MAIN] = old_set
+    vault.run(vault.refresh(), "ab")
+    promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
+    assert refusal(lambda: deliver(vault, promotion)) == "bad_decree"
+
+
+def test_a_past_promotion_confirms_a_policy_whoever_holds_the_old_main_group_now(vault: VaultHistory) -> None:
+    change = change_policy(vault)
+    move = vault.decree(vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
+    deliver(vault, move)
+    run(vault, vault.reshare("xy", 2), "ab")
+    deliver(vault, change, move)
+    assert vault.anchor("d").policy_hash == vault.policy.hash()
+
+
+def test_only_the_promotion_that_the_node_has_applied_confirms_a_policy(vault: VaultHistory) -> None:
+    vault.run(vault.share_to("signing-2", "xy", 2), "ab")
+    move = vault.decide(vault.change_role(SIGNING), *"abde")
+    deliver(vault, vault.decree(move))
+    forged, dates = (
+        change_policy(vault),
+        {"not_before": move.intent.not_before, "expires": move.intent.expires},
+    )
+    for proof in (
+        vault.change_role(SIGNING).but(**dates),
+        vault.decide(vault.change_role(SIGNING), *"abde"),
+        vault.decide(vault.change_role("signing-2").but(**dates), *"abxy"),
+    ):
+        assert refusal(lambda proof=proof: deliver(vault, forged, vault.decree(proof))) == "bad_decree"
+
+
+def test_a_role_that_a_group_already_had_confirms_no_promotion(vault: VaultHistory) -> None:
+    away = vault.decree(vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
+    back = vault.decree(vault.decide(vault.change_role(MAIN, source=SIGNING), *"abde"))
+    deliver(vault, away, back, to="f")
+    assert vault.anchor("f").main_group_id == MAIN
+    deliver(vault, away)
+    run(vault, vault.reshare("xy", 2), "ab")
+    assert refusal(lambda: deliver(vault, back)) == "bad_decree"
+
+
+def test_a_request_of_another_vault_hides_no_past_promotion(vault: VaultHistory) -> None:
+    promotion = vault.decide(vault.change_role(SIGNING), *"abde")
+    shown = [vault.decree(promotion.but(vault_id="other")), vault.decree(promotion)]
+    assert verified(vault, shown) == ["RoleChange"]
