@@ -1,4 +1,4 @@
-"""Single conditions of totals, operations, allowed calls and the vault policy (R35)."""
+"""Single conditions of totals, operations, allowed calls, the vault policy and its votes."""
 
 from dataclasses import replace
 
@@ -18,7 +18,8 @@ from signers.checks.call_rules import apply_rule_calls, list_call_warnings
 from tests.chains.call_builders import ACCOUNT, BOOK, POOL, SAVINGS, STRANGER, SUPPLY_ENTRY, WETH, encode
 from tests.chains.evm_builders import BOOK as LEGACY_BOOK
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
-from tests.wire.builders import policy
+from tests.wire import test_passkeys as passkeys
+from tests.wire.builders import card, policy
 from wire.address_book import AddressBook, NamedContract, NamedRecipient
 from wire.allowed_calls import AllowedCall, apply_allowlist, read_call
 from wire.attachments import AttachmentLoader, attachment_hash
@@ -249,3 +250,8 @@ def test_an_operation_has_no_memo_for_any_recipient_at_a_shared_address():
     assert explain_wrong_memo(book, CHAIN, PAYEE_TEXT).startswith("each of the 2 recipients")
     effects = replace(STAKE, parties=(Party("receiver", PAYEE_TEXT),)), STAKE, UnknownEffect("a message")
     assert [has_wrong_memo(each, book) for each in effects] == [True, False, False]
+
+
+def test_a_passkey_approval_counts_in_the_last_millisecond_of_its_request():
+    holder = passkeys.with_passkeys("alice", passkeys.authenticator().credential())
+    assert passkeys.check(passkeys.vote(time=passkeys.INTENT.expires), holder, card("bob")) == 1
