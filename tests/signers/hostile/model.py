@@ -40,6 +40,7 @@ class Node:
 
     `vetoes`, `touched` and `typed` are the holder's rejections or withdrawals, passkey touches and typed
     codes. `signed` has the time of each signature share, and `freezes` and `lifted` are times of freezes.
+    `needed_holder` has the requests in `voted` that no rule could have approved.
     """
 
     name: str
@@ -53,6 +54,7 @@ class Node:
     pending: list[PolicyChange | RoleChange] = field(default_factory=list)
     retired: set[str] = field(default_factory=set)
     voted: set[Request] = field(default_factory=set)
+    needed_holder: set[Request] = field(default_factory=set)
     shown: list[Request] = field(default_factory=list)
     closed: set[Request] = field(default_factory=set)
     vetoes: set[Request] = field(default_factory=set)
@@ -88,7 +90,7 @@ class Node:
         earlier = [each for _, each in self.signed if each.pays(payment.transfer)]
         if not payment.to or any(each.nonce == payment.nonce for each in earlier):
             return False
-        by_holder = [each for each in earlier if self.name in each.by_hand | each.remote]
+        by_holder = [each for each in earlier if self.name in each.by_hand or each in self.needed_holder]
         return any(map(self.has_requester, earlier)) or any(now - each.dated < WEEK_MS for each in by_holder)
 
     def vetoed_versions(self, payment: Payment, now: int) -> list[Payment]:
@@ -196,9 +198,10 @@ class Model:
         node.voted.add(request)
         if isinstance(request, PolicyChange | RoleChange) and request not in node.pending + node.applied:
             node.pending.append(request)
-        if name not in {SERVICE, *request.by_hand, *request.remote}:
-            kind = node.why_no_rule(request, request.policy)
-            self._check(node, request, {"remote_approval" if request in node.touched else kind: bool(kind)})
+        if name != SERVICE and (kind := node.why_no_rule(request, request.policy)):
+            node.needed_holder.add(request)
+            kind = "remote_approval" if request in node.touched else kind
+            self._check(node, request, {kind: name not in request.by_hand | request.remote})
 
     def applied(self, name: str, change: PolicyChange | RoleChange | Dealing) -> None:
         """Check that a change which a node has applied was approved, and follow it."""
