@@ -42,14 +42,18 @@ class History:
     def needs_consent(self, change: Request, node: Node, vetoed: Collection[Request]) -> bool:
         """Return whether the node may ignore a change until its holder runs `changes accept`.
 
-        That is so if a holder has vetoed the change. It is also so for the promotion of a group whose Erase
-        the node has approved, or after which a group was reshared under its former role.
+        That is so if a holder has vetoed the change, and for a PolicyChange whose approvers were replaced
+        under an earlier policy. It is also so for the promotion of a group whose Erase the node has approved,
+        or after which a group was reshared under its former role.
         """
-        if change in vetoed or not isinstance(change, RoleChange):
-            return change in vetoed
+        if change in vetoed:
+            return True
+        later = self.requests[self.requests.index(change) + 1 :]
+        if isinstance(change, PolicyChange):
+            replacing = (each for each in later if each.type in ("Recovery", "RoleChange", "Reshare"))
+            return any(each.policy in change.new_policy.earlier for each in replacing)
         erasing = {each.target.group for each in node.voted if isinstance(each, Erase)}
         former_roles = {(change.source.group, MAIN), (change.target.group, SIGNING)}
-        later = self.requests[self.requests.index(change) :]
         reshared = {(each.target.group, each.target.role) for each in later if each.type == "Reshare"}
         return change.target.group in erasing or bool(former_roles & reshared)
 
