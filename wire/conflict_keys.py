@@ -5,6 +5,7 @@ one.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import chain
 from typing import NamedTuple
 
@@ -12,7 +13,7 @@ from chains.addresses import evm_account, evm_checksum_address
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import parse_transaction
-from wire.intent import Intent
+from wire.intent import ExpectedKey, Intent
 from wire.payloads import DecodedPayload
 from wire.sign_batch import BatchItem
 
@@ -34,7 +35,13 @@ def evm_payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> It
     for item in batch.items if items is None else items:
         parsed = parse_transaction(batch.scheme, batch.hash, item.message)
         if isinstance(parsed, EvmTransaction):
-            yield EvmPayment(item, parsed, evm_account(key.child_key(item.path, batch.derivation_rule)))
+            yield EvmPayment(item, parsed, _derive_account(key, item.path, batch.derivation_rule))
+
+
+@lru_cache(maxsize=1024)
+def _derive_account(key: ExpectedKey, path: tuple[int, ...], rule: str) -> bytes:
+    """Return the EVM account at a path. It is cached, because each verdict on a request needs it often."""
+    return evm_account(key.child_key(path, rule))
 
 
 def conflict_keys(intent: Intent) -> Mapping[str, bytes]:
