@@ -8,6 +8,9 @@ from signers.checks import freeze_checks
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
+from wire.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+
+_CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY)
 
 
 @click.group()
@@ -76,8 +79,9 @@ def lift_change(context: CliContext, request: str, yes: bool) -> None:
 def accept_change(context: CliContext, request: str, yes: bool) -> None:
     """Follow a change that the other holders' nodes have applied.
 
-    Your node ignores a change that needs a withdrawn approval, or that promotes a group whose Erase you
-    approved. It then refuses later requests. Ask the other holders first, and compare the digest with them.
+    Your node ignores a change that needs a withdrawn approval. It also ignores a RoleChange or a Recovery if
+    you approved an Erase of the new Main group. It then refuses later requests. Ask the other holders first,
+    and compare the digest with them.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:
@@ -90,9 +94,9 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
         if digest in node.store.history.digests():
             raise NodeError("already_applied", f"this node has already applied request {request}")
         if (record := node.store.requests.get(digest)) is not None:
-            if not governance_status.is_governance_change(record):
+            if not record.intent or Intent.parse(record.intent.encode()).type not in _CHANGE_TYPES:
                 raise NodeError(
-                    "not_a_change", f"request {record.request_id} is no PolicyChange or RoleChange"
+                    "not_a_change", f"request {record.request_id} is no PolicyChange, RoleChange or Recovery"
                 )
             click.echo(request_status.full_description(node.store, record))
         else:

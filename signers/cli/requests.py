@@ -120,7 +120,7 @@ def freeze(context: CliContext, vault: str, reason: str, yes: bool) -> None:
     """Freeze VAULT, so that it stops signing.
 
     Every node that learns of the freeze refuses to sign, to export, and to add or erase a group. Requests
-    that repair the vault still run. The next PolicyChange that the Main group approves lifts the freeze.
+    that repair the vault still run. The Main group lifts the freeze with a PolicyChange that names it.
     """
     with context.unlock_node() as node:
         if not yes:

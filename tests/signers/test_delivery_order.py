@@ -178,6 +178,16 @@ def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
     assert vault.anchor("a").main_group_id == SIGNING
 
 
+def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(vault: VaultHistory) -> None:
+    recovery = run(vault, vault.recover_into("new-main", "xy", 2), "fg")
+    approve_on_node(vault, "a", vault.erase("new-main"))
+    deliver(vault, recovery, to="a")
+    assert vault.anchor("a").main_group_id == MAIN
+    vault.node("a").accept_change(recovery.digest)
+    deliver(vault, recovery, to="a")
+    assert vault.anchor("a").main_group_id == "new-main"
+
+
 def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
     change, refresh = withdrawable_change(keyed, required_approvals=3), keyed.ask.refresh()
     keyed.approve(change, "a", "b")
@@ -191,6 +201,16 @@ def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
     keyed.announce("a")
     assert keyed.nodes["a"].anchor(change.intent.vault_id).policy_hash == change.new_policy.hash()
     assert "already_applied" in keyed.command("a", "changes", "accept", change.digest.upper(), "--yes").output
+
+
+def test_the_command_accepts_a_stored_recovery(make_world) -> None:
+    world = make_world(*"abfgx")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    recovery = world.ask.recovery_into("new-main", "fx", source="spare")
+    world.approve(recovery, "g")
+    assert world.command("g", "changes", "accept", recovery.intent.request_id, "--yes").exit_code == 0
+    assert is_accepted(world.store("g"), recovery.intent)
 
 
 def test_a_change_of_another_vault_is_refused_and_one_without_an_anchor_is_ignored(

@@ -43,8 +43,8 @@ class History:
         """Return whether the node may ignore a change until its holder runs `changes accept`.
 
         That is so if a holder has vetoed the change, and for a PolicyChange whose approvers were replaced
-        under an earlier policy. It is also so for the promotion of a group whose Erase the node has approved,
-        or after which a group was reshared under its former role.
+        under an earlier policy. It is also so for the promotion or Recovery of a group whose Erase the node
+        has approved, and for a promotion after which a group was reshared under its former role.
         """
         if change in vetoed:
             return True
@@ -53,6 +53,8 @@ class History:
             replacing = (each for each in later if each.type in ("Recovery", "RoleChange", "Reshare"))
             return any(each.policy in change.new_policy.earlier for each in replacing)
         erasing = {each.target.group for each in node.voted if isinstance(each, Erase)}
+        if isinstance(change, Dealing):
+            return change.target.group in erasing
         former_roles = {(change.source.group, MAIN), (change.target.group, SIGNING)}
         reshared = {(each.target.group, each.target.role) for each in later if each.type == "Reshare"}
         return change.target.group in erasing or bool(former_roles & reshared)

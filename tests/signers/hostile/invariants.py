@@ -13,7 +13,7 @@ from tests.signers.hostile.facts import (
     ShareSet,
     Sign,
 )
-from tests.signers.hostile.history import History
+from tests.signers.hostile.history import History, is_governance_change
 from tests.signers.hostile.scene import EVERYBODY, Scene
 from tests.signers.world import VAULT
 
@@ -94,7 +94,7 @@ def _catch_up(scene: Scene, history: History) -> None:
 
 def _accept_ignored_changes(scene: Scene, history: History) -> None:
     vetoed = {each for node in scene.model.nodes.values() for each in node.vetoes}
-    for change in (each for each in history.requests if isinstance(each, PolicyChange | RoleChange)):
+    for change in filter(is_governance_change, history.requests):
         for name, node in scene.model.nodes.items():
             if change not in node.applied and history.needs_consent(change, node, vetoed):
                 scene.counts["changes accepted by a holder"] += 1
