@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from quorate.payments import accounts
 from quorate.payments.balances import list_balance_assets
-from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, BalanceSnapshot
 from quorate.payments.preparation import read_balance
 from quorate.payments.provider import RpcProvider, configured_chains
@@ -124,9 +124,6 @@ def _try_to_read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:
         return _read(lease)
     except ProviderUnavailable as error:
         return {"error": error.message}
-    except ProviderRefusal as error:
-        # The provider's own text is not shown, because it may repeat the API key.
-        return {"error": f"The RPC provider refused the request (JSON-RPC error {error.rpc_code})."[:500]}
 
 
 def _read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:
@@ -168,10 +165,6 @@ def _read_holding(provider: RpcProvider, address: str, contract: str, block: int
     try:
         return str(read_balance(provider, address, contract, block))
     except ProviderUnavailable:
-        raise
-    except ProviderRefusal as error:
-        if contract and "revert" in error.message.lower():
-            return None
         raise
     except ServiceError:
         return None

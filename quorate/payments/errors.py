@@ -22,11 +22,17 @@ class NoProvider(ServiceError):
 
 
 class ProviderRefusal(ServiceError):
-    """The RPC provider understood the request, and responded with the JSON-RPC error `rpc_code`."""
+    """The RPC provider's verdict on a simulation or a broadcast, with the JSON-RPC error `rpc_code`."""
 
     def __init__(self, rpc_code: int, message: str, data: Any = None) -> None:
         super().__init__(ErrorCode.WRONG_STATE, message)
         self.rpc_code, self.data = rpc_code, data
+
+    @property
+    def is_revert(self) -> bool:
+        """Return whether a contract reverted: code 3 (EIP-1474), or the word in the message or the data."""
+        texts = self.message, self.data if isinstance(self.data, str) else ""
+        return self.rpc_code == 3 or any("revert" in text.lower() for text in texts)
 
 
 class RowError(ServiceError):

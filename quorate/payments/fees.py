@@ -5,7 +5,6 @@ from statistics import median_low
 from typing import Any
 
 from chains.decoders.ethereum import EvmTransaction
-from quorate.payments.errors import ProviderRefusal
 from quorate.payments.provider import Block, RpcProvider, parse_quantity
 from vaults.errors import invalid
 from wire.fee_bump import MIN_RISE
@@ -45,16 +44,11 @@ def read_market_fees(provider: RpcProvider, head: Block) -> MarketFees:
     """Return the current fees. On a chain without a base fee, the whole gas price counts as the tip."""
     if head.base_fee is None:
         return MarketFees(None, provider.quantity("eth_gasPrice"))
-    try:
-        next_base_fee, tips = provider.read(
-            _parse_history, "eth_feeHistory", hex(_HISTORY_BLOCKS), "latest", [50]
-        )
-    except ProviderRefusal:
-        next_base_fee, tips = 0, []
-    try:
-        # The provider's own suggestion comes first, because it includes a chain's minimum tip (Polygon).
-        tip = provider.quantity("eth_maxPriorityFeePerGas")
-    except ProviderRefusal:
+    history = provider.read_optional(_parse_history, "eth_feeHistory", hex(_HISTORY_BLOCKS), "latest", [50])
+    next_base_fee, tips = history or (0, [])
+    # The provider's own suggestion comes first, because it includes a chain's minimum tip (Polygon).
+    tip = provider.read_optional(parse_quantity, "eth_maxPriorityFeePerGas")
+    if tip is None:
         tip = median_low(tips) if tips else max(0, provider.quantity("eth_gasPrice") - head.base_fee)
     return MarketFees(max(head.base_fee, next_base_fee), tip)
 

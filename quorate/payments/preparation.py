@@ -112,12 +112,11 @@ def prepare_transfers(
         return PreparedTransfers(vault, chain_id, sender, tuple(rows), None)
 
     provider = RpcProvider(chain_id)
-    with _refusal_as_outage(chain_id):
-        head = provider.latest_block()
-        market = fees.read_market_fees(provider, head)
-        mined_count = provider.transaction_count(sender.address, head.number)
-        pending_count = max(mined_count, provider.transaction_count(sender.address, "pending"))
-        balances = {queue.COIN: read_balance(provider, sender.address, queue.COIN, head.number)}
+    head = provider.latest_block()
+    market = fees.read_market_fees(provider, head)
+    mined_count = provider.transaction_count(sender.address, head.number)
+    pending_count = max(mined_count, provider.transaction_count(sender.address, "pending"))
+    balances = {queue.COIN: read_balance(provider, sender.address, queue.COIN, head.number)}
     first_unused, next_nonce = mined_count, pending_count
     # A plain payment gets its nonce only under the account's lock, so the queue does not matter here.
     needs_queue = any(order.nonce is not None or order.may_depend_on_queue for order in orders)
@@ -165,12 +164,20 @@ def read_balance(provider: RpcProvider, address: str, token: str, block: int) ->
     if token == queue.COIN:
         return provider.quantity("eth_getBalance", address, hex(block))
     data = _BALANCE_OF + bytes.fromhex(address[2:]).rjust(32, b"\0")
-    balance = provider.read(
-        lambda result: None if result == "0x" else parse_quantity(result[:66]),
-        "eth_call",
-        {"to": token, "data": f"0x{data.hex()}"},
-        hex(block),
-    )
+    try:
+        balance = provider.simulate(
+            lambda result: None if result == "0x" else parse_quantity(result[:66]),
+            "eth_call",
+            {"to": token, "data": f"0x{data.hex()}"},
+            hex(block),
+        )
+    except ProviderRefusal as refusal:
+        if not refusal.is_revert:
+            raise ProviderUnavailable(provider.chain_id, f"JSON-RPC error {refusal.rpc_code}") from None
+        message = (
+            f"The token contract at {token} on chain {provider.chain_id} reverts when asked for a balance."
+        )
+        raise wrong_state(message, "asset") from None
     if balance is None:
         raise wrong_state(f"There is no token contract at {token} on chain {provider.chain_id}.", "asset")
     return balance
@@ -191,15 +198,6 @@ def row_errors(position: int, row_count: int) -> Iterator[None]:
         if row_count == 1 or isinstance(error, ProviderUnavailable):
             raise
         raise RowError(position, error) from None
-
-
-@contextmanager
-def _refusal_as_outage(chain_id: int) -> Iterator[None]:
-    """Report a refused plain read as the provider's failure, because it says nothing about the transfer."""
-    try:
-        yield
-    except ProviderRefusal as refusal:
-        raise ProviderUnavailable(chain_id, f"JSON-RPC error {refusal.rpc_code}") from None
 
 
 def _build_transaction(
@@ -238,11 +236,11 @@ def _simulate(
     """Return the gas that the transaction needs. Raises `ProviderRefusal` if it would fail."""
     parameters = _estimate_parameters(sender, order, transaction)
     try:
-        gas = provider.quantity("eth_estimateGas", parameters)
+        gas = provider.simulate(parse_quantity, "eth_estimateGas", parameters)
         # ERC-20 allows a token to refuse a transfer by returning false, without reverting.
         if decode_token_transfer(order.call):
             call = {name: parameters[name] for name in ("from", "to", "data")}
-            if provider.call("eth_call", [call, "latest"]) == _FALSE:
+            if provider.simulate(str, "eth_call", call, "latest") == _FALSE:
                 raise ProviderRefusal(_EXECUTION_ERROR, "the token's transfer function returns false")
     except ProviderRefusal as refusal:
         reason = _revert_reason(refusal.data)

@@ -8,7 +8,7 @@ import json
 import logging
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -38,17 +38,18 @@ _FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
 _CHAIN_ID_VALID_S = 600.0
 # A URL whose newest block is older than this may have stopped following the chain.
 _MAX_HEAD_AGE = timedelta(minutes=2)
-# Providers report overload with these codes ("limit exceeded" in EIP-1474, and HTTP's), or only in words.
-_TRANSIENT_CODES = frozenset({-32005, 429})
-_TRANSIENT_TEXT = re.compile(
+# Only simulations and broadcasts can give a verdict on a transaction, and never in these words.
+_OVERLOAD_TEXT = re.compile(
     r"rate.?limit|too many requests|timed? ?out|try again|header not found|unknown block|unavailable"
     r"|quota|credits|capacity|unauthori[sz]ed|api.?key",
     re.IGNORECASE,
 )
-# An internal error is a verdict on the transaction only if it says so, as those of anvil and Hardhat do.
-_INTERNAL_ERROR = -32603
+# These codes mean an internal error or overload (EIP-1474, HTTP), unless the text is about the transaction:
+# anvil and Hardhat give verdicts with -32603, and Besu gives them with -32005.
+_PROVIDER_CODES = frozenset({-32603, -32005, 429})
 _VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
-_REVERT_TEXT = re.compile(r"revert", re.IGNORECASE)
+# This call runs no code and moves nothing, so only the provider can make it fail.
+_HARMLESS_CALL = {"from": f"0x{bytes(20).hex()}", "to": f"0x{'11' * 20}", "data": "0x"}
 _TRANSFER_EVENT = f"0x{hash_message('keccak256', b'Transfer(address,address,uint256)').hex()}"
 # A label of a host name with at least this many characters may be an API key.
 _MIN_SECRET_LABEL = 16
@@ -115,8 +116,9 @@ def display_host(url: str) -> str:
 class RpcProvider:
     """A client that fails over between the URLs of one chain. Raises `NoProvider` if there are none.
 
-    Every method raises `ProviderUnavailable` if the outcome is unknown, and `ProviderRefusal` for a
-    provider's own error. Retries are safe, because every request only reads, or sends the same signed bytes.
+    Every method raises `ProviderUnavailable` if no URL gives a usable response. Only `simulate` and `forward`
+    raise `ProviderRefusal`: the error of any other request is the provider's trouble, whatever it says.
+    Retries are safe, because every request only reads, or sends the same signed bytes.
     """
 
     def __init__(self, chain_id: int) -> None:
@@ -132,44 +134,111 @@ class RpcProvider:
         return sorted({display_host(url) for url in self._used_urls})
 
     def call(self, method: str, parameters: Sequence[Any] = ()) -> Any:
-        """Call a JSON-RPC method, and return its result unparsed."""
+        """Call a JSON-RPC method that reads, and return its result unparsed."""
         return self.read(lambda result: result, method, *parameters)
 
     def read(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
-        """Call a JSON-RPC method, and parse its result. A result that `parse` rejects is no response."""
-        return self._read(self._ranked(), parse, method, *parameters)
+        """Call a method that reads, and parse its result. A result that `parse` rejects is no response."""
+        return self._ask(self._ranked(), method, lambda url: _read(url, parse, method, parameters))
+
+    def read_optional(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
+        """Call a method that a provider need not have. Return None if the URLs respond only with errors."""
+
+        def request(url: str) -> T:
+            return _parse_result(parse, _post(url, method, parameters))
+
+        try:
+            return self._ask(self._ranked(), method, request, is_optional=True)
+        except ProviderRefusal:
+            return None
+
+    def read_each(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> Iterator[T]:
+        """Yield the result of each URL that has one, for evidence that only some providers can give."""
+        for endpoint in self._ranked():
+            with suppress(ProviderUnavailable):
+                yield self._ask(
+                    [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
+                )
+
+    def simulate(self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
+        """Run eth_call or eth_estimateGas. Raises `ProviderRefusal` if the call itself fails.
+
+        An error other than a revert counts only if no URL has a result, and a URL repeats the error after it
+        has run a harmless call at the same block.
+        """
+
+        def request(url: str) -> T:
+            try:
+                return _request_verdict(url, parse, method, (call, *block))
+            except ProviderRefusal as refusal:
+                if refusal.is_revert:
+                    raise
+            _read(url, str, method, (_HARMLESS_CALL, *block))
+            return _request_verdict(url, parse, method, (call, *block))
+
+        return self._ask(self._ranked(), method, request)
+
+    def forward(
+        self,
+        parse: Callable[[Any], T],
+        method: str,
+        parameters: Sequence[Any],
+        is_conclusive: Callable[[ProviderRefusal], bool] = lambda refusal: refusal.is_revert,
+    ) -> T:
+        """Send a broadcast or a client's own request. Raises `ProviderRefusal` if no URL has a result.
+
+        After an error that `is_conclusive`, no other URL is asked.
+        """
+        return self._ask(
+            self._ranked(),
+            method,
+            lambda url: _request_verdict(url, parse, method, parameters),
+            is_conclusive,
+        )
 
     def _ranked(self) -> list[_Endpoint]:
         return sorted(self._endpoints, key=lambda each: (each.is_behind, each.failures > 0))
 
-    def _read(self, ranked: list[_Endpoint], parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def _ask(
+        self,
+        ranked: list[_Endpoint],
+        method: str,
+        request: Callable[[str], T],
+        is_conclusive: Callable[[ProviderRefusal], bool] = lambda refusal: refusal.is_revert,
+        *,
+        is_optional: bool = False,
+    ) -> T:
+        """Make the request to one URL after another. A failure that `is_optional` is not held against it."""
         if not connection.in_atomic_block:
             # The connection returns to the pool, so that a slow provider cannot exhaust it.
             release_connection()
         problem = "it failed repeatedly just now"
-        for endpoint in (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
-            if endpoint.paused_until > time.monotonic():
+        refusals: dict[str, ProviderRefusal] = {}
+        for endpoint in ranked if is_optional else (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
+            if endpoint.paused_until > time.monotonic() or endpoint.url in refusals:
                 continue
             try:
                 self._verify_chain_id(endpoint)
-                value = _parse_result(parse, _post(endpoint.url, method, parameters))
+                value = request(endpoint.url)
+            except ProviderRefusal as refusal:
+                if is_conclusive(refusal):
+                    raise
+                refusals[endpoint.url] = refusal
             except _BadResponse as error:
                 problem = str(error)
-                self._record_failure(endpoint, method, problem)
+                if not is_optional:
+                    self._record_failure(endpoint, method, problem)
             else:
                 endpoint.failures = 0
                 self._used_urls.add(endpoint.url)
                 return value
-        raise ProviderUnavailable(self.chain_id, problem)
+        raise next(iter(refusals.values()), ProviderUnavailable(self.chain_id, problem))
 
     def _verify_chain_id(self, endpoint: _Endpoint) -> None:
         """Raise `_BadResponse` if the URL serves another chain, whose nonces and receipts would mislead."""
         if endpoint.verified_until > time.monotonic():
             return
-        try:
-            actual = _parse_result(parse_quantity, _post(endpoint.url, "eth_chainId", ()))
-        except ProviderRefusal:
-            raise _BadResponse("it refused eth_chainId") from None
+        actual = _read(endpoint.url, parse_quantity, "eth_chainId", ())
         if actual != self.chain_id:
             raise _BadResponse(f"it serves chain {actual}")
         endpoint.verified_until = time.monotonic() + _CHAIN_ID_VALID_S
@@ -187,18 +256,32 @@ class RpcProvider:
 
     def latest_block(self) -> Block:
         """Return the newest block. If it is old, compare all URLs, and prefer those that are ahead."""
-        request = _parse_block, "eth_getBlockByNumber", "latest", False
-        head = self.read(*request)
+        method, parameters = "eth_getBlockByNumber", ("latest", False)
+        head = self.read(_parse_block, method, *parameters)
         if len(self._endpoints) == 1 or datetime.now(UTC) - head.time < _MAX_HEAD_AGE:
             return head
         heads = []
         for endpoint in self._endpoints:
-            with suppress(ProviderRefusal, ProviderUnavailable):
-                heads.append((endpoint, self._read([endpoint], *request)))
+            with suppress(ProviderUnavailable):
+                block = self._ask(
+                    [endpoint], method, lambda url: _read(url, _parse_block, method, parameters)
+                )
+                heads.append((endpoint, block))
         head = max((head, *(block for _, block in heads)), key=lambda block: block.number)
         for endpoint, block in heads:
             endpoint.is_behind = block.number < head.number
         return head
+
+    def finalized_block(self) -> Block | None:
+        """Return the newest final block, or None if every URL answers for `latest` and has no such block."""
+        method = "eth_getBlockByNumber"
+        if block := next(
+            filter(None, self.read_each(_optional(_parse_block), method, "finalized", False)), None
+        ):
+            return block
+        if len(list(self.read_each(_parse_block, method, "latest", False))) < len(self._endpoints):
+            raise ProviderUnavailable(self.chain_id, "a URL does not answer, and no other has a final block")
+        return None
 
     def block(self, block: int | str) -> Block | None:
         """Return the canonical block with this number or tag, or None if the provider does not have it."""
@@ -276,6 +359,27 @@ def _parse_result(parse: Callable[[Any], T], result: Any) -> T:
         raise _BadResponse("its result was malformed") from None
 
 
+def _read(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
+    """Send a request that cannot give a verdict, and parse its result. Raises `_BadResponse`."""
+    try:
+        return _parse_result(parse, _post(url, method, parameters))
+    except ProviderRefusal as error:
+        # The provider's own text is left out, because it may repeat the API key.
+        raise _BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+
+
+def _request_verdict(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
+    """Send a request that can give a verdict. Raises `_BadResponse` or `ProviderRefusal`."""
+    try:
+        return _parse_result(parse, _post(url, method, parameters))
+    except ProviderRefusal as error:
+        is_internal = error.rpc_code in _PROVIDER_CODES and not _VERDICT_TEXT.search(error.message)
+        # A contract chooses its revert reason, which may contain any of the words for overload.
+        if not error.is_revert and (is_internal or _OVERLOAD_TEXT.search(error.message)):
+            raise _BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+        raise
+
+
 def _post(url: str, method: str, parameters: Sequence[Any]) -> Any:
     """Send one request, and return its result. Raises `_BadResponse` or `ProviderRefusal`."""
     status, content = _exchange(url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters})
@@ -289,21 +393,10 @@ def _post(url: str, method: str, parameters: Sequence[Any]) -> Any:
     match body:
         case {"error": {"code": int(code), "message": str(text)} as error}:
             message = "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE])
-            if _is_transient(code, text):
-                raise _BadResponse(f"JSON-RPC error {code}")
             raise ProviderRefusal(code, message, error.get("data"))
         case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
             return result
     raise _BadResponse("its response had no result")
-
-
-def _is_transient(code: int, text: str) -> bool:
-    """Return whether a JSON-RPC error is about the provider, so that another try or URL may succeed."""
-    # A contract chooses its revert reason, which may contain any of the words for overload.
-    if _REVERT_TEXT.search(text):
-        return False
-    is_internal = code == _INTERNAL_ERROR and not _VERDICT_TEXT.search(text)
-    return is_internal or code in _TRANSIENT_CODES or bool(_TRANSIENT_TEXT.search(text))
 
 
 def _exchange(url: str, body: dict[str, Any]) -> tuple[int, bytes]:
@@ -316,7 +409,7 @@ def _exchange(url: str, body: dict[str, Any]) -> tuple[int, bytes]:
                 content += chunk
                 if len(content) > _MAX_RESPONSE_BYTES:
                     raise ProviderRefusal(
-                        -32603, "The RPC provider's response is too large. Request less data."
+                        -32602, "The RPC provider's response is too large. Request less data."
                     )
                 if time.monotonic() > deadline:
                     raise _BadResponse("its response was too slow")

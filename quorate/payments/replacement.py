@@ -12,7 +12,7 @@ from chains.decoders.ethereum import EvmTransaction
 from quorate.payments import accounts, fees, lifecycle, queue, services
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepare_transfers, read_balance
-from quorate.payments.provider import RpcProvider, has_provider
+from quorate.payments.provider import RpcProvider, has_provider, parse_quantity
 from quorate.payments.wakeups import wake_account
 from tss.models import TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
@@ -54,7 +54,7 @@ def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None =
         if cancels:
             # The original's gas limit may be the very reason why providers refuse it.
             empty = {"from": transfer.account.address, "to": transfer.account.address, "data": "0x"}
-            gas = fees.add_gas_headroom(provider.quantity("eth_estimateGas", empty))
+            gas = fees.add_gas_headroom(provider.simulate(parse_quantity, "eth_estimateGas", empty))
     return PreparedReplacement(transfer, cancels, rise or DEFAULT_RISE, market, gas, balance)
 
 

@@ -10,7 +10,7 @@ from chains.schemes import ECDSA
 from chains.wallet_chains import personal_sign_message
 from product import VERSION
 from quorate.payments import accounts, queue
-from quorate.payments.provider import RpcProvider
+from quorate.payments.provider import RpcProvider, parse_quantity
 from quorate.rpc import deduplication, signing_requests, transactions
 from quorate.rpc.context import RpcContext
 from quorate.rpc.errors import INVALID_PARAMS, NO_METHOD, RpcError
@@ -43,7 +43,7 @@ def dispatch(context: RpcContext, method: str, parameters: Parameters) -> Any:
         return handler(context, parameters)
     if method not in _PROXIED_METHODS:
         raise RpcError(NO_METHOD, f"The method {method} does not exist or is not supported.")
-    result = RpcProvider(context.chain_id).call(method, parameters)
+    result = RpcProvider(context.chain_id).forward(lambda result: result, method, parameters)
     if method == "eth_getTransactionReceipt" and result:
         deduplication.mark_receipt_read(context, str(parameters[0]))
     return result
@@ -58,7 +58,7 @@ def _transaction_count(context: RpcContext, parameters: Parameters) -> str:
 
     Clients take their next nonce from it, and the provider knows nothing of transfers that await approval.
     """
-    count = RpcProvider(context.chain_id).quantity("eth_getTransactionCount", *parameters)
+    count = RpcProvider(context.chain_id).forward(parse_quantity, "eth_getTransactionCount", parameters)
     if parameters[1:] == ["pending"]:
         rows = context.key.vault.evm_accounts.filter(chain_id=context.chain_id)
         count = queue.next_free_nonce(rows.filter(address__iexact=str(parameters[0])).first(), count)

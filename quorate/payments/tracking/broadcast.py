@@ -98,7 +98,8 @@ def _send(attempt: Attempt, provider: RpcProvider) -> bool:
     refusal = "" if attempt.broadcast_at else _explain_missing_contract(attempt, provider)
     try:
         if not refusal:
-            provider.read(partial(_check_hash, attempt), "eth_sendRawTransaction", f"0x{attempt.signed}")
+            check, parameters = partial(_check_hash, attempt), [f"0x{attempt.signed}"]
+            provider.forward(check, "eth_sendRawTransaction", parameters, _needs_no_broadcast)
     except ProviderRefusal as error:
         if _NONCE_USED.search(error.message):
             return False
@@ -126,6 +127,10 @@ def _send(attempt: Attempt, provider: RpcProvider) -> bool:
             transaction_hash=transfer.transaction_hash if attempt.cancels else attempt.transaction_hash,
         )
     return was_dropped
+
+
+def _needs_no_broadcast(error: ProviderRefusal) -> bool:
+    return bool(_NONCE_USED.search(error.message) or _ALREADY_KNOWN.search(error.message))
 
 
 def _check_hash(attempt: Attempt, result: object) -> None:

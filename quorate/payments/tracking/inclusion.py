@@ -119,9 +119,8 @@ class BlockTracker:
         depth = settings.QUORATE["ETHEREUM_CONFIRMATIONS"].get(self._account.chain_id)
         if depth is not None:
             return Q(block_number__lte=self._head.number + 1 - depth)
-        with suppress(ProviderRefusal):
-            if finalized := self._provider.block("finalized"):
-                return Q(block_number__lte=finalized.number)
+        if finalized := self._provider.finalized_block():
+            return Q(block_number__lte=finalized.number)
         return Q(
             block_number__lte=self._head.number + 1 - DEFAULT_CONFIRMATIONS,
             mined_at__lte=self._head.time - DEFAULT_FINALITY_AGE,

@@ -9,7 +9,7 @@ from django.conf import settings
 from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
 from quorate.payments import provider
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
-from quorate.payments.provider import RpcProvider
+from quorate.payments.provider import RpcProvider, parse_quantity
 from quorate.runtime.keyed_pool import KeyedPool
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
 
@@ -66,24 +66,90 @@ def test_dead_urls_are_skipped_for_a_while(hosts, monkeypatch):
     assert [chain.calls.total() for chain in hosts] == [4, 4]
 
 
+# These are errors of Cloudflare, geth, Besu, proxyd and Infura, and two that would be verdicts elsewhere.
+PROVIDER_ERRORS = [
+    ("Cannot fulfill request", -32046),
+    ("transaction indexing is in progress",),
+    ("missing trie node",),
+    ("Initial sync is still in progress", -32008),
+    ("block is out of range", -32019),
+    ("daily quota used", -32005),
+    ("internal error", -32603),
+    ("insufficient funds",),
+]
+CALL = {"from": "0x" + "22" * 20, "to": "0x" + "33" * 20, "value": "0x1", "data": "0x"}
+REQUESTS = {
+    "read": lambda client: client.latest_block(),
+    "simulation": lambda client: client.simulate(parse_quantity, "eth_estimateGas", CALL),
+}
+
+
+@pytest.mark.parametrize("error", PROVIDER_ERRORS)
+@pytest.mark.parametrize("ask", REQUESTS.values(), ids=REQUESTS)
+def test_an_error_for_every_request_fails_over_and_is_no_verdict(hosts, ask, error):
+    first, second = hosts
+    first.intercept = fail_with(*error)
+    assert ask(RpcProvider(1))
+    second.intercept = first.intercept
+    with pytest.raises(ProviderUnavailable) as raised:
+        ask(RpcProvider(1))
+    assert error[0] not in raised.value.message
+
+
+def fail_for_call(*error, times=100):
+    remaining = iter(range(times))
+
+    def intercept(method, parameters):
+        if parameters[:1] == [CALL] and next(remaining, None) is not None:
+            raise RpcFailure(*error)
+
+    return intercept
+
+
 @pytest.mark.parametrize(
     ("error", "expected"),
     [
         (("daily quota used", -32005), ProviderUnavailable),
         (("upstream timed out, try again", -32603), ProviderUnavailable),
         (("internal error", -32603), ProviderUnavailable),
-        (("monthly quota exceeded", -32000), ProviderUnavailable),
-        (("EVM error OutOfFunds", -32603), ProviderRefusal),
         (("header not found",), ProviderUnavailable),
+        (("EVM error OutOfFunds", -32603), ProviderRefusal),
+        (("Transaction gas limit cap exceeded", -32005), ProviderRefusal),
         (("execution reverted: try again tomorrow", 3), ProviderRefusal),
+        (("VM execution error", -32015, "Reverted 0x"), ProviderRefusal),
         (("insufficient funds",), ProviderRefusal),
     ],
 )
-def test_overload_is_an_unknown_outcome_and_not_a_refusal(hosts, error, expected):
+def test_an_error_for_one_call_is_a_verdict_unless_it_reports_overload(hosts, error, expected):
     for chain in hosts:
-        chain.intercept = fail_with(*error)
+        chain.intercept = fail_for_call(*error)
     with pytest.raises(expected):
-        RpcProvider(1).latest_block()
+        REQUESTS["simulation"](RpcProvider(1))
+
+
+def test_a_simulation_needs_the_same_error_twice_and_no_result_from_another_url(hosts):
+    first, second = hosts
+    first.intercept, second.intercept = fail_for_call("block not found", times=1), fail_with("down")
+    assert REQUESTS["simulation"](RpcProvider(1)) == 21_000
+    first.intercept, second.intercept = fail_for_call("block not found"), lambda *_: None
+    assert REQUESTS["simulation"](RpcProvider(1)) == 21_000
+
+
+def test_a_revert_is_a_verdict_at_once(hosts):
+    first, second = hosts
+    first.intercept = fail_for_call("execution reverted")
+    with pytest.raises(ProviderRefusal):
+        REQUESTS["simulation"](RpcProvider(1))
+    assert (first.calls["eth_estimateGas"], second.calls.total()) == (1, 0)
+
+
+def test_an_optional_method_is_taken_from_any_url_and_its_lack_is_no_failure(hosts, caplog):
+    first, second = hosts
+    first.intercept = fail_with("method not found", -32601)
+    assert RpcProvider(1).read_optional(parse_quantity, "eth_maxPriorityFeePerGas") == second.tip
+    second.intercept = first.intercept
+    assert RpcProvider(1).read_optional(parse_quantity, "eth_maxPriorityFeePerGas") is None
+    assert not caplog.text
 
 
 def test_the_receipt_of_another_transaction_is_not_accepted(hosts):
