@@ -81,11 +81,13 @@ class SignedRequestStore:
         return ExternalIdBinding(*rows[0][1:]) if rows else None
 
     def bind(self, record: SignedRequestRecord, request_id: str, *, paid: bool = True) -> None:
-        """Bind the external id for good. A later call can only add that the same payments were signed."""
+        """Bind the external id to the first payments that are signed for it, or until then to a cancellation.
+
+        A cancellation must give way, because a rule for any requester can pay the id with another nonce.
+        """
         binding = ExternalIdBinding(record.payments_hash, request_id, int(paid))
         row = {"hash": _hash_external_id(record), **vars(binding)}
-        where = """external_id_hashes.payments_hash = excluded.payments_hash
-            AND external_id_hashes.paid < excluded.paid"""
+        where = "external_id_hashes.paid < excluded.paid"
         upsert(self._database, "external_id_hashes", "hash", row, where=where)
 
 

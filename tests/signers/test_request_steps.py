@@ -427,6 +427,20 @@ def test_r35_a_veto_of_an_id_ends_only_when_the_node_signs_the_payment(store, tr
     assert bool(load_requester(store, again).api_key) != cancels
 
 
+def test_r35_a_payment_with_another_nonce_binds_an_id_whose_cancellation_was_signed(store) -> None:
+    cancellation, cancelled, paid = filler(1), pay(1), pay(2)
+    for each, nonce in ((cancellation, 1), (cancelled, 1), (paid, 2)):
+        identify(store, each, payments_hash=f"nonce {nonce}", transfer_hash="transfer")
+    bind_external_id(store, cancellation)
+    assert load_requester(store, cancelled).api_key
+    # Only a rule for any requester, or the holder, can approve this payment.
+    assert not load_requester(store, paid).api_key
+    for each in (paid, cancellation, cancelled):
+        bind_external_id(store, each)
+        assert "already signed different payments" in load_requester(store, cancelled).problem
+    assert load_requester(store, paid).api_key
+
+
 def filler(nonce: int, **changes: Any) -> Intent:
     return pay(nonce, SENDER, value=0, **changes)
 
