@@ -42,6 +42,7 @@ from wire.trust_anchor import TrustAnchor
 from wire.vote_checks import holder_cards
 
 _INVALID = (CanonicalError, WireError, MPCError, RefusalError)
+_LAST_OVERTAKEN = "last_overtaken_change"
 
 
 class VaultChanges:
@@ -75,9 +76,7 @@ class VaultChanges:
             except (CanonicalError, WireError, MPCError) as error:
                 raise RefusalError("bad_decree", str(error)) from None
             except RefusalError as error:
-                # The coordinator keeps showing a promotion that an Erase has overtaken.
-                if error.code != "may_be_erased":
-                    raise RefusalError("bad_decree", f"{error.code}: {error.message}") from None
+                raise RefusalError("bad_decree", f"{error.code}: {error.message}") from None
 
     def verify_past_main_changes(self, anchor: TrustAnchor) -> list[Intent]:
         """Return the intents of the valid changes of the Main group that the anchor already reflects."""
@@ -103,8 +102,8 @@ class VaultChanges:
             raise RefusalError("vault_mismatch", "the governance change belongs to another vault")
         if intent.source is None or not _starts_from_anchor(intent, intent.source, anchor):
             return
-        if not (accepted := is_accepted(self._store, intent)):
-            check_not_erased(self._store, intent)
+        if not (accepted := is_accepted(self._store, intent)) and self._is_overtaken_by_erase(intent):
+            return
         if moves_main(intent, anchor):
             certificate = self._verify_certificate(intent, documents)
             anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
@@ -115,11 +114,7 @@ class VaultChanges:
             except RefusalError as refusal:
                 self._verify_approvals(_as_before(anchor, intent), intent, documents, Exclusions())
                 if not accepted and not self._is_confirmed(anchor, intent):
-                    raise RefusalError(
-                        refusal.code,
-                        f"{refusal.message}. If the other holders' nodes have applied {intent.type} request"
-                        f" {intent.request_id}, run `changes accept {intent.digest().hex()}` on this node",
-                    ) from None
+                    raise RefusalError(refusal.code, f"{refusal.message}. {_advise(intent)}") from None
         # The change is saved before the anchor is updated, so that the node can always prove the state that
         # it enforces.
         self._store.history.save(documents, proved=True)
@@ -127,6 +122,17 @@ class VaultChanges:
             anchors.change_policy(intent, data_key)
         else:
             anchors.move_main(intent, data_key)
+
+    def _is_overtaken_by_erase(self, intent: Intent) -> bool:
+        """Return whether an Erase forbids the change. It is shown again and again, but logged once."""
+        try:
+            check_not_erased(self._store, intent)
+        except RefusalError as refusal:
+            if self._store.setting(_LAST_OVERTAKEN) != intent.digest().hex():
+                self._store.set_setting(_LAST_OVERTAKEN, intent.digest().hex())
+                self._store.log(refusal.code, f"{refusal.message}. {_advise(intent)}")
+            return True
+        return False
 
     def _verify_decided_by_current_holders(
         self, anchor: TrustAnchor, intent: Intent, documents: HistoryDocuments, *, is_past: bool = False
@@ -241,6 +247,13 @@ class VaultChanges:
             )
         self._verifier.add_untrusted(certificate)
         return self._verifier.verify(certificate.hash(), "target_not_certified")
+
+
+def _advise(change: Intent) -> str:
+    return (
+        f"If the other holders' nodes have applied {change.type} request {change.request_id}, run"
+        f" `changes accept {change.digest().hex()}` on this node"
+    )
 
 
 def _as_before(anchor: TrustAnchor, change: Intent) -> TrustAnchor:

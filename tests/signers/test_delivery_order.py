@@ -182,7 +182,10 @@ def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(v
     recovery = run(vault, vault.recover_into("new-main", "xy", 2), "fg")
     approve_on_node(vault, "a", vault.erase("new-main"))
     deliver(vault, recovery, to="a")
+    deliver(vault, recovery, to="a")
     assert vault.anchor("a").main_group_id == MAIN
+    advice = f"run `changes accept {recovery.digest}`"
+    assert sum(advice in entry.message for entry in vault.node("a").store.log_entries()) == 1
     vault.node("a").accept_change(recovery.digest)
     deliver(vault, recovery, to="a")
     assert vault.anchor("a").main_group_id == "new-main"
