@@ -75,6 +75,16 @@ def record_backup(node, *other_hashes, event=backup_records.BACKUP):
     backup_records.record_backup_event(node.store, event, hashes, node.store.now())
 
 
+def drop_dead_index_entries():
+    """Rebuild the indexes, which still have the rows of earlier tests. `rows_read` would count those.
+
+    Postgres never hides a dead entry that it has merged with a live entry for the same key.
+    """
+    with connection.cursor() as cursor:
+        for table in connection.introspection.table_names(cursor):
+            cursor.execute(f'REINDEX TABLE "{table}"')
+
+
 def rows_read():
     """Return how many rows and index entries this transaction has read, by table or index."""
     with connection.cursor() as cursor:
@@ -102,6 +112,7 @@ def measure_signature(site):
 
 @pytest.mark.story
 def test_a_signature_costs_the_same_with_hundreds_of_vaults(site):
+    drop_dead_index_entries()
     with connection.cursor() as cursor:
         # Postgres rightly reads a table of a few pages in full, which would hide the plans for large tables.
         cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL statement_timeout = 0")
@@ -126,6 +137,7 @@ def test_a_signature_costs_the_same_with_hundreds_of_vaults(site):
 
 @pytest.mark.story
 def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(site):
+    drop_dead_index_entries()
     request, alice = site.ask("Sign", main_group(site), batch=SIGN), site.nodes["Alice"].identity.node_id
     number, voter = "lpad(n::text, 32, '0')", request.voters.get(node=alice)
     copy("tss_tssrequest", request.pk, id=number, digest="lpad(n::text, 64, '0')")
