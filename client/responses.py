@@ -235,6 +235,18 @@ class TransferData:
         return Decimal(self.answer["amount"])
 
     @property
+    def amount_received(self) -> Decimal | None:
+        """Return what arrived, which is less if a token takes a fee. It is None if unpaid or unknown."""
+        received = self.answer.get("amount_received")
+        return None if received is None else Decimal(received)
+
+    @property
+    def settled_by(self) -> str | None:
+        """Return the administrator who decided the final state, or None if the chain's evidence did."""
+        label: str | None = self.answer.get("settled_by")
+        return label
+
+    @property
     def nonce(self) -> int:
         return int(self.answer["nonce"])
 
@@ -268,7 +280,7 @@ class Balance:
 
 @dataclass(frozen=True)
 class AccountBalances:
-    """The balances of an address on one chain. If they could not be read, `error` says why."""
+    """The balances of an address on one chain. `error` says why all of them, or some tokens, are missing."""
 
     chain_id: int
     address: str

@@ -271,6 +271,8 @@ QUORATE: dict[str, Any] = {
     "ETHEREUM_CONFIRMATIONS": {},
     # A signed transfer that is not mined after this long counts as stuck in the metrics.
     "TRANSFER_STUCK_S": 15 * 60,
+    # A mined transfer that is not final after this long gets a reason, and counts in the metrics.
+    "TRANSFER_FINAL_S": 60 * 60,
     # The bearer token for POST /relay/v1/rooms. If it is empty, only the coordinator itself creates rooms.
     "RELAY_TOKEN": "",
     # How long a wallet's new share set waits for the request that activates it.

@@ -58,6 +58,8 @@ def request_actions(viewer: Viewer, request: TssRequest, *, unfinished: bool) ->
 
 def transfer_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ...]:
     """Return the actions that the viewer can take on a transfer. Prefetch `attempts` with their requests."""
+    if transfer.needs_settlement and transfer.organisation_id in viewer.administers:
+        return (ActionLink("Settle", reverse("desk:settle_transfer", args=[transfer.pk])),)
     if transfer.organisation_id not in viewer.works_in or not is_unmined(transfer):
         return ()
     attempts = [each for each in transfer.attempts.all() if each.state != AttemptState.VOID]

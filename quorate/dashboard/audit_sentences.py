@@ -101,6 +101,7 @@ _REQUESTS = {
     "alarm": "A suspicious vote was submitted in the name of {actor} for {subject}",
     "transfer.created": "{actor} created {subject}",
     "transfer.updated": "{subject} was updated, and its state is “{state}”",
+    "transfer.settled": "{actor} settled {subject} as “{state}”",
     "transfer.reorged": "A chain reorganisation removed the block of {subject}",
     "transfer.replacement_requested": "{actor} asked to speed up or cancel {subject}",
 }

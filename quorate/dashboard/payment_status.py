@@ -33,6 +33,7 @@ NOT_BROADCAST = Status(
 )
 SIGNED = Status("Signed", "running", "No RPC provider has accepted the transaction yet.")
 _SIGNING_FAILED = Status("Signing failed", "failed", "A holder may have a signature all the same.")
+_UNKNOWN_OUTCOME = Status("Mined, outcome unknown", "unsent", "The transaction is in a block.")
 TRANSFER_STATUSES: dict[str, Status] = {
     TransferState.AWAITING_APPROVAL: Status(
         "Awaiting approval", "awaitingapproval", "The transaction is not signed yet."
@@ -63,7 +64,7 @@ def transfer_status(transfer: Transfer) -> Status:
     states = {each.state for each in attempts} - {AttemptState.VOID}
     if transfer.state == TransferState.AWAITING_APPROVAL and states == {AttemptState.LOST}:
         return _SIGNING_FAILED
-    return TRANSFER_STATUSES[transfer.state]
+    return _state_status(transfer)
 
 
 def request_status(request: TssRequest) -> Status:
@@ -84,7 +85,11 @@ def signed_attempt_status(attempt: Attempt) -> Status:
     """Return the status of a transfer whose attempt is signed, even if no worker has recorded that yet."""
     if attempt.transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED):
         return NOT_BROADCAST if attempt.withheld else SIGNED
-    return TRANSFER_STATUSES[attempt.transfer.state]
+    return _state_status(attempt.transfer)
+
+
+def _state_status(transfer: Transfer) -> Status:
+    return _UNKNOWN_OUTCOME if transfer.needs_settlement else TRANSFER_STATUSES[transfer.state]
 
 
 @lru_cache(maxsize=2048)

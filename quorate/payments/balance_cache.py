@@ -13,17 +13,15 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from quorate.payments import accounts
-from quorate.payments.balances import list_balance_assets
+from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, BalanceSnapshot
-from quorate.payments.preparation import read_balance
 from quorate.payments.provider import RpcProvider, configured_chains
 from quorate.runtime import db_clock, task_queue
 from quorate.runtime.keyed_pool import KeyedPool
 from quorate.runtime.leases import Lease, LeaseLost, unleased
 from quorate.runtime.thread_pool import release_connection
 from vaults import policies
-from vaults.errors import ServiceError
 from vaults.models import Curve, Vault
 
 REFRESH = "payments.tasks.refresh_balances"
@@ -38,7 +36,7 @@ class Holding(TypedDict):
     """An address's balance of one asset.
 
     `balance` is in base units, as text because databases round large JSON numbers. It is None if the token's
-    contract does not report balances. `contract` is "" for the chain's coin.
+    contract did not report the balance. `contract` is "" for the chain's coin.
     """
 
     address: str
@@ -162,9 +160,5 @@ def _read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:
 
 def _read_holding(provider: RpcProvider, address: str, contract: str, block: int) -> str | None:
     """Return `Holding.balance`. One wrong token in the address book must not hide the other balances."""
-    try:
-        return str(read_balance(provider, address, contract, block))
-    except ProviderUnavailable:
-        raise
-    except ServiceError:
-        return None
+    balance = try_read_balance(provider, address, contract, block)
+    return str(balance) if isinstance(balance, int) else None

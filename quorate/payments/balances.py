@@ -7,6 +7,7 @@ from functools import partial
 
 from quorate.payments import accounts, queue
 from quorate.payments.accounts import Sender
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.preparation import describe_payment, read_balance
 from quorate.payments.provider import RpcProvider
 from vaults import policies
@@ -31,7 +32,7 @@ class AssetBalance:
 
 @dataclass(frozen=True)
 class AccountBalances:
-    """An account's balances on one chain. If they could not be read, `error` says why, and there are none."""
+    """An account's balances on one chain. `error` says why all of them, or some tokens, are missing."""
 
     chain_id: int
     address: str
@@ -46,7 +47,7 @@ class _Reading:
 
     block_number: int
     mined_count: int
-    balances: dict[NamedToken, int]
+    balances: dict[NamedToken, int | ServiceError]
 
 
 def read_balances(vault: Vault, chain_ids: Sequence[int], sender: Sender) -> list[AccountBalances]:
@@ -64,8 +65,14 @@ def read_balances(vault: Vault, chain_ids: Sequence[int], sender: Sender) -> lis
         assets = (
             AssetBalance(asset, balance, queued[asset.contract])
             for asset, balance in reading.balances.items()
+            if isinstance(balance, int)
         )
-        results.append(AccountBalances(chain_id, sender.address, reading.block_number, tuple(assets)))
+        error = " ".join(
+            f"The balance of {asset.symbol} could not be read. {problem.message}"
+            for asset, problem in reading.balances.items()
+            if isinstance(problem, ServiceError)
+        )
+        results.append(AccountBalances(chain_id, sender.address, reading.block_number, tuple(assets), error))
     return results
 
 
@@ -75,13 +82,26 @@ def list_balance_assets(book: AddressBook, chain_id: int) -> list[NamedToken]:
     return list(dict.fromkeys((coin, *list_assets(book, chain_id))))
 
 
+def try_read_balance(provider: RpcProvider, address: str, token: str, block: int) -> int | ServiceError:
+    """Return a balance, or the error of a token that fails alone. Raises `ProviderUnavailable`."""
+    try:
+        return read_balance(provider, address, token, block)
+    except ServiceError as error:
+        if token == queue.COIN:
+            raise
+        if isinstance(error, ProviderUnavailable):
+            # A broken token can look like an outage. In a real outage, this request fails too.
+            read_balance(provider, address, queue.COIN, block)
+        return error
+
+
 def _read_chain(book: AddressBook, sender: Sender, chain_id: int) -> _Reading | str:
     """Return the account's state on one chain, or the reason why it could not be read."""
     try:
         provider = RpcProvider(chain_id)
         block = provider.latest_block().number
         balances = {
-            asset: read_balance(provider, sender.address, asset.contract, block)
+            asset: try_read_balance(provider, sender.address, asset.contract, block)
             for asset in list_balance_assets(book, chain_id)
         }
         return _Reading(block, provider.transaction_count(sender.address, block), balances)

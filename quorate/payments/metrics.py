@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from django.db.models import Count
+from django.db.models import Count, QuerySet
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from quorate.payments import selectors
@@ -12,7 +12,7 @@ from quorate.payments.provider import configured_chains
 
 
 def collect() -> Iterator[Metric]:
-    """Yield the numbers of open transfers, stuck transfers, and accounts whose provider is failing."""
+    """Yield the numbers of open transfers, of those that need attention, and of failing providers."""
     transfers = GaugeMetricFamily("quorate_transfers_open", "Transfers that are not final.", labels=["state"])
     open_rows = Transfer.objects.filter(state__in=OPEN_STATES)
     counts = dict(open_rows.values_list("state").annotate(Count("pk")))
@@ -22,9 +22,17 @@ def collect() -> Iterator[Metric]:
     yield _by_chain(
         "quorate_transfers_stuck",
         "Transfers that were signed more than TRANSFER_STUCK_S ago and are not mined.",
-        Counter(
-            chain_id for _, chain_id in selectors.stuck_transfers().values_list("pk", "account__chain_id")
-        ),
+        _count_by_chain(selectors.stuck_transfers()),
+    )
+    yield _by_chain(
+        "quorate_transfers_unsettled",
+        "Mined token transfers without evidence of whether they paid.",
+        _count_by_chain(selectors.unsettled_transfers()),
+    )
+    yield _by_chain(
+        "quorate_transfers_not_final",
+        "Transfers that were mined more than TRANSFER_FINAL_S ago and are not final.",
+        _count_by_chain(selectors.overdue_transfers()),
     )
     failing = Account.objects.filter(look_at__isnull=False, failures__gt=0)
     yield _by_chain(
@@ -32,6 +40,10 @@ def collect() -> Iterator[Metric]:
         "Accounts with open transfers whose last query to the RPC provider failed.",
         Counter(failing.values_list("chain_id", flat=True)),
     )
+
+
+def _count_by_chain(transfers: "QuerySet[Transfer]") -> Counter[int]:
+    return Counter(chain_id for _, chain_id in transfers.values_list("pk", "account__chain_id"))
 
 
 def _by_chain(name: str, description: str, counts: Counter[int]) -> Metric:

@@ -93,6 +93,17 @@ class BalanceSnapshot(Leased):
         return f"{self.vault_id} on chain {self.chain_id}"
 
 
+class ChainFinality(models.Model):
+    """What a chain's providers have said about the tag `finalized` (`quorate.payments.tracking.finality`)."""
+
+    chain_id = models.BigIntegerField(primary_key=True)
+    has_finalized_block = models.BooleanField(default=False)
+    refusals = models.PositiveIntegerField(default=0)
+
+    def __str__(self) -> str:
+        return f"chain {self.chain_id}"
+
+
 class TransferState(models.TextChoices):
     """The state of a transfer. `quorate.payments.lifecycle.TRANSITIONS` lists the possible changes."""
 
@@ -145,7 +156,8 @@ class Transfer(models.Model):
     # else of the newest signed one. A cancellation does not count.
     transaction_hash = models.CharField(max_length=66, blank=True)
     # These describe the transaction that has used the nonce, whether or not it is this transfer's. `outcome`
-    # is the state that the transfer gets when that block is final. A reorg clears all of them.
+    # is the state that the transfer gets when that block is final, and `Mined` while there is no evidence of
+    # what a token did. A reorg clears all of them.
     outcome = models.CharField(max_length=20, choices=TransferState.choices, blank=True)
     included_hash = models.CharField(max_length=66, blank=True)
     block_number = models.BigIntegerField(null=True, blank=True)
@@ -153,6 +165,12 @@ class Transfer(models.Model):
     mined_at = models.DateTimeField(null=True, blank=True)
     # This is the fee in wei of this transfer's own transaction or cancellation, if it is in a block.
     fee_paid = Uint256Field(null=True, blank=True)
+    # This is the amount in the token's Transfer events, or 0 if a trace shows that the token returned false.
+    amount_received = Uint256Field(null=True, blank=True)
+    # This is when a worker last looked for evidence about a transfer whose outcome is unknown.
+    checked_at = models.DateTimeField(null=True, blank=True)
+    # This is the audit label of the administrator who has settled such a transfer. Release 0.3.0 writes null.
+    settled_by = models.CharField(max_length=64, null=True, blank=True)  # noqa: DJ001
 
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
@@ -186,6 +204,18 @@ class Transfer(models.Model):
     @property
     def is_open(self) -> bool:
         return self.state in OPEN_STATES
+
+    @property
+    def needs_settlement(self) -> bool:
+        """Return whether the transaction is mined, and there is no evidence of whether the token paid."""
+        return self.outcome == TransferState.MINED
+
+    @property
+    def amount_paid(self) -> int | None:
+        """Return the amount that arrived, or None if the transfer has not paid or the amount is unknown."""
+        if self.outcome != TransferState.CONFIRMED:
+            return None
+        return self.amount_received if self.token else self.amount  # type: ignore[no-any-return]
 
 
 class AttemptState(models.TextChoices):

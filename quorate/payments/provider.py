@@ -19,7 +19,6 @@ import httpx2
 from django.conf import settings
 from django.db import connection
 
-from mpc.message_hash import hash_message
 from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
 from quorate.runtime.thread_pool import release_connection
 
@@ -50,7 +49,6 @@ _PROVIDER_CODES = frozenset({-32603, -32005, 429})
 _VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
 # This call runs no code and moves nothing, so only the provider can make it fail.
 _HARMLESS_CALL = {"from": f"0x{bytes(20).hex()}", "to": f"0x{'11' * 20}", "data": "0x"}
-_TRANSFER_EVENT = f"0x{hash_message('keccak256', b'Transfer(address,address,uint256)').hex()}"
 # A label of a host name with at least this many characters may be an API key.
 _MIN_SECRET_LABEL = 16
 _QUANTITY, _HASH = re.compile(r"0x[0-9a-fA-F]{1,64}"), re.compile(r"0x[0-9a-fA-F]{64}")
@@ -65,21 +63,6 @@ class Block:
     time: datetime
     base_fee: int | None
     gas_limit: int | None
-
-
-@dataclass(frozen=True)
-class Receipt:
-    """The receipt of a mined transaction. `fee` is in wei, or None if the provider omits the price.
-
-    `lacks_transfer_event` is true if the receipt has its logs, and none of them is an ERC-20 Transfer event.
-    """
-
-    transaction_hash: str
-    block_number: int
-    block_hash: str
-    succeeded: bool
-    fee: int | None
-    lacks_transfer_event: bool
 
 
 @dataclass
@@ -291,18 +274,6 @@ class RpcProvider:
         """Return the number of transactions that an account had sent at a block, which is its next nonce."""
         return self.quantity("eth_getTransactionCount", address, _block_parameter(block))
 
-    def receipt(self, transaction_hash: str) -> Receipt | None:
-        """Return the receipt of a transaction, or None if the provider knows of no block that has it."""
-
-        def parse(result: Any) -> Receipt | None:
-            if result is None or result["blockHash"] is None:
-                return None
-            if parse_hash(result["transactionHash"]) != transaction_hash:
-                raise ValueError
-            return _parse_receipt(result)
-
-        return self.read(parse, "eth_getTransactionReceipt", transaction_hash)
-
 
 def parse_quantity(value: Any) -> int:
     """Parse a hex quantity in a provider's response. Raises ValueError or TypeError."""
@@ -333,22 +304,6 @@ def _parse_block(block: Any) -> Block:
         datetime.fromtimestamp(parse_quantity(block["timestamp"]), UTC),
         _optional(parse_quantity)(block.get("baseFeePerGas")),
         _optional(parse_quantity)(block.get("gasLimit")),
-    )
-
-
-def _parse_receipt(receipt: Any) -> Receipt:
-    price = _optional(parse_quantity)(receipt.get("effectiveGasPrice"))
-    # Chains of the OP Stack charge for publishing the transaction on Ethereum, in addition to its gas.
-    data_fee = parse_quantity(receipt.get("l1Fee") or "0x0")
-    logs = receipt.get("logs")
-    return Receipt(
-        parse_hash(receipt["transactionHash"]),
-        parse_quantity(receipt["blockNumber"]),
-        parse_hash(receipt["blockHash"]),
-        succeeded=parse_quantity(receipt["status"]) == 1,
-        fee=None if price is None else parse_quantity(receipt["gasUsed"]) * price + data_fee,
-        lacks_transfer_event=logs is not None
-        and not any(topic.lower() == _TRANSFER_EVENT for log in logs for topic in log["topics"][:1]),
     )
 
 

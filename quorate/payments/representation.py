@@ -13,6 +13,7 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
     """Serialize a transfer. Load `account` with it, and prefetch `attempts` for a list."""
     attempts = attempts or list(transfer.attempts.all())
     is_other = transfer.outcome in (TransferState.REPLACED, TransferState.CANCELLED)
+    received = transfer.amount_paid
     return {
         "transfer_id": str(transfer.id),
         "vault_id": str(transfer.vault_id),
@@ -28,6 +29,8 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "asset": transfer.asset or None,
         "token_contract": transfer.token or None,
         "amount": format_amount(transfer.amount, transfer.decimals),
+        "amount_received": None if received is None else format_amount(received, transfer.decimals),
+        "settled_by": transfer.settled_by,
         "data": f"0x{transfer.data}" if transfer.data and not transfer.token else None,
         "nonce": transfer.nonce,
         "fills_gap": transfer.fills_gap,

@@ -44,7 +44,10 @@ Transfer = TypedDict(
         "state_reason": str,
         "outcome": Annotated[
             str | None,
-            doc("The state that the transfer gets, or got, when the block with its nonce is final"),
+            doc(
+                "The state that the transfer gets, or got, when the block with its nonce is final. It is"
+                " `Mined` while there is no evidence of whether a token paid"
+            ),
         ],
         "version": Annotated[Count, doc("Increases with every change")],
         "chain_id": int,
@@ -57,6 +60,12 @@ Transfer = TypedDict(
         ],
         "token_contract": str | None,
         "amount": Amount,
+        "amount_received": Annotated[
+            str | None, doc("What arrived, which is less if a token takes a fee; null if unpaid or unknown")
+        ],
+        "settled_by": Annotated[
+            str | None, doc('The administrator who decided the final state, as "member:<id>"; usually null')
+        ],
         "data": Annotated[str | None, doc("The call data in hex, unless the transfer is a plain payment")],
         "nonce": Count,
         "fills_gap": bool,
@@ -94,7 +103,9 @@ class AccountBalances(TypedDict):
     address: str
     block_number: int | None
     assets: list[AssetBalance]
-    error: Annotated[str | None, doc("Why the balances on this chain could not be read")]
+    error: Annotated[
+        str | None, doc("Why the balances on this chain, or those of some tokens, could not be read")
+    ]
 
 
 class Balances(TypedDict):

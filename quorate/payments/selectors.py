@@ -7,7 +7,7 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from quorate.payments import queue
-from quorate.payments.models import OPEN_STATES, AttemptState, Transfer
+from quorate.payments.models import OPEN_STATES, AttemptState, Transfer, TransferState
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
@@ -36,3 +36,16 @@ def stuck_transfers() -> "QuerySet[Transfer]":
         attempts__withheld=False,
         attempts__signed_at__lt=timezone.now() - timedelta(seconds=settings.QUORATE["TRANSFER_STUCK_S"]),
     ).distinct()
+
+
+def unsettled_transfers() -> "QuerySet[Transfer]":
+    """Select the mined transfers whose outcome is unknown."""
+    return Transfer.objects.filter(state__in=OPEN_STATES, outcome=TransferState.MINED)
+
+
+def overdue_transfers() -> "QuerySet[Transfer]":
+    """Select the other transfers whose block should be final by now (TRANSFER_FINAL_S)."""
+    oldest = timezone.now() - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
+    return Transfer.objects.filter(state__in=OPEN_STATES, mined_at__lt=oldest).exclude(
+        outcome=TransferState.MINED
+    )

@@ -55,6 +55,7 @@ _COLUMNS = (
     "nonce",
     "transfer",
     "external id",
+    "amount received",
 )
 _PAGE_SIZE = 200
 
@@ -139,7 +140,8 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
             "hash": outcome.hash,
             "time mined (UTC)": outcome.mined_at or "",
         }
-        fee: dict[str, str] = {}
+        # Only the first row of a transaction has these cells, so that their sums are right.
+        once: dict[str, str] = {}
         if attempt is None:
             cells["nonce"] = next(
                 (each.transaction.nonce for each in evm_payments(intent, payload.items)), ""
@@ -153,8 +155,10 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
                 "transfer": transfer.pk,
                 "external id": format_id(transfer.external_id),
             }
+            if outcome.counts and transfer.amount and transfer.amount_paid is not None:
+                once["amount received"] = format_amount(transfer.amount_paid, transfer.decimals)
             if outcome.fee is not None:
-                fee = {
+                once |= {
                     "fee": format_amount(outcome.fee, COIN_DECIMALS),
                     "fee currency": coin_symbol(book, chain_id),
                 }
@@ -168,7 +172,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
         first, *others = [_effect_cells(each, book, counts=outcome.counts) for each in effects] or [
             {"what it does": "Use the nonce, and pay only the fee."}
         ]
-        yield cells | first | fee
+        yield cells | first | once
         yield from (cells | each for each in others)
 
 

@@ -22,6 +22,7 @@ from quorate.dashboard.forms import (
     replace_node,
     request_actions,
     rpc_keys,
+    settlement,
     share_changes,
     sign_requests,
     transfers,
@@ -90,4 +91,5 @@ urlpatterns = [
     path("request/<id:request_id>/replace/", fee_bump.replace, name="stuck"),
     path("transfer/<id:transfer_id>/replace/", fee_bump.replace_transfer, name="replace_transfer"),
     path("transfer/<id:transfer_id>/fill-gap/", fee_bump.fill_gap, name="fill_gap"),
+    path("transfer/<id:transfer_id>/settle/", settlement.settle, name="settle_transfer"),
 ]

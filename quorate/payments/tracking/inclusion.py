@@ -8,19 +8,18 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
 from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
-from django.conf import settings
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
 from quorate.payments import balance_cache, lifecycle, queue
-from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
-from quorate.payments.provider import Block, Receipt, RpcProvider, parse_hash, parse_quantity
-from quorate.payments.tracking import broadcast
+from quorate.payments.provider import Block, RpcProvider, parse_hash, parse_quantity
+from quorate.payments.receipts import Receipt, read_receipt
+from quorate.payments.tracking import broadcast, evidence, finality, outcomes
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.errors import ServiceError
@@ -28,15 +27,12 @@ from wire.transfer_request import EvmCall
 
 # One step handles at most this many nonces, so that a long queue does not delay other accounts.
 STEP_SIZE = 50
-# Both limits apply if neither the settings nor the provider say which blocks are final. Ethereum needs 64
-# blocks. The age is for rollups, which produce that many blocks within seconds.
-DEFAULT_CONFIRMATIONS, DEFAULT_FINALITY_AGE = 64, timedelta(minutes=30)
 _UNIDENTIFIED = (
     "The nonce is used, but the RPC provider cannot say by which transaction, so the transfer may have been"
     " paid. If this persists, configure a provider with archive data."
 )
 _NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
-    ("block_number", "mined_at", "fee_paid")
+    ("block_number", "mined_at", "fee_paid", "amount_received", "checked_at")
 )
 
 
@@ -102,29 +98,22 @@ class BlockTracker:
         if not self._included().exists():
             return False
         self._cancel_useless_requests()
-        due = self._included().filter(self._in_final_block())[:STEP_SIZE]
-        confirmed = 0
-        for transfer in due:
-            if self._is_still_included(transfer):
-                reason = _describe_outcome(transfer.outcome, transfer.included_hash)
-                rows = partial(_report_final_refusal, transfer)
-                lifecycle.change_transfer(transfer, to=transfer.outcome, reason=reason, rows=rows)
-                confirmed += 1
-        return confirmed == STEP_SIZE
+        outcomes.recheck_unknown(self._account, self._provider)
+        known = self._included().exclude(outcome=TransferState.MINED)
+        if not known.exists():
+            return False
+        concluded = 0
+        for transfer in known.filter(finality.in_final_block(self._provider, self._head))[:STEP_SIZE]:
+            verdict = self._is_still_included(transfer) and evidence.judge_again(self._provider, transfer)
+            if verdict:
+                outcomes.record_verdict(transfer, verdict, is_final=True)
+                concluded += 1
+        if concluded < STEP_SIZE:
+            outcomes.explain_overdue(self._account, self._head, STEP_SIZE)
+        return concluded == STEP_SIZE
 
     def _included(self) -> "QuerySet[Transfer]":
         return queue.open_transfers(self._account).exclude(outcome="")
-
-    def _in_final_block(self) -> Q:
-        depth = settings.QUORATE["ETHEREUM_CONFIRMATIONS"].get(self._account.chain_id)
-        if depth is not None:
-            return Q(block_number__lte=self._head.number + 1 - depth)
-        if finalized := self._provider.finalized_block():
-            return Q(block_number__lte=finalized.number)
-        return Q(
-            block_number__lte=self._head.number + 1 - DEFAULT_CONFIRMATIONS,
-            mined_at__lte=self._head.time - DEFAULT_FINALITY_AGE,
-        )
 
     def _is_still_included(self, transfer: Transfer) -> bool:
         """Return whether the transfer's block is canonical. If it was replaced, report the reorg."""
@@ -133,7 +122,7 @@ class BlockTracker:
             return block is not None
         # Release 0.2.0 stored neither the block's hash nor the fee.
         if not transfer.block_hash:
-            receipt = self._provider.receipt(transfer.included_hash)
+            receipt = read_receipt(self._provider, transfer.included_hash)
             if receipt and receipt.block_hash == block.hash:
                 fee = (
                     receipt.fee if transfer.attempts.filter(transaction_hash=transfer.included_hash) else None
@@ -154,7 +143,7 @@ class BlockTracker:
     def _find_own(self, signed: Sequence[Attempt]) -> _Inclusion | None:
         """Return the inclusion of one of the transactions that the coordinator has signed for a nonce."""
         for attempt in signed:
-            if receipt := self._provider.receipt(attempt.transaction_hash):
+            if receipt := read_receipt(self._provider, attempt.transaction_hash):
                 unsigned = attempt.transaction
                 return _Inclusion(receipt, EvmCall(unsigned.to, unsigned.value, unsigned.data), attempt)
         return None
@@ -172,13 +161,13 @@ class BlockTracker:
                 hex(number),
                 True,
             )
-        except (ProviderRefusal, ProviderUnavailable):
+        except ProviderUnavailable:
             # Providers report pruned state in many ways, and the account's other transfers must go on.
             for transfer in transfers:
                 if transfer.state_reason != _UNIDENTIFIED:
                     lifecycle.change_transfer(transfer, reason=_UNIDENTIFIED)
             return None
-        receipt = transaction and self._provider.receipt(transaction[0])
+        receipt = transaction and read_receipt(self._provider, transaction[0])
         if not transaction or not receipt:
             return None
         # The provider may have lacked the receipt of our own transaction a moment ago.
@@ -215,16 +204,20 @@ class BlockTracker:
                 "fee_paid": receipt.fee if is_own else None,
             }
             if is_own and inclusion.call == transfer.call:
-                outcome = TransferState.CONFIRMED if _was_paid(transfer, receipt) else TransferState.REVERTED
+                verdict = evidence.judge(self._provider, transfer, receipt)
                 fields |= {"to": TransferState.MINED, "transaction_hash": receipt.transaction_hash}
             else:
-                outcome = TransferState.CANCELLED if is_empty else TransferState.REPLACED
-            reason = _describe_outcome(outcome, receipt.transaction_hash)
+                verdict = evidence.Verdict(TransferState.CANCELLED if is_empty else TransferState.REPLACED)
             lifecycle.change_transfer(
                 transfer,
-                outcome=outcome.value,
-                reason=reason and f"{reason} Block {block.number} is not final yet.",
-                rows=partial(_record_mined, attempt, receipt, outcome) if attempt and is_own else None,
+                outcome=str(verdict.outcome),
+                amount_received=verdict.amount_received,
+                reason=outcomes.describe_before_finality(
+                    transfer, verdict, receipt.transaction_hash, block.number
+                ),
+                rows=partial(_record_mined, attempt, receipt, verdict.outcome)
+                if attempt and is_own
+                else None,
                 **fields,
             )
         balance_cache.invalidate(self._account)
@@ -244,34 +237,9 @@ def _find_transaction(address: str, nonce: int, block: Any) -> tuple[str, EvmCal
     return None
 
 
-def _was_paid(transfer: Transfer, receipt: Receipt) -> bool:
-    """Return whether a transfer's own transaction had its effect.
-
-    A token may refuse a transfer without reverting, and then emits no Transfer event (ERC-20). Any such event
-    counts, because reporting a payment as failed by mistake would invite a second payment.
-    """
-    return receipt.succeeded and not (transfer.token and transfer.amount and receipt.lacks_transfer_event)
-
-
-def _describe_outcome(outcome: str, transaction_hash: str) -> str:
-    descriptions: dict[str, str] = {
-        TransferState.REVERTED: "The transaction failed. It paid its fee and had no other effect.",
-        TransferState.REPLACED: f"Another transaction used the nonce: {transaction_hash}.",
-        TransferState.CANCELLED: f"An empty transaction used the nonce: {transaction_hash}.",
-    }
-    return descriptions.get(outcome, "")
-
-
 def _record_mined(attempt: Attempt, receipt: Receipt, outcome: str) -> None:
     broadcast.record_accepted(attempt)
-    succeeded = receipt.succeeded and outcome != TransferState.REVERTED
-    kind, suffix = ("mined", "") if succeeded else ("failed", ", where it reverted")
-    lifecycle.record_payment_event(attempt, kind, f"block {receipt.block_number}{suffix}")
-
-
-def _report_final_refusal(transfer: Transfer) -> None:
-    """Emit `quorate.payment.refused`, which tells consumers that a refused payment will never be made."""
-    if transfer.state in (TransferState.REPLACED, TransferState.CANCELLED):
-        refused = Attempt.objects.filter(transfer=transfer, cancels=False).exclude(refusal="")
-        if attempt := refused.last():
-            lifecycle.record_payment_event(attempt, "refused", attempt.refusal)
+    # A cancellation can revert too, if the account has delegated to a contract (EIP-7702).
+    outcomes.report_outcome(
+        attempt, outcome if receipt.succeeded else TransferState.REVERTED, receipt.block_number
+    )

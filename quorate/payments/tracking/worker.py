@@ -4,13 +4,15 @@ A lease on the account only avoids duplicate work. If two workers overlap, the t
 lets only one of them record each change.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import timedelta
 
 from django.conf import settings
 from django.db.models import Q, QuerySet
 
 from quorate.payments import queue
-from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, AttemptState, TransferState
 from quorate.payments.provider import RpcProvider, has_provider
 from quorate.payments.tracking import broadcast, gaps, signing
@@ -26,7 +28,6 @@ _NOW = timedelta(0)
 # for finality or for people, and while the coordinator merely watches transactions that it does not send.
 _SHORT, _MEDIUM, _LONG = timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=5)
 _RECENT = timedelta(minutes=2)
-_MAX_BACKOFF = timedelta(minutes=1)
 # Threads are created on demand, so this only limits the number of chains that can stall at once.
 _MAX_THREADS = 64
 
@@ -61,31 +62,57 @@ pool = KeyedPool("payments", track_next_account, lambda: _MAX_THREADS)
 
 def _track(account: Account) -> timedelta | None:
     """Run all steps for an account, and return the pause before the next pass, or None if none is needed."""
-    row = Account.objects.filter(pk=account.pk)
+    errors: list[ProviderUnavailable] = []
+    has_more = False
     try:
         signing.follow_requests(account)
-        has_more = has_provider(account.chain_id) and _follow_chain(account)
+        with _collect_outage(errors):
+            has_more = has_provider(account.chain_id) and _follow_chain(account, errors)
     except StaleRowError:
         return _NOW
-    except (ProviderUnavailable, ProviderRefusal) as error:
-        row.update(failures=account.failures + 1, provider_error=error.message)
-        return min(_SHORT * (1 << min(account.failures, 8)) / 2, _MAX_BACKOFF)
-    if account.failures:
+    row = Account.objects.filter(pk=account.pk)
+    if errors:
+        row.update(failures=account.failures + 1, provider_error=errors[0].message)
+    elif account.failures:
         row.update(failures=0, provider_error="")
-    return _NOW if has_more else _choose_pause(account)
+    if has_more:
+        return _NOW
+    # The backoff ends at the usual pause, because the steps that do not fail must go on.
+    return min(_SHORT * (1 << min(account.failures, 8)) / 2, _MEDIUM) if errors else _choose_pause(account)
 
 
-def _follow_chain(account: Account) -> bool:
-    """Run the steps that need the RPC provider, and return whether work is left over."""
+@contextmanager
+def _collect_outage(errors: list[ProviderUnavailable]) -> Iterator[None]:
+    try:
+        yield
+    except ProviderUnavailable as error:
+        errors.append(error)
+
+
+def _follow_chain(account: Account, errors: list[ProviderUnavailable]) -> bool:
+    """Run the steps that need the RPC provider, and return whether work is left over.
+
+    A provider may fail only one method, so a step that fails adds to `errors` and the next one runs.
+    """
     if not queue.open_transfers(account).exists():
         _record_blockage(account, None, "")
         return False
     provider = RpcProvider(account.chain_id)
     head = provider.latest_block()
     mined_count = provider.transaction_count(account.address, head.number)
-    blocks = BlockTracker(account, provider, head)
-    blocks.detect_reorgs()
-    # Broadcasts come before receipts, so that a client gets its hash without waiting for the other steps.
+    blocks, has_more = BlockTracker(account, provider, head), False
+    with _collect_outage(errors):
+        blocks.detect_reorgs()
+        has_more |= blocks.find_included(queue.first_unused_nonce(account, mined_count))
+    with _collect_outage(errors):
+        has_more |= blocks.confirm_final()
+    with _collect_outage(errors):
+        _advance_queue(account, provider, mined_count)
+    return has_more
+
+
+def _advance_queue(account: Account, provider: RpcProvider, mined_count: int) -> None:
+    """Broadcast what is due, and record what holds up the rest."""
     first_unused = queue.first_unused_nonce(account, mined_count)
     blockage = broadcast.send_due(account, provider, first_unused)
     if mined_count < first_unused and blockage is None:
@@ -101,7 +128,6 @@ def _follow_chain(account: Account) -> bool:
         _record_blockage(
             account, blockage.nonce, gaps.fill_gap(account, blockage) if blockage.is_gap else blockage.reason
         )
-    return blocks.find_included(first_unused) | blocks.confirm_final()
 
 
 def _record_blockage(account: Account, nonce: int | None, reason: str) -> None:

@@ -129,6 +129,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A signed transfer is not being mined. Its page shows the reason, and can speed it up or cancel it.
+      - alert: QuorateTransferUnsettled
+        expr: quorate_transfers_unsettled > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A mined token transfer has no evidence of whether it paid. An administrator can settle it on its page.
+      - alert: QuorateTransferNotFinal
+        expr: quorate_transfers_not_final > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A mined transfer is not becoming final. Check the finality of the chain and its RPC providers.
       - alert: QuorateRpcProviderFailing
         expr: quorate_accounts_provider_failing > 0
         for: 10m

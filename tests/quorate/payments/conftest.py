@@ -2,6 +2,7 @@
 
 import itertools
 import secrets
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,7 +11,7 @@ import pytest
 from django.conf import settings
 
 from quorate.audit import throttle
-from quorate.payments import accounts, provider
+from quorate.payments import accounts, metrics, provider
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.payments.tracking import worker
 from quorate.runtime import db_clock
@@ -28,6 +29,12 @@ from vaults.services import set_first_policy
 RECIPIENT = "0x52908400098527886E0F7030069857D2E4169EE7"
 BOOK = {"payees": [], "tokens": [{"chain": "chain 1", "contract": TOKEN, "symbol": "USDC", "decimals": 6}]}
 _ids = itertools.count(1)
+
+
+def read_gauge(name: str) -> dict[str, float]:
+    """Return a metric of the pipeline by chain id."""
+    family = next(each for each in metrics.collect() if each.name == name)
+    return {sample.labels["chain_id"]: sample.value for sample in family.samples}
 
 
 @dataclass
@@ -102,6 +109,11 @@ class Pipeline:
         self.chain.mine()
         self.chain.finalize()
         self.track()
+
+    def add_provider(self, respond: Callable[[str, list[Any]], httpx2.Response | None]) -> None:
+        """Give chain 1 a second URL. Where `respond` returns None, it answers like the chain itself."""
+        self.chain.intercept_second = respond
+        settings.QUORATE["ETHEREUM_NODES"][1] = ["https://one.example", "https://second.example"]
 
     def state(self, transfer: Transfer) -> str:
         transfer.refresh_from_db()

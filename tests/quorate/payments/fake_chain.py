@@ -32,6 +32,11 @@ class RpcFailure(Exception):
     """A JSON-RPC error: its message, and optionally its code and data."""
 
 
+def transfer_log(token: str, sender: str, recipient: str, amount: int) -> dict[str, Any]:
+    topics = [_TRANSFER_EVENT, *(f"0x{address[2:].lower():0>64}" for address in (sender, recipient))]
+    return {"address": token, "topics": topics, "data": f"0x{amount:064x}"}
+
+
 @dataclass(frozen=True)
 class SentTransaction:
     hash: str
@@ -67,7 +72,8 @@ class FakeBlock:
 class FakeChain:
     """The chain and its provider. Every address starts with 100 ETH and 1,000 units of `TOKEN`.
 
-    `intercept` may return an HTTP response or raise an error in place of the provider.
+    `intercept` may return an HTTP response or raise an error in place of the provider. `intercept_second`
+    does so for the host second.example.
     """
 
     chain_id: int = 1
@@ -79,9 +85,14 @@ class FakeChain:
     contracts: set[str] = field(default_factory=set)
     # If this is false, `TOKEN` returns false from `transfer` and emits no event, without reverting.
     token_accepts: bool = True
+    # `TOKEN` keeps this many base units of each payment.
+    token_fee: int = 0
+    # This lists the methods for traces that the provider has.
+    tracers: tuple[str, ...] = ()
     calls: Counter[str] = field(default_factory=Counter)
     estimates: list[dict[str, Any]] = field(default_factory=list)
     intercept: Callable[[str, list[Any]], httpx2.Response | None] = lambda method, parameters: None
+    intercept_second: Callable[[str, list[Any]], httpx2.Response | None] = lambda method, parameters: None
 
     def mine(self, *, reverted: bool = False) -> None:
         """Mine a block with every transaction in the mempool whose turn it is."""
@@ -122,9 +133,10 @@ class FakeChain:
         method, parameters = body["method"], body["params"]
         self.calls[method] += 1
         try:
-            if response := self.intercept(method, parameters):
+            intercept = self.intercept_second if request.url.host == "second.example" else self.intercept
+            if response := intercept(method, parameters):
                 return response
-            if not hasattr(self, method):
+            if not hasattr(self, method) or ("race" in method and method not in self.tracers):
                 raise RpcFailure("method not found", -32601)
             content = {"result": getattr(self, method)(*parameters)}
         except RpcFailure as failure:
@@ -140,6 +152,24 @@ class FakeChain:
         return (
             min(fields.gas_price, (self.base_fee or 0) + fields.tip) if fields.type == 2 else fields.gas_price
         )
+
+    def _logs(self, sent: SentTransaction) -> list[dict[str, Any]]:
+        payment = decode_token_transfer(EvmCall(sent.fields.to, sent.fields.value, sent.fields.data))
+        if not (payment and self.token_accepts and sent.fields.to.hex() == TOKEN[2:].lower()):
+            return []
+        recipient = f"0x{sent.fields.data[16:36].hex()}"
+        fee = [transfer_log(TOKEN, sent.sender, TOKEN, self.token_fee)] if self.token_fee else []
+        return [*fee, transfer_log(TOKEN, sent.sender, recipient, payment[1] - self.token_fee)]
+
+    def debug_traceTransaction(self, hash, options):
+        fields = next(each.fields for each in self.mined() if each.hash == hash)
+        call = {"to": f"0x{fields.to.hex()}", "input": f"0x{fields.data.hex()}"}
+        return call | {"output": f"0x{self.token_accepts:064x}"}
+
+    def trace_replayTransaction(self, hash, kinds):
+        frame = self.debug_traceTransaction(hash, {})
+        output = frame.pop("output")
+        return {"output": output, "trace": [{"action": frame, "result": {"output": output}}]}
 
     def eth_chainId(self):
         return hex(self.chain_id)
@@ -223,9 +253,8 @@ class FakeChain:
         for number, block in enumerate(self.blocks):
             for each in block.transactions:
                 if each.hash == hash:
-                    moves_tokens = self.token_accepts and each.fields.to.hex() == TOKEN[2:].lower()
                     return {
-                        "logs": [{"address": TOKEN, "topics": [_TRANSFER_EVENT]}] * moves_tokens,
+                        "logs": [] if block.reverted else self._logs(each),
                         "transactionHash": hash,
                         "blockNumber": hex(number),
                         "blockHash": block.hash,

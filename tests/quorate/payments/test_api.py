@@ -4,6 +4,7 @@ import httpx2
 import pytest
 from django.conf import settings
 
+from quorate.payments import balance_cache
 from quorate.payments.models import Attempt, Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import GWEI, TOKEN, RpcFailure
@@ -191,6 +192,24 @@ def test_balances_show_what_is_queued_and_each_chain_fails_alone(pipeline):
     amounts = [[each[name] for name in ("asset", "balance", "queued", "available")] for each in one["assets"]]
     assert amounts == [["ETH", "100", "0.00036", "99.99964"], ["USDC", "1000", "250", "750"]]
     assert (five["assets"], "it serves chain 1" in five["error"]) == ([], True)
+
+
+@pytest.mark.parametrize(
+    "error", [("execution reverted", 3), ("invalid opcode: INVALID",), ("execution aborted (timeout = 5s)",)]
+)
+def test_a_dead_token_is_named_and_hides_no_other_balance(pipeline, error):
+    def intercept(method, parameters):
+        if method == "eth_call" and parameters[0]["to"] == TOKEN:
+            raise RpcFailure(*error)
+
+    pipeline.chain.intercept, vault = intercept, pipeline.coordinator.vault
+    (shown,) = pipeline.api.get(f"/vaults/{vault.pk}/balances", "chain_id=1").json["data"]
+    assert [(each["asset"], each["balance"]) for each in shown["assets"]] == [("ETH", "100")]
+    assert shown["error"].startswith("The balance of USDC could not be read.")
+    balance_cache.schedule_refresh(vault.pk)
+    assert balance_cache.refresh_next_snapshot(1)
+    holdings = balance_cache.select_snapshots().get(chain_id=1).holdings
+    assert [each["balance"] for each in holdings[:2]] == [str(100 * 10**18), None]
 
 
 def test_a_token_that_would_return_false_is_refused_before_anybody_approves(pipeline):

@@ -10,6 +10,7 @@ from config.environment import InvalidSetting, read_confirmations, read_rpc_prov
 from quorate.payments import provider
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.provider import RpcProvider, parse_quantity
+from quorate.payments.receipts import read_receipt
 from quorate.runtime.keyed_pool import KeyedPool
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
 
@@ -157,9 +158,9 @@ def test_the_receipt_of_another_transaction_is_not_accepted(hosts):
     receipt |= {"status": "0x1", "gasUsed": "0x2", "effectiveGasPrice": "0x3", "l1Fee": "0x4"}
     for chain in hosts:
         chain.eth_getTransactionReceipt = lambda _: receipt
-    assert RpcProvider(1).receipt("0x" + "22" * 32).fee == 10
+    assert read_receipt(RpcProvider(1), "0x" + "22" * 32).fee == 10
     with pytest.raises(ProviderUnavailable):
-        RpcProvider(1).receipt("0x" + "11" * 32)
+        read_receipt(RpcProvider(1), "0x" + "11" * 32)
 
 
 def test_a_chain_that_hangs_holds_up_no_other_chain():

@@ -7,10 +7,10 @@ import pytest
 from django.conf import settings
 from django.utils import timezone
 
-from quorate.payments import lifecycle, metrics
+from quorate.payments import lifecycle
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.payments.tracking import signing
-from tests.quorate.payments.conftest import RECIPIENT
+from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure, SentTransaction
 from tss.errors import StaleRowError
 from tss.services import can_resubmit, replace_request, retry_request
@@ -77,6 +77,27 @@ def test_an_unknown_outcome_is_neither_sent_nor_failed(pipeline, accepted):
     pipeline.settle()
     assert (pipeline.state(transfer), chain.paid_to(RECIPIENT)) == ("Confirmed", ETHER)
     assert Account.objects.get().provider_error == ""
+
+
+def test_a_failing_broadcast_does_not_stop_the_tracking_of_mined_transfers(pipeline):
+    first, second = pipeline.broadcast(), pipeline.create()
+    pipeline.sign(second)
+    pipeline.chain.intercept = lambda method, _: httpx2.Response(502) if "send" in method else None
+    Account.objects.update(failures=20)
+    pipeline.settle()
+    account = Account.objects.get()
+    assert (pipeline.state(first), pipeline.state(second)) == ("Confirmed", "Signed")
+    assert "HTTP status 502" in account.provider_error
+    assert account.look_at <= timezone.now() + timedelta(seconds=10)
+
+
+def test_failing_receipts_do_not_stop_broadcasts(pipeline):
+    first, second = pipeline.broadcast(), pipeline.create()
+    pipeline.chain.mine()
+    pipeline.sign(second)
+    pipeline.chain.intercept = lambda method, _: httpx2.Response(502) if "Receipt" in method else None
+    pipeline.track()
+    assert (pipeline.state(first), pipeline.state(second)) == ("Broadcast", "Broadcast")
 
 
 def test_a_refused_transaction_stays_open_and_is_sent_again(pipeline):
@@ -191,23 +212,6 @@ def test_a_transfer_that_failed_during_signing_is_final_only_when_its_nonce_is_u
     assert (pipeline.state(transfer), pipeline.chain.paid_to(RECIPIENT)) == ("Cancelled", 0)
 
 
-@pytest.mark.parametrize(("depths", "finalized", "blocks"), [({1: 3}, 0, 3), ({}, None, 64)])
-def test_finality_follows_the_configured_depth_or_a_default(pipeline, monkeypatch, depths, finalized, blocks):
-    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", depths)
-    transfer, pipeline.chain.finalized = pipeline.broadcast(), finalized
-    for _ in range(blocks - 1):
-        pipeline.chain.mine()
-    pipeline.track()
-    assert pipeline.state(transfer) == "Mined"
-    pipeline.chain.mine()
-    if finalized is None:
-        pipeline.track()
-        assert pipeline.state(transfer) == "Mined"
-        pipeline.chain.blocks[-1].time += 1800
-    pipeline.track()
-    assert pipeline.state(transfer) == "Confirmed"
-
-
 @pytest.mark.parametrize(
     ("action", "state", "paid"), [("speed_up", "Confirmed", ETHER), ("cancel", "Cancelled", 0)]
 )
@@ -251,16 +255,12 @@ def test_two_workers_report_a_change_once(pipeline):
 
 
 def test_the_metrics_count_stuck_transfers(pipeline, monkeypatch):
-    def stuck():
-        family = next(each for each in metrics.collect() if each.name == "quorate_transfers_stuck")
-        return {sample.labels["chain_id"]: sample.value for sample in family.samples}
-
     pipeline.broadcast()
-    assert stuck() == {"1": 0, "5": 0}
+    assert read_gauge("quorate_transfers_stuck") == {"1": 0, "5": 0}
     monkeypatch.setitem(settings.QUORATE, "TRANSFER_STUCK_S", -1)
-    assert stuck() == {"1": 1, "5": 0}
+    assert read_gauge("quorate_transfers_stuck") == {"1": 1, "5": 0}
     pipeline.settle()
-    assert stuck() == {"1": 0, "5": 0}
+    assert read_gauge("quorate_transfers_stuck") == {"1": 0, "5": 0}
 
 
 def refuse_broadcasts(pipeline, is_refused):
@@ -344,16 +344,6 @@ def test_tracking_resumes_when_a_removed_provider_returns(pipeline, monkeypatch)
 def test_the_request_of_a_transfer_cannot_be_resubmitted_outside_the_queue(pipeline):
     pipeline.create()
     assert not can_resubmit(pipeline.reject())
-
-
-@pytest.mark.parametrize(
-    ("accepts", "state", "event"), [(True, "Confirmed", "mined"), (False, "Reverted", "failed")]
-)
-def test_a_token_payment_counts_only_if_the_token_made_it(pipeline, accepts, state, event):
-    transfer = pipeline.broadcast(asset="USDC")
-    pipeline.chain.token_accepts = accepts
-    pipeline.settle()
-    assert (pipeline.state(transfer), pipeline.payment_events()) == (state, ["sent", event])
 
 
 def test_a_speed_up_that_the_balance_cannot_cover_is_refused(pipeline):

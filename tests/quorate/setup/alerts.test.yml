@@ -54,7 +54,23 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'quorate_transfers_stuck{chain_id="1"}', values: "0 1x10"}
+      - {series: 'quorate_transfers_unsettled{chain_id="1"}', values: "0 1x10"}
+      - {series: 'quorate_transfers_not_final{chain_id="1"}', values: "0 1x10"}
     alert_rule_test:
+      - {alertname: QuorateTransferUnsettled, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateTransferUnsettled
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {chain_id: "1", severity: warning}
+            exp_annotations:
+              summary: A mined token transfer has no evidence of whether it paid. An administrator can settle it on its page.
+      - {alertname: QuorateTransferNotFinal, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateTransferNotFinal
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {chain_id: "1", severity: warning}
+            exp_annotations:
+              summary: A mined transfer is not becoming final. Check the finality of the chain and its RPC providers.
       - {alertname: QuorateTransferStuck, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateTransferStuck
         eval_time: 8m

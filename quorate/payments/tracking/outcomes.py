@@ -1,0 +1,117 @@
+"""The outcomes of included transfers: checking them again, making them final, and explaining them."""
+
+from datetime import timedelta
+from functools import partial
+
+from django.conf import settings
+from django.db.models import F, Q
+from django.utils import timezone
+
+from quorate.payments import lifecycle, queue
+from quorate.payments.models import Account, Attempt, Transfer, TransferState
+from quorate.payments.provider import Block, RpcProvider
+from quorate.payments.tracking import evidence
+from quorate.payments.tracking.evidence import Verdict
+from wire.transfer_request import format_amount
+
+# A pass asks again about at most this many transfers without evidence. It asks about each in every pass at
+# first, and after the first interval once per interval.
+_RECHECKS_PER_PASS, _RECHECK_INTERVAL = 10, timedelta(minutes=10)
+_UNKNOWN = (
+    "The transaction succeeded, but no Transfer event of the token shows the payment, and no trace shows that"
+    " the token refused it. Do not pay again: it may have been paid. Once the block is final, an"
+    " administrator can settle the transfer in the web console."
+)
+_OVERDUE = (
+    "That is overdue: the RPC providers report no final block with this transaction. If the chain has no"
+    " finality, the operator must set ETHEREUM_CONFIRMATIONS."
+)
+
+
+def describe(transfer: Transfer, verdict: Verdict, transaction_hash: str) -> str:
+    """Return the reason that a transfer with this verdict has in its final state."""
+    received = verdict.amount_received
+    match verdict.outcome:
+        case TransferState.MINED:
+            return _UNKNOWN
+        case TransferState.REVERTED:
+            cause = "The transaction failed" if received is None else "The token returned false"
+            return f"{cause}. The transfer paid its fee and had no other effect."
+        case TransferState.REPLACED:
+            return f"Another transaction used the nonce: {transaction_hash}."
+        case TransferState.CANCELLED:
+            return f"An empty transaction used the nonce: {transaction_hash}."
+    if received is None or received >= transfer.amount:
+        return ""
+    arrived, sent = (format_amount(each, transfer.decimals) for each in (received, transfer.amount))
+    return f"Only {arrived} of {sent} {transfer.asset} arrived, according to the token's Transfer event."
+
+
+def describe_before_finality(transfer: Transfer, verdict: Verdict, transaction_hash: str, block: int) -> str:
+    reason = describe(transfer, verdict, transaction_hash)
+    return f"{reason} Block {block} is not final yet." if reason not in ("", _UNKNOWN) else reason
+
+
+def report_outcome(attempt: Attempt, outcome: str, block: int | None) -> None:
+    """Emit `quorate.payment.mined` or `failed` for the mined attempt, unless its outcome is unknown."""
+    if outcome == TransferState.REVERTED:
+        lifecycle.record_payment_event(attempt, "failed", f"block {block}, where it reverted")
+    elif outcome != TransferState.MINED:
+        lifecycle.record_payment_event(attempt, "mined", f"block {block}")
+
+
+def report_new_outcome(transfer: Transfer) -> None:
+    """Call `report_outcome` after a change of the outcome, if the coordinator signed the transaction."""
+    if attempt := transfer.attempts.filter(transaction_hash=transfer.included_hash).first():
+        report_outcome(attempt, transfer.outcome, transfer.block_number)
+
+
+def record_verdict(transfer: Transfer, verdict: Verdict, *, is_final: bool) -> None:
+    """Record a new reading of an included transfer. Without evidence it stays open, even in a final block."""
+    is_new = verdict.outcome != transfer.outcome
+    if not (is_new or is_final):
+        return
+    if is_final:
+        reason = describe(transfer, verdict, transfer.included_hash)
+    else:
+        reason = describe_before_finality(
+            transfer, verdict, transfer.included_hash, transfer.block_number or 0
+        )
+    lifecycle.change_transfer(
+        transfer,
+        to=verdict.outcome if is_final else "",
+        reason=reason,
+        rows=partial(report_new_outcome if is_new else _report_final_refusal, transfer),
+        outcome=str(verdict.outcome),
+        amount_received=verdict.amount_received,
+    )
+
+
+def recheck_unknown(account: Account, provider: RpcProvider) -> None:
+    """Look again for evidence about the account's transfers whose outcome is unknown."""
+    now = timezone.now()
+    limit = now - _RECHECK_INTERVAL
+    due = queue.open_transfers(account).filter(
+        Q(updated_at__gt=limit) | Q(checked_at=None) | Q(checked_at__lt=limit), outcome=TransferState.MINED
+    )
+    for transfer in due.order_by(F("checked_at").asc(nulls_first=True))[:_RECHECKS_PER_PASS]:
+        Transfer.objects.filter(pk=transfer.pk).update(checked_at=now)
+        if verdict := evidence.judge_again(provider, transfer):
+            record_verdict(transfer, verdict, is_final=False)
+
+
+def explain_overdue(account: Account, head: Block, limit: int) -> None:
+    """Give a reason to at most `limit` transfers that should be final by now (TRANSFER_FINAL_S)."""
+    oldest = max(timezone.now(), head.time) - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
+    overdue = queue.open_transfers(account).filter(mined_at__lt=oldest).exclude(outcome=TransferState.MINED)
+    for transfer in overdue.exclude(state_reason__endswith=_OVERDUE)[:limit]:
+        reason = transfer.state_reason or f"Block {transfer.block_number} is not final yet."
+        lifecycle.change_transfer(transfer, reason=f"{reason} {_OVERDUE}")
+
+
+def _report_final_refusal(transfer: Transfer) -> None:
+    """Emit `quorate.payment.refused`, which tells consumers that a refused payment will never be made."""
+    if transfer.state in (TransferState.REPLACED, TransferState.CANCELLED):
+        refused = Attempt.objects.filter(transfer=transfer, cancels=False).exclude(refusal="")
+        if attempt := refused.last():
+            lifecycle.record_payment_event(attempt, "refused", attempt.refusal)
