@@ -12,6 +12,7 @@ import urllib3
 
 from mpc.message_hash import hash_message
 from tests.live.chaos.miner import Miner
+from tests.quorate.payments.fake_chain import transfer_log
 
 # The probability of each fault in a request in which it would make a difference.
 RATES = {
@@ -24,6 +25,11 @@ RATES = {
     "lagging nonce": 0.2,
     "lagging receipt": 0.05,
     "hidden mempool": 0.7,
+    "unlisted error": 0.005,
+    "lagging node": 0.02,
+    "late logs": 0.4,
+    "fee event": 0.5,
+    "no trace": 0.3,
 }
 # The coordinator tries each request twice, so only an outage of several requests reaches its callers.
 _OUTAGE_LENGTHS = (1, 1, 1, 2, 2, 4)
@@ -36,6 +42,10 @@ _MALFORMED = (
     b'{"jsonrpc":"2.0","id":1,"result":[]}',
     b'{"jsonrpc":"2.0","id":1,"error":"upstream"}',
 )
+_UNLISTED_ERROR = b'{"jsonrpc":"2.0","id":1,"error":{"code":-32046,"message":"Cannot fulfill request"}}'
+_LAGGING_ERRORS = ("block not found", "missing trie node", "Unknown block", "requested a future epoch")
+# ZKsync's base token emits a Transfer event for the fee of each transaction.
+_BASE_TOKEN, _FEE_COLLECTOR = f"0x{0x800A:040x}", f"0x{0x8001:040x}"
 _NO_RESPONSE = 0, b""
 _MAX_SILENCE_S = 60
 
@@ -75,11 +85,16 @@ class FaultProxy:
         """Return the status and the body of the response to a JSON-RPC request."""
         with self._miner.lock:
             if not self._outage:
-                for fault, statuses in (("HTTP 429", [429]), ("HTTP 5xx", [500, 502, 503, 504])):
+                for fault, statuses in (
+                    ("HTTP 429", [429]),
+                    ("HTTP 5xx", [500, 502, 503, 504]),
+                    ("unlisted error", [200]),
+                ):
                     if self._strikes(fault):
                         self._outage += self._random.choices(statuses, k=self._random.choice(_OUTAGE_LENGTHS))
             if self._outage:
-                return self._outage.pop(), b"Try again later."
+                status = self._outage.pop()
+                return status, _UNLISTED_ERROR if status == 200 else b"Try again later."
             response = self._forward(request)
             if "result" in response and (failure := self._distort(request, response)):
                 return failure
@@ -122,9 +137,33 @@ class FaultProxy:
                     response["result"] = mined
                 elif int(result, 16) and self._strikes("lagging nonce"):
                     response["result"] = hex(max(0, int(result, 16) - self._random.randint(1, 3)))
-            case "eth_getTransactionReceipt", _ if result and self._strikes("lagging receipt"):
+            case "eth_getTransactionReceipt", _ if result:
+                self._distort_receipt(response)
+            case "eth_getBlockByNumber", [block, _] if block.startswith("0x") and self._strikes(
+                "lagging node"
+            ):
                 response["result"] = None
+            case "eth_call" | "eth_getBalance", [_, block] if block.startswith("0x") and self._strikes(
+                "lagging node"
+            ):
+                return _error(-32000, self._random.choice(_LAGGING_ERRORS))
+            case "debug_traceTransaction" | "trace_replayTransaction", _ if self._strikes("no trace"):
+                return _error(-32601, "The method is not available.")
         return None
+
+    def _distort_receipt(self, response: dict) -> None:
+        receipt = response["result"]
+        if self._strikes("lagging receipt"):
+            response["result"] = None
+            return
+        if receipt["logs"] and self._strikes("late logs"):
+            receipt["logs"] = []
+        if self._strikes("fee event"):
+            receipt["logs"].insert(0, transfer_log(_BASE_TOKEN, receipt["from"], _FEE_COLLECTOR, 10**12))
+
+
+def _error(code: int, message: str) -> tuple[int, bytes]:
+    return 200, json.dumps({"jsonrpc": "2.0", "id": 1, "error": {"code": code, "message": message}}).encode()
 
 
 class _Handler(BaseHTTPRequestHandler):

@@ -15,7 +15,16 @@ from quickstart.nodes import DemoNodeError
 from tests.chains.evm_builders import abi_call
 from tests.live.chaos.fault_proxy import FaultProxy
 from tests.live.chaos.miner import Miner
-from tests.live.chaos.treasury import COIN, DECIMALS, HOLDERS, RULE_LIMIT, TOKEN, Treasury, base_units
+from tests.live.chaos.treasury import (
+    COIN,
+    DECIMALS,
+    FEE_TOKEN,
+    HOLDERS,
+    RULE_LIMIT,
+    TOKEN,
+    Treasury,
+    base_units,
+)
 from tests.live.stack import poll_interval
 
 # Each scenario is a method of `Clients`. These are its weight, and the states in which its transfer may end.
@@ -32,7 +41,10 @@ SCENARIOS = {
     "cancel_too_late": (2, {"Confirmed", "Cancelled"}),
     "revert": (1, {"Reverted"}),
     "reorg": (3, {"Confirmed"}),
+    "transfer_fee": (3, {"Confirmed"}),
+    "false_return": (2, {"Reverted"}),
 }
+_FIXED_ASSETS = {"revert": COIN, "transfer_fee": FEE_TOKEN, "false_return": FEE_TOKEN}
 _ABOVE_THE_RULE = ("approve_manually", "reject", "cancel_unsigned")
 # `Clients.leave_gap` makes these payments, from one account.
 FINALE = ("pay", "reject", "pay")
@@ -58,6 +70,10 @@ class Payment:
     def units(self) -> int:
         return base_units(self.amount, self.asset)
 
+    @property
+    def units_after_fee(self) -> int:
+        return self.units - (self.units // 50 if self.asset == FEE_TOKEN else 0)
+
 
 def plan_payments(seed: str, count: int, accounts: list[str]) -> list[Payment]:
     """Return `count` payments, with every scenario at least once. The last ones are the `FINALE`."""
@@ -67,7 +83,7 @@ def plan_payments(seed: str, count: int, accounts: list[str]) -> list[Payment]:
     random.shuffle(scenarios)
 
     def plan(scenario: str, sender: str, *, may_use_rpc: bool) -> Payment:
-        asset = COIN if scenario == "revert" else random.choice((COIN, TOKEN))
+        asset = _FIXED_ASSETS.get(scenario) or random.choice((COIN, TOKEN))
         is_large, decimals = scenario in _ABOVE_THE_RULE, DECIMALS[asset]
         amount = f"{2 * RULE_LIMIT if is_large else 0}.{random.randrange(1, 10**decimals):0{decimals}}"
         # JSON-RPC responds only once the transaction is signed.
@@ -111,6 +127,8 @@ class Clients:
         self.submit(payment)
         self._wait_until_signed(payment)
 
+    transfer_fee = pay
+
     def submit_twice_by_rest(self, payment: Payment) -> None:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(self.submit, [payment, payment]))
@@ -153,6 +171,9 @@ class Clients:
         self._miner.make_reverting(payment.recipient)
         self._proxy.release(payment.recipient)
 
+    # The fee token returns false if the recipient has become a contract.
+    false_return = revert
+
     def reorg(self, payment: Payment) -> None:
         """Remove the payment's block after the coordinator has reported it."""
         with self._miner.stopping_at(payment.recipient):
@@ -183,9 +204,9 @@ class Clients:
 
     def _send_transaction(self, payment: Payment) -> str | None:
         call = {"to": payment.recipient, "value": hex(payment.units)}
-        if payment.asset == TOKEN:
+        if payment.asset != COIN:
             data = abi_call("transfer(address,uint256)", int(payment.recipient, 16), payment.units)
-            call = {"to": f"0x{self._treasury.token.hex()}", "data": f"0x{data.hex()}"}
+            call = {"to": f"0x{self._treasury.tokens[payment.asset].hex()}", "data": f"0x{data.hex()}"}
         params = [{"from": payment.sender, **call}]
         response = self._http.post(
             self._rpc_url,

@@ -26,9 +26,10 @@ def _check_recipients(treasury: Treasury, payments: list[Payment], transfers: li
         transfer, *duplicates = by_recipient[payment.recipient]
         assert not duplicates, (payment, transfer, duplicates)
         assert transfer["state"] in SCENARIOS[payment.scenario][1], (payment, transfer)
-        expected = payment.units if transfer["state"] == "Confirmed" else 0
+        expected = payment.units_after_fee if transfer["state"] == "Confirmed" else 0
         received = treasury.balance(payment.recipient, payment.asset)
         assert received == expected, (received, payment, transfer)
+        assert base_units(transfer["amount_received"] or 0, payment.asset) == received, (received, transfer)
 
 
 def _check_transactions(treasury: Treasury, address: str, transfers: list[dict]) -> None:
@@ -42,7 +43,11 @@ def _check_transactions(treasury: Treasury, address: str, transfers: list[dict])
         number, gas, price = (int(receipt[n], 16) for n in ("blockNumber", "gasUsed", "effectiveGasPrice"))
         recorded = transfer["block_number"], transfer["block_hash"], base_units(transfer["fee_paid"], COIN)
         assert recorded == (number, receipt["blockHash"], gas * price), (transfer, receipt)
-        assert (transfer["state"] == "Reverted") == (receipt["status"] == "0x0"), (transfer, receipt)
+        returned_false = (
+            transfer["token_contract"] and not transfer["replaced_by_hash"] and not receipt["logs"]
+        )
+        has_failed = receipt["status"] == "0x0" or bool(returned_false)
+        assert (transfer["state"] == "Reverted") == has_failed, (transfer, receipt)
 
 
 def _check_balances(treasury: Treasury, address: str, transfers: list[dict]) -> None:

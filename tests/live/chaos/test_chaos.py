@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_the_records_equal_the_chain_after_every_kind_of_fault(tmp_path):
-    run_campaign(tmp_path, "brief", transfers=15, accounts=5)
+    run_campaign(tmp_path, "brief", transfers=17, accounts=5)
 
 
 @pytest.mark.campaign

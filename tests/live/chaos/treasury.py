@@ -2,15 +2,16 @@
 
 from dataclasses import dataclass
 from fractions import Fraction
+from pathlib import Path
 
 from chains.addresses import evm_checksum_address
 from tests.live.chains.ethereum import AnvilChain
-from tests.live.differential.anvil import PRESETS
+from tests.live.differential.anvil import PRESETS, deploy_source
 from tests.live.stack import Stack
 
 HOLDERS = ["alice", "bob", "carol"]
-COIN, TOKEN = "ETH", "USDC"
-DECIMALS = {COIN: 18, TOKEN: 6}
+COIN, TOKEN, FEE_TOKEN = "ETH", "USDC", "FEE"
+DECIMALS = {COIN: 18, TOKEN: 6, FEE_TOKEN: 6}
 # Each account starts with this many whole units of each asset.
 FUNDS = 100_000
 # Rules approve payments of up to this many whole units.
@@ -22,8 +23,8 @@ types = ["Sign"]
 vaults = ["*"]
 requesters = ["*"]
 to = ["*"]
-most = {{{{ {COIN} = "{RULE_LIMIT}.1", {TOKEN} = "{RULE_LIMIT}" }}}}
-per_day = {{{{ {COIN} = "{FUNDS}", {TOKEN} = "{FUNDS}" }}}}
+most = {{{{ {COIN} = "{RULE_LIMIT}.1", {TOKEN} = "{RULE_LIMIT}", {FEE_TOKEN} = "{RULE_LIMIT}" }}}}
+per_day = {{{{ {COIN} = "{FUNDS}", {TOKEN} = "{FUNDS}", {FEE_TOKEN} = "{FUNDS}" }}}}
 fill_gaps = true
 action = "auto"
 
@@ -36,30 +37,42 @@ action = "ask"
 
 @dataclass(frozen=True)
 class Treasury:
-    """The vault, the token's contract and the vault's funded addresses."""
+    """The vault, the tokens' contracts by symbol, and the vault's funded addresses."""
 
     stack: Stack
     chain: AnvilChain
     vault_id: str
-    token: bytes
+    tokens: dict[str, bytes]
     accounts: list[str]
 
     @classmethod
     def create(cls, stack: Stack, chain: AnvilChain, accounts: int) -> "Treasury":
-        token = chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", b"Token", TOKEN.encode())
-        entry = {"contract": evm_checksum_address(token), "symbol": TOKEN, "decimals": DECIMALS[TOKEN]}
+        tokens = {
+            TOKEN: chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", b"Token", TOKEN.encode()),
+            FEE_TOKEN: deploy_source(chain, Path(__file__).with_name("FeeToken.sol")),
+        }
+        entries = [
+            {
+                "chain": "chain 1",
+                "contract": evm_checksum_address(token),
+                "symbol": name,
+                "decimals": DECIMALS[name],
+            }
+            for name, token in tokens.items()
+        ]
         for name in HOLDERS:
             stack.nodes[name].write_policy("auto", _RULES)
         vault_id = stack.vault("Treasury")
-        stack.api.put(f"/vaults/{vault_id}/policy", {"book": {"tokens": [{"chain": "chain 1", **entry}]}})
+        stack.api.put(f"/vaults/{vault_id}/policy", {"book": {"tokens": entries}})
         key_gen = stack.finished(vault_id, stack.key_gen(vault_id, stack.group(vault_id, HOLDERS, 2)))
         assert key_gen["status"] == "Success", key_gen
         found = stack.api.get(f"/vaults/{vault_id}/addresses", chain="eth", count=accounts)["addresses"]
         addresses = [each["address"] for each in found]
         for address in addresses:
             chain.ask("anvil_setBalance", address, hex(base_units(FUNDS, COIN)))
-            chain.run(token, "mint(address,uint256)", int(address, 16), base_units(FUNDS, TOKEN))
-        return cls(stack, chain, vault_id, token, addresses)
+            for name, token in tokens.items():
+                chain.run(token, "mint(address,uint256)", int(address, 16), base_units(FUNDS, name))
+        return cls(stack, chain, vault_id, tokens, addresses)
 
     @property
     def transfers_path(self) -> str:
@@ -69,7 +82,7 @@ class Treasury:
         """Return the chain's balance in base units."""
         if asset == COIN:
             return self.chain.balance(address)
-        return self.chain.read(self.token, "balanceOf(address)", int(address, 16))
+        return self.chain.read(self.tokens[asset], "balanceOf(address)", int(address, 16))
 
     def nonce(self, address: str, block: str = "latest") -> int:
         """Return the chain's transaction count."""

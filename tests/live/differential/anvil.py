@@ -3,6 +3,7 @@
 import os
 import re
 import subprocess
+import tempfile
 import time
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,6 +21,13 @@ def run_node(script, *arguments):
     command = [ROOT / ".venv-node/bin/node", Path(__file__).with_name(script), *arguments]
     environment = os.environ | {"NODE_PATH": str(PACKAGES)}
     return subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def deploy_source(chain, source):
+    """Compile and deploy the contract in a Solidity file, and return its address."""
+    with tempfile.NamedTemporaryFile("w") as artifact:
+        print(run_node("compile_contract.cjs", source), file=artifact, flush=True)
+        return chain.deploy(artifact.name)
 
 
 @contextmanager
