@@ -13,7 +13,7 @@ _HEADER_LIST = re.compile(rb"[a-z0-9-]+(?: *, *[a-z0-9-]+)*", re.IGNORECASE)
 _MAX_HEADER_LIST_BYTES = 4096
 _CORS_HEADERS = (
     (b"access-control-allow-origin", b"*"),
-    (b"access-control-expose-headers", b"x-request-id, retry-after"),
+    (b"access-control-expose-headers", b"x-request-id, retry-after, x-ignored-parameters"),
 )
 
 

@@ -44,6 +44,8 @@ The coordinator signs every response under /v2, including errors and 304 respons
 
 `BIZ-RESP-SIGNATURE = hex(Ed25519(SHA-256(SHA-256(body "|" BIZ-TIMESTAMP))))`
 
+An unknown query parameter is refused, or named in the response header `X-Ignored-Parameters`.
+
 Every authenticated GET endpoint except the event stream also supports HEAD. See
 docs/reference/rest-api.md for details."""
 _ERROR_MEANINGS = {

@@ -63,3 +63,12 @@ def test_what_is_refused(
 def test_a_vault_without_a_key_has_no_addresses(tenant: Tenant) -> None:
     reply = tenant.client.get(f"/vaults/{tenant.vault()}/addresses", "chain=eth")
     assert reply.error == (400, 2006, "chain")
+
+
+@pytest.mark.parametrize("name", ["start", "offset", "index", "From"])
+def test_a_wrong_name_for_the_index_does_not_return_address_0(
+    tenant: Tenant, addresses_path: str, name: str
+) -> None:
+    reply = tenant.client.get(addresses_path, f"chain=eth&{name}=100")
+    assert reply.error == (400, 2006, name)
+    assert "use one of chain, type, path, prefix, from, count, attest" in reply.json["error_message"]

@@ -16,6 +16,7 @@ from vaults.api.authentication import get_asgi_request, get_credential
 from vaults.api.body import RequestBody
 from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
+from vaults.api.query_names import refuse_unknown_parameters
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Organisation
 from vaults.scopes import has_scope
@@ -43,12 +44,6 @@ class ApiRequest:
     def optional_body(self) -> RequestBody:
         """Return the JSON object in the request body, or an empty object if there is no body."""
         return self.body() if self._request._request.body else RequestBody({})
-
-    def check_query_names(self, known: Collection[str]) -> None:
-        """Raise ServiceError 2006 for a query parameter that is not in `known`."""
-        for name in self._request.query_params:
-            if name not in known:
-                raise invalid(name, f"is not a parameter of this endpoint; use one of {', '.join(known)}")
 
     def query_values(self, name: str) -> list[str]:
         """Return the distinct, non-empty values of a query parameter. A repeated filter matches any."""
@@ -119,7 +114,8 @@ class ApiView(OperationsMixin, APIView):
     """The base class of /v2 endpoints.
 
     Subclasses implement `handle_get`, `handle_post` or `handle_put`, each decorated with an `ApiOperation`. A
-    POST or PUT runs only once per signature, in one transaction that also stores its response.
+    POST or PUT runs only once per signature, in one transaction that also stores its response. A query
+    parameter that the operation does not list is refused (`vaults.api.query_names`).
     """
 
     @property
@@ -166,8 +162,9 @@ class ApiView(OperationsMixin, APIView):
         return ()
 
     def _run(self, request: Request, ids: dict[str, str]) -> SerializedResponse:
-        """Check the scope, call the handler for the HTTP method and serialize its result."""
+        """Check the scope and the query, call the handler for the HTTP method and serialize its result."""
         self.check_permissions(request)
+        refuse_unknown_parameters(request._request)
         method = self._method(request)
         handler = getattr(self, f"handle_{method.lower()}")
         return SerializedResponse.from_json(SUCCESS_STATUS[method], handler(ApiRequest(request), **ids))
@@ -197,6 +194,7 @@ class PreparingApiView(ApiView, Generic[T]):
     def post(self, request: Request, **ids: str) -> HttpResponse:
         try:
             self.check_permissions(request)
+            refuse_unknown_parameters(request._request)
             self._prepared = self.prepare(ApiRequest(request), **ids)
         except Exception as error:  # noqa: BLE001 - `prepared` raises it
             self._prepared = error

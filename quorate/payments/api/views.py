@@ -111,7 +111,7 @@ class TransferListView(ApiView):
         if vault_ids := filters.parse_uuids(request, "vault_id"):
             vaults = [get_vault(organisation=request.organisation, vault_id=str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
-        return _list_transfers(request, rows, "vault_id")
+        return _list_transfers(request, rows)
 
 
 class TransferDetailView(ApiView):
@@ -202,7 +202,6 @@ class BalancesView(ApiView):
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Balances:
         vault, text = require_vault(request, ids["vault_id"]), request.query_value("address")
-        request.check_query_names(("chain_id", "address"))
         chain_id = _parse_chain_id(request)
         with as_api_errors():
             address = parse_address(text, "address") if text else None
@@ -215,13 +214,8 @@ class BalancesView(ApiView):
         return {"data": [serialize_balances(each) for each in found]}
 
 
-def _list_transfers(request: ApiRequest, rows: "QuerySet[Transfer]", *applied: str) -> responses.TransferPage:
-    """Return a page of the rows that match the query's filters. A repeated filter matches any value.
-
-    `applied` names the filters that the caller has already applied.
-    """
-    # With a misspelt filter, another transfer could be mistaken for the one that the client looks for.
-    request.check_query_names([*applied, *(each.name for each in LIST_PARAMETERS)])
+def _list_transfers(request: ApiRequest, rows: "QuerySet[Transfer]") -> responses.TransferPage:
+    """Return a page of the rows that match the query's filters. A repeated filter matches any value."""
     if states := request.query_choices("state", TransferState.values):
         rows = rows.filter(state__in=states)
     if chain_id := _parse_chain_id(request):

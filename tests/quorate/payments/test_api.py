@@ -186,6 +186,15 @@ def test_a_misspelt_query_parameter_is_refused(pipeline):
     assert pipeline.api.get("/transfers", f"vault_id={vault}&limit=1").status == 200
 
 
+def test_a_transfer_with_an_unknown_query_parameter_does_not_reach_the_provider(pipeline, monkeypatch):
+    prepared = []
+    monkeypatch.setattr("quorate.payments.api.views.prepare_transfers", lambda *args: prepared.append(args))
+    body = {"chain_id": 1, "from": pipeline.sender, "to": RECIPIENT, "asset": "ETH", "amount": "1"}
+    path = f"/vaults/{pipeline.coordinator.vault.pk}/transfers"
+    call = pipeline.api.sign("POST", path, query="dry_run=1", body=body | {"external_id": "a"})
+    assert (pipeline.api.send(call).error, prepared) == ((400, 2006, "dry_run"), [])
+
+
 def test_balances_show_what_is_queued_and_each_chain_fails_alone(pipeline):
     pipeline.create(asset="USDC", amount="250")
     one, five = pipeline.api.get(f"/vaults/{pipeline.coordinator.vault.pk}/balances").json["data"]
