@@ -105,6 +105,29 @@ def test_an_idempotency_key_holds_for_a_day_whatever_was_read(pipeline, send, pa
     assert (send(PAYMENT, **key)[0], Transfer.objects.count()) == (PENDING, 3)
 
 
+def test_one_idempotency_key_covers_several_different_payments(pay):
+    key = {"Idempotency-Key": "march"}
+    hashes = [pay(PAYMENT, **key), pay(OTHER, **key)]
+    assert [pay(PAYMENT, **key), pay(OTHER | {"gas": "0x9000"}, **key)] == hashes
+    assert Transfer.objects.count() == 2
+
+
+@pytest.mark.parametrize(("first", "second"), [("march", ""), ("", "march")])
+def test_calls_with_and_without_an_idempotency_key_join_only_by_their_nonce(send, first, second):
+    send(PAYMENT, **{"Idempotency-Key": first})
+    send(PAYMENT | {"nonce": "0x0"}, **{"Idempotency-Key": second})
+    assert Transfer.objects.count() == 1
+    send(PAYMENT, **{"Idempotency-Key": second})
+    assert Transfer.objects.count() == 2
+
+
+def test_equal_calls_of_a_batch_share_its_idempotency_key(rpc_client):
+    calls = [PAYMENT | {"nonce": "0x0"}, PAYMENT | {"nonce": "0x1"}, OTHER]
+    batch = [{"id": id, "method": "eth_sendTransaction", "params": [each]} for id, each in enumerate(calls)]
+    rpc_client.post(batch, **{"Idempotency-Key": "march"})
+    assert Transfer.objects.count() == 2
+
+
 def test_a_payment_that_is_not_mined_is_never_forgotten(pipeline, send, monkeypatch):
     send(PAYMENT)
     monkeypatch.setitem(settings.QUORATE, "IDEMPOTENCY_S", -60)
