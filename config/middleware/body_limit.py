@@ -7,8 +7,11 @@ import asyncio
 import logging
 import uuid
 
+from django.apps import apps
 from django.conf import settings
+from django.template.loader import render_to_string
 
+from config.middleware import csp
 from config.middleware.asgi_types import (
     WALLETS_PREFIX,
     App,
@@ -26,6 +29,7 @@ from vaults.api.body_size import may_have_address_book
 logger = logging.getLogger("quorate.api")
 
 _INVALID_ERROR_CODE = 2006
+_CONSOLE_PREFIX = "/admin"
 # If the server closes the connection while the client is still sending, the client loses the response (RFC
 # 9112, 9.6). The rest of an oversized body is therefore read and discarded, within these limits.
 _DRAIN_BYTES = 64 * 1024 * 1024
@@ -99,13 +103,30 @@ async def _drain(scope: Scope, receive: Receive) -> None:
 
 
 async def _send_too_large(scope: Scope, send: Send, limit: int) -> None:
-    """Log an oversized request, and send a 400 response in the error format of its API."""
+    """Log an oversized request, and send a 400 response in the error format of its API, or as a page."""
     error_id = uuid.uuid4().hex
     logger.info(
         "%s %s %s: the request body exceeds %d bytes", error_id, scope["method"], ascii(scope["path"]), limit
     )
+    # A standalone relay has no console and no templates.
+    if is_under(scope, _CONSOLE_PREFIX) and apps.is_installed("quorate.dashboard"):
+        await _send_too_large_page(send, limit)
+        return
     message = f"The request body is larger than {limit} bytes."
     is_wallet_api = is_under(scope, WALLETS_PREFIX)
     body = {"error": message} if is_wallet_api else error_body(_INVALID_ERROR_CODE, message, error_id)
     for part in json_messages(400, body, close=True):
         await send(part)
+
+
+async def _send_too_large_page(send: Send, limit: int) -> None:
+    reason = f"The upload is larger than {limit // 1024**2} MB. Go back, and choose a smaller file."
+    page = render_to_string("400.html", {"reason": reason}).encode()
+    headers = [
+        (b"content-type", b"text/html; charset=utf-8"),
+        (b"content-length", str(len(page)).encode()),
+        (csp.HEADER.lower().encode(), csp.POLICY.encode()),
+        (b"connection", b"close"),
+    ]
+    await send({"type": "http.response.start", "status": 400, "headers": headers})
+    await send({"type": "http.response.body", "body": page, "more_body": False})

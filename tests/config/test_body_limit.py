@@ -90,6 +90,14 @@ def test_other_paths_have_a_cap_too(port: int) -> None:
     assert "biz-resp-signature" not in reply.headers
 
 
+def test_a_browser_gets_a_page_that_names_the_limit(port: int) -> None:
+    head = "POST /admin/desk/vault/1/payout/ HTTP/1.1\nHost: 127.0.0.1\nContent-Length: 9000000\n"
+    reply = exchange(port, head, bytes(9_000_000))
+    assert (reply.status, reply.headers["content-type"]) == (400, "text/html; charset=utf-8")
+    assert b"The upload is larger than 8 MB." in reply.body
+    assert "content-security-policy" in reply.headers
+
+
 def test_head_over_the_wire(port: int) -> None:
     reply = exchange(port, "HEAD /v2/nothing HTTP/1.1\nHost: 127.0.0.1\nConnection: close\n")
     assert (reply.status, reply.body) == (404, b"")

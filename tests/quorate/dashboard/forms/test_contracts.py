@@ -77,6 +77,7 @@ def test_a_bad_file_is_refused_and_not_stored(pages):
         ({"files": upload(bound_to(SWAP, THIEF))}, "The descriptor is made for another contract"),
         ({"files": upload(SWAP | {"includes": "common.json"})}, "never downloaded: add that file"),
         ({"files": upload("x" * (1 << 20))}, "router.json is larger than"),
+        ({"files": [SimpleUploadedFile(f"{each}.json", b"{}") for each in range(120)]}, "choose at most 64"),
         ({"files": SimpleUploadedFile("a.json", b"")}, "not valid JSON"),
         ({"files": upload(SWAP), "name": "Acme"}, "The name is the name of a recipient"),
         ({"chain": "Solana"}, "must be an EVM chain"),
