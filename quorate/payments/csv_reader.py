@@ -8,11 +8,16 @@ import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import islice, takewhile
 
 from wire.typed_input import amount_readings, has_exponent, parse_amount, remove_invisible
 from wire.user_input import UserInputError
 
 _MAX_QUOTED = 60
+# These limits keep the refusal of any file quick. The header is searched for once with each delimiter.
+_LAST_HEADER_ROW = 200
+_MAX_FILLED_CELLS = 100
+_MAX_CELL_LENGTH = 10_000
 # Each delimiter is listed with the decimal separators that spreadsheets use together with it.
 _DELIMITERS = {",": ".", ";": ",", "\t": ".,", "|": ".,"}
 # A title has no cell that is just an address or a number.
@@ -23,6 +28,21 @@ _CONVERTED_TEXT = re.compile(
     r"|(?:jan|feb|ma[ry]|apr|ju[nl]|aug|sep|oct|nov|dec)[a-z]*[-. ]*[0-9])",
     re.IGNORECASE,
 )
+# A spreadsheet that splits at semicolons or tabs disregards the quotes around a cell of a comma-separated
+# file. A new cell then starts after each of these characters, and after each line break.
+_INNER_CELL = r"(?<=[;\t\r\n])"
+_BEFORE_FORMULA = r"""(?=[ '"]*[-+=@\uff0b\uff0d\uff1d\uff20])"""
+_UNMARKED_FORMULA = re.compile(_INNER_CELL + _BEFORE_FORMULA)
+_FORMULA_MARK = re.compile(f"{_INNER_CELL}'{_BEFORE_FORMULA}")
+_COMMA_SEPARATED_CELL = re.compile(r' *("[^"]*(?:""[^"]*)*"|[^,]*)(?:,|$)')
+# The ways in which an amount with commas can start, by decimal separator. If the separator is unknown, a
+# comma before four or more digits is taken for a delimiter, as in an amount that is followed by a numeric id.
+_THOUSANDS = r"[0-9]{1,3}(,[0-9]{2,3})*,[0-9]{3}(\.[0-9]*)?|[0-9]+,[0-9]{3}\.[0-9]+"
+_AMOUNT_WITH_COMMA = {
+    ".": _THOUSANDS,
+    ",": rf"{_THOUSANDS}|[0-9]+([. '][0-9]{{3}})*,[0-9]+",
+    "": rf"{_THOUSANDS}|[0-9]+([. '][0-9]{{3}})*,[0-9]{{1,3}}",
+}
 
 
 class CsvFileError(ValueError):
@@ -31,6 +51,10 @@ class CsvFileError(ValueError):
     def __init__(self, *problems: str) -> None:
         super().__init__(" ".join(problems))
         self.problems = problems
+
+
+class _OversizedRowError(CsvFileError):
+    """A row has too many cells, or a cell that is too long."""
 
 
 @dataclass(frozen=True)
@@ -62,11 +86,20 @@ class CsvRow:
     """A row with content. `number` is its row as a spreadsheet counts, starting at 1.
 
     `problem` is a sentence if the cells do not fit the header, and `cells` must not be used then.
+    `bare_numbers` are the amount and the cells after it, as far as they are numbers without quotes, and only
+    commas separate them.
     """
 
     number: int
     cells: Mapping[str, str]
     problem: str
+    bare_numbers: Sequence[str] = ()
+
+    def find_split_amount(self, decimal_mark: str) -> str:
+        """Return the amount with commas that the row may mean instead of several cells, or ""."""
+        pattern, numbers = _AMOUNT_WITH_COMMA[decimal_mark], self.bare_numbers
+        joined = (",".join(numbers[:count]) for count in range(len(numbers), 1, -1))
+        return next((text for text in joined if re.fullmatch(pattern, text)), "")
 
 
 @dataclass(frozen=True)
@@ -105,26 +138,36 @@ def decode_csv(content: bytes, max_size: int) -> str:
     raise CsvFileError("The file's encoding is not supported. Save it as CSV in UTF-8.")
 
 
-def read_csv(text: str, layout: CsvLayout) -> CsvTable:
-    """Find the delimiter and the header, which may be below a title. Raises `CsvFileError`."""
+def read_csv(text: str, layout: CsvLayout, max_rows: int) -> CsvTable:
+    """Find the delimiter and the header, which may be below a title. Raises `CsvFileError`.
+
+    Reading stops at the first row beyond `max_rows`, which is returned so that the caller refuses the file.
+    """
+    oversized = None
     for delimiter in _DELIMITERS:
         above: list[tuple[int, list[str]]] = []
-        rows = _read_rows(text, delimiter)
         try:
-            for number, cells in rows:
+            for number, cells, _ in _read_rows(text, delimiter, _LAST_HEADER_ROW):
                 if set(map(layout.column_of, cells)).issuperset(layout.required):
                     break
                 above.append((number, cells))
             else:
                 continue
+        except _OversizedRowError as error:
+            oversized = oversized or error
+            continue
         except CsvFileError:
             continue  # The quotes do not fit this delimiter.
         for earlier, title in above:
             if sum(map(bool, title)) >= len(layout.required) and any(map(_DATA_CELL.fullmatch, title)):
                 raise CsvFileError(f"Row {earlier} is above the header. Move it below the header.")
-        return _build_table(delimiter, _parse_header(number, cells, layout), rows)
+        rows = islice(_read_rows(text, delimiter), len(above) + 1, len(above) + 2 + max_rows)
+        return _build_table(delimiter, _parse_header(number, cells, layout), layout, rows)
     if layout.is_header_optional and (delimiter := _delimiter_without_header(text, layout)):
-        return _build_table(delimiter, layout.required, _read_rows(text, delimiter))
+        rows = islice(_read_rows(text, delimiter), max_rows + 1)
+        return _build_table(delimiter, layout.required, layout, rows)
+    if oversized:
+        raise oversized
     *others, last = map(layout.heading_of, layout.required)
     raise CsvFileError(
         f"The file has no header with the columns {', '.join(others)} and {last}. Add it as the first row."
@@ -147,27 +190,59 @@ def mark_as_text(text: str) -> str:
     return f"'{text}" if _CONVERTED_TEXT.match(text) else text
 
 
+def mark_inner_formulas(text: str) -> str:
+    """Put an apostrophe wherever another delimiter would start a formula. `read_csv` removes it again."""
+    return _UNMARKED_FORMULA.sub("'", text)
+
+
 def quote_cell(text: str) -> str:
     """Return a cell's text for an error message."""
     return f"“{text[:_MAX_QUOTED]}{'…' if len(text) > _MAX_QUOTED else ''}”"
 
 
-def _read_rows(text: str, delimiter: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield the number and the cells of each row that is not empty."""
+def _read_rows(text: str, delimiter: str, last: int | None = None) -> Iterator[tuple[int, list[str], str]]:
+    """Yield the number, the cells and the text of each row that is not empty, up to the row `last`."""
+    lines: list[str] = []
+
+    def read_lines() -> Iterator[str]:
+        for line in io.StringIO(text.lstrip("\ufeff"), newline=None):
+            lines.append(line)
+            yield line
+
     # Without `strict`, an unclosed quote would turn all later rows into the text of one cell.
-    lines = io.StringIO(text.lstrip("\ufeff"), newline=None)
+    rows = csv.reader(read_lines(), delimiter=delimiter, skipinitialspace=True, strict=True)
     number = 0
     try:
-        for number, row in enumerate(
-            csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True), 1
-        ):
-            cells = list(map(_clean_cell, row))
-            if any(cells):
-                yield number, cells
-    except csv.Error:
+        for number, row in enumerate(islice(rows, last), 1):
+            if "".join(row).strip():
+                _check_row_size(number, row)
+                cells = [cell and _clean_cell(cell) for cell in row]
+                if any(cells):
+                    yield number, cells, "".join(lines)
+            lines.clear()
+    except csv.Error as error:
+        # The module has one exception class for all faults, and its own limit for the length of a cell.
+        if "field limit" in str(error):
+            raise _long_cell_error(number + 1, is_quoted=len(lines) > 1) from None
         raise CsvFileError(
             f"Row {number + 1} has a quotation mark that does not enclose a whole cell. Correct or remove it."
         ) from None
+
+
+def _check_row_size(number: int, cells: list[str]) -> None:
+    if len(cells) - cells.count("") > _MAX_FILLED_CELLS:
+        raise _OversizedRowError(
+            f"Row {number} has more than {_MAX_FILLED_CELLS} cells. Put each entry on a line of its own."
+        )
+    if max(map(len, cells)) > _MAX_CELL_LENGTH:
+        raise _long_cell_error(number, is_quoted=False)
+
+
+def _long_cell_error(number: int, *, is_quoted: bool) -> CsvFileError:
+    advice = "Shorten it, or close its quotation mark" if is_quoted else "Shorten it"
+    return _OversizedRowError(
+        f"Row {number} has a cell of more than {_MAX_CELL_LENGTH:,} characters. {advice}."
+    )
 
 
 def _clean_cell(cell: str) -> str:
@@ -180,6 +255,7 @@ def _clean_cell(cell: str) -> str:
             text = visible.strip()
     if formula := re.fullmatch(r'="([^"]*)"', text):
         return formula[1]
+    text = _FORMULA_MARK.sub("", text)
     return text[1:] if text.startswith("'") and _CONVERTED_TEXT.match(text) else text
 
 
@@ -188,7 +264,7 @@ def _delimiter_without_header(text: str, layout: CsvLayout) -> str:
     # The comma is tried last, because names and amounts may contain commas.
     for delimiter in reversed(_DELIMITERS):
         try:
-            _, cells = next(_read_rows(text, delimiter), (0, []))
+            _, cells, _ = next(_read_rows(text, delimiter, _LAST_HEADER_ROW), (0, [], ""))
         except CsvFileError:
             continue
         if len(cells) >= len(layout.required) and any(map(_DATA_CELL.search, cells)):
@@ -210,12 +286,32 @@ def _parse_header(number: int, headings: list[str], layout: CsvLayout) -> list[s
     return columns
 
 
-def _build_table(delimiter: str, columns: Sequence[str], rows: Iterator[tuple[int, list[str]]]) -> CsvTable:
-    def build_row(number: int, cells: list[str]) -> CsvRow:
+def _build_table(
+    delimiter: str, columns: Sequence[str], layout: CsvLayout, rows: Iterator[tuple[int, list[str], str]]
+) -> CsvTable:
+    start = columns.index("amount") if "amount" in columns else 0
+    # A split amount shifts the cells after it. That goes unnoticed only if their columns are optional.
+    may_split = (
+        delimiter == "," and "amount" in columns and set(layout.required).isdisjoint(columns[start + 1 :])
+    )
+
+    def build_row(number: int, cells: list[str], text: str) -> CsvRow:
         problem = _check_cell_count(delimiter, columns, cells)
-        return CsvRow(number, dict(zip(columns, cells, strict=False)), problem and f"Row {number} {problem}.")
+        return CsvRow(
+            number,
+            dict(zip(columns, cells, strict=False)),
+            problem and f"Row {number} {problem}.",
+            _read_bare_numbers(text, start) if may_split else (),
+        )
 
     return CsvTable(delimiter, [build_row(*row) for row in rows])
+
+
+def _read_bare_numbers(row: str, start: int) -> list[str]:
+    """Return the unquoted numbers that a comma-separated row has in sequence from the cell `start` on."""
+    written = (match[1] for match in islice(_COMMA_SEPARATED_CELL.finditer(row), start, None))
+    cells = (unicodedata.normalize("NFKC", remove_invisible(cell)).strip() for cell in written)
+    return list(takewhile(re.compile(r"[0-9][0-9. ']*").fullmatch, cells))
 
 
 def _check_cell_count(delimiter: str, columns: Sequence[str], cells: list[str]) -> str:

@@ -41,12 +41,10 @@ def parse_payouts(text: str, book: AddressBook, chain_id: int, decimal_mark: str
 
     `decimal_mark` is "." or ",". If it is "", the file's amounts must show which one they use.
     """
-    table = read_csv(text, _LAYOUT)
+    table = read_csv(text, _LAYOUT, MAX_ROWS)
     if not 0 < len(table.rows) <= MAX_ROWS:
-        raise CsvFileError(
-            f"One approval covers 1 to {MAX_ROWS} payments, but the file has {len(table.rows)} rows below"
-            " its header."
-        )
+        count = "more rows. Split it into smaller files" if table.rows else "0 rows below its header"
+        raise CsvFileError(f"One approval covers 1 to {MAX_ROWS} payments, but the file has {count}.")
     mark = decimal_mark or table.detect_decimal_mark()
     recipients = RecipientDirectory(book)
     rows, problems = [], []
@@ -55,6 +53,13 @@ def parse_payouts(text: str, book: AddressBook, chain_id: int, decimal_mark: str
         number, record = row.number, row.cells
         if row.problem:
             problems.append(row.problem)
+            continue
+        if amount := row.find_split_amount(mark):
+            problems.append(
+                f"Row {number} can be read in two ways. If {quote_cell(amount)} is one amount, put it in"
+                f" quotes. If the amount is {quote_cell(record['amount'])}, put only that in quotes, or write"
+                " it with a decimal point."
+            )
             continue
         try:
             order = _parse_order(record, recipients, chain_id, mark)

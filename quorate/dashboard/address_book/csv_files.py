@@ -61,11 +61,9 @@ def import_rows(draft: Draft, table: Table, text: str, mode: ImportMode, decimal
     edited = draft[table]
     headings = {column.name: column.headings for column in table.columns}
     required = tuple(column.name for column in table.columns if not column.is_optional)
-    file = read_csv(text, CsvLayout(headings, required, is_header_optional=True))
+    file = read_csv(text, CsvLayout(headings, required, is_header_optional=True), table.max_rows)
     if len(file.rows) > table.max_rows:
-        raise CsvFileError(
-            f"A vault can have {table.max_rows:,} {table.noun}s, but the file has {len(file.rows):,} rows."
-        )
+        raise CsvFileError(f"A vault can have {table.max_rows:,} {table.noun}s, but the file has more rows.")
     if not file.rows and edited.rows:
         raise CsvFileError("The file has no rows below its header.")
     mark = decimal_mark or file.detect_decimal_mark()

@@ -11,6 +11,8 @@ from typing import Any
 from asgiref.sync import sync_to_async
 from django.http import HttpResponse, StreamingHttpResponse
 
+from quorate.payments.csv_reader import mark_inner_formulas
+
 # A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.
 _FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
 _ROWS_PER_CHUNK = 200
@@ -53,5 +55,5 @@ def csv_response(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]
 
 def _format_row(values: Sequence[Any]) -> str:
     out = io.StringIO()
-    csv.writer(out).writerow([format_cell(value) for value in values])
+    csv.writer(out).writerow([mark_inner_formulas(format_cell(value)) for value in values])
     return out.getvalue()

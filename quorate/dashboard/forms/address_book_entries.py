@@ -264,13 +264,18 @@ def import_table(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Put the rows of a CSV file into the draft, either all of them or none."""
     ctx, vault = require_vault_member(request, vault_id)
     table = chosen_table(request)
-    with open_draft(ctx, vault) as draft:
-        form = ImportForm(ctx.post_data, request.FILES, draft, table)
-        if form.is_valid():
-            before = draft[table].rows
-            draft.save(table, draft[table].changed(remove=before, add=form.result))
-            messages.success(request, _describe_import(table, before, form.result))
-            return redirect_after_post(table_url(vault, table))
+    # The file is checked before the transaction, because on SQLite every other write would wait for that.
+    unlocked = load_draft(vault, ctx.member)
+    form = ImportForm(ctx.post_data, request.FILES, unlocked, table)
+    if form.is_valid():
+        with edit_draft(vault, ctx.member) as draft:
+            if draft.version != unlocked.version:
+                form = ImportForm(form.data, {}, draft, table)
+            if form.is_valid():
+                before = draft[table].rows
+                draft.save(table, draft[table].changed(remove=before, add=form.result))
+                messages.success(request, _describe_import(table, before, form.result))
+                return redirect_after_post(table_url(vault, table))
     return ctx.render_form(
         form,
         title=f"Import {table.title.lower()}",

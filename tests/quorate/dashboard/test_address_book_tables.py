@@ -98,6 +98,7 @@ def test_a_file_means_the_same_however_it_was_saved(content):
             "no header with the columns name, network and address",
         ),
         (RECIPIENTS, "x,y,1\n" * 52, "not listed here: 2."),
+        pytest.param(RECIPIENTS, "x,y,1\n" * 5001, "5,000 recipients, but the file has more", id="too long"),
         (TOKENS, f"ETH,Base,{A},18", "Row 1, column symbol: “ETH” "),
         (TOKENS, f"ABC,Base,{A},6.5", "Row 1, column decimals: “6.5” must be a whole number from 0 to 36"),
         (TIERS, "1.000;ETH;3", "Row 1, column amount: “1.000” is ambiguous"),
@@ -128,6 +129,10 @@ AWKWARD = {
         ("1INCH", "chain 1", A, "18"),
         ("X", "7-x (Cosmos)", '="x"', "0"),
         ("testETH", "chain 97", "", "18"),
+        *(
+            (f"Y{at}", "7-x (Cosmos)", text, "0")
+            for at, text in enumerate(["a;=1", "b;'=1", 'c;"@1', "d;'t"])
+        ),
     ],
     TIERS: [(amount, "ETH", str(number)) for number, amount in enumerate(AMOUNTS, 2)],
 }
@@ -136,7 +141,8 @@ AWKWARD = {
 @pytest.mark.parametrize("table", AWKWARD, ids=lambda table: table.name)
 def test_an_export_is_safe_in_spreadsheets_and_imports_unchanged(table):
     content = exported(table, AWKWARD[table])
-    cells = {cell for row in csv.reader(io.StringIO(content.decode("utf-8-sig"))) for cell in row}
+    text = content.decode("utf-8-sig")
+    cells = {cell for each in ",;" for row in csv.reader(io.StringIO(text), delimiter=each) for cell in row}
     assert not any(cell.startswith(tuple("=+-@\uff0d")) for cell in cells)
     assert not cells & {"007", "true", "May 5", "1E5", "1" * 30, "0.00000001"}
     assert sorted(imported(table, content)) == sorted(AWKWARD[table])

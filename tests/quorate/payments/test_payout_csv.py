@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate.payments import csv_reader
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.payout_csv import MAX_FILE_SIZE, parse_payouts
 from quorate.payments.preparation import describe_payment
@@ -131,7 +132,7 @@ def test_a_note_keeps_its_joiners():
 
 def test_a_batch_has_at_most_64_rows():
     assert len(payments(with_amounts(",", *["1"] * 64))) == 64
-    assert "the file has 65 rows" in refusal(with_amounts(",", *["1"] * 65))
+    assert "64 payments, but the file has more rows" in refusal(with_amounts(",", *["1"] * 65))
     assert "the file has 0 rows" in refusal(with_amounts(","))
 
 
@@ -142,3 +143,85 @@ def test_a_name_is_valid_only_on_its_chain():
 
 def test_a_workbook_is_refused_by_name():
     assert "Save it as CSV" in refusal(b"PK\3\4")
+
+
+def with_last_cells(cells):
+    return f"recipient,asset,amount,external id,note\npayroll,USDC,{cells}\n"
+
+
+@pytest.mark.parametrize(
+    ("cells", "mark", "amount"),
+    [
+        ("12,500.00,inv-1", "", "12,500.00"),
+        ("12,500.00,", ".", "12,500.00"),
+        ('12,500,"rent, May"', ".", "12,500"),
+        ("1,250,000", ".", "1,250,000"),
+        ("1,25,000", ".", "1,25,000"),
+        ("1234,567.00,inv-1", ".", "1234,567.00"),
+        ("12,50,inv-1", "", "12,50"),
+        ("1 250,5,inv-1", "", "1 250,5"),
+        ("1.250,5000,inv-1", ",", "1.250,5000"),
+        ("12,\u200e\uff1500,inv-1", "", "12,500"),
+    ],
+)
+def test_a_row_that_can_be_read_in_two_ways_is_refused_with_its_number(cells, mark, amount):
+    expected = f"Row 2 can be read in two ways. If “{amount}” is one amount, put it in quotes."
+    assert refusal(with_last_cells(cells), mark).startswith(expected)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "recipient,asset,amount,note\npayroll,USDC,12,500.00",
+        'note,recipient,asset,amount,external id\n"a, ""b"",\nc",payroll,USDC,12,500',
+    ],
+)
+def test_a_split_amount_is_found_in_any_order_of_columns(text):
+    assert refusal(text).startswith("Row 2 can be read in two ways.")
+
+
+@pytest.mark.parametrize(
+    ("text", "mark", "paid"),
+    [
+        (with_last_cells('"12,500.00",inv-1'), "", (12_500, "inv-1")),
+        (with_last_cells('"12",500,'), "", (12, "500")),
+        (with_last_cells('12,"500",'), "", (12, "500")),
+        (with_last_cells("12.00,500,"), "", (12, "500")),
+        (with_last_cells("12,1001,"), "", (12, "1001")),
+        (with_last_cells("12,50,"), ".", (12, "50")),
+        (with_last_cells("12,50,") + "payroll,USDC,0.5,51,", "", (12, "50")),
+        (with_last_cells("12,500,").replace(",", ";"), "", (12, "500")),
+        ("amount,external id,recipient,asset\n12,500,payroll,USDC", "", (12, "500")),
+    ],
+)
+def test_a_number_after_the_amount_is_accepted_if_the_row_has_one_reading(text, mark, paid):
+    _, _, amount, external_id, _ = payments(text, mark)[0]
+    assert (amount / 10**6, external_id) == paid
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message"),
+    [
+        ("payroll", "a" * 200_000, "Row 2 has a cell of more than 10,000 characters. Shorten it."),
+        ("payroll", "a" * 10_001, "Row 2 has a cell of more than 10,000 characters. Shorten it."),
+        ("recipient", "a" * 200_000, "Row 1 has a cell of more than 10,000 characters. Shorten it."),
+        ("payroll", '"' + "a\n" * 100_000, "Shorten it, or close its quotation mark."),
+        ("payroll", "a," * 97, "Row 2 has more than 100 cells."),
+        ("recipient", "\n" * 200 + "recipient", "no header"),
+    ],
+    ids=["huge cell", "long cell", "long heading", "open quote", "wide row", "late header"],
+)
+def test_an_oversized_file_is_refused_by_its_cause(old, new, message):
+    assert message in refusal(FILE.replace(old, new))
+
+
+def test_a_file_at_the_limits_of_the_reader_is_accepted():
+    assert payments("a" * 10_000 + "\n" + "a," * 100 + "\n" * 198 + FILE) == PAYMENTS
+
+
+@pytest.mark.parametrize("header", ["", "recipient,asset,amount\n"])
+def test_a_long_file_is_refused_without_reading_all_of_it(monkeypatch, header):
+    read = []
+    monkeypatch.setattr(csv_reader, "_clean_cell", lambda cell: read.append(cell) or cell)
+    assert ("more rows" if header else "no header") in refusal(header + "a\n" * 100_000)
+    assert len(read) < 1000

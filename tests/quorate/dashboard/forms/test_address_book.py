@@ -15,6 +15,8 @@ from django.utils.html import strip_tags
 from chains.addresses import evm_checksum_address
 from mpc.encoding import tagged_hash
 from quorate.dashboard.address_book import drafts
+from quorate.dashboard.address_book.tables import RECIPIENTS
+from quorate.dashboard.forms import address_book_entries
 from tests.chains.evm_builders import PAYEE
 from tests.chains.evm_builders import transaction as evm_transaction
 from tests.signers.test_spending_limits import make_batch
@@ -264,6 +266,22 @@ def test_an_export_imports_again_and_a_faulty_file_imports_nothing(pages):
     assert "Your draft" not in pages.visit("book")
     text = pages.paste(f"payroll,Ethereum,{address(4)}\nAcme,Base,{address(3)}", mode="replace")
     assert "1 added, 1 changed and 1 removed" in text
+
+
+def test_a_file_is_refused_without_locking_the_draft(pages, monkeypatch):
+    monkeypatch.delattr(address_book_entries, "edit_draft")
+    assert "no header" in pages.paste("a\n" * 10, status=400)
+
+
+def test_an_import_is_checked_again_if_the_draft_changes_meanwhile(pages, monkeypatch):
+    def edit_in_another_tab(vault, member):
+        with drafts.edit_draft(vault, member) as draft:
+            draft.save(RECIPIENTS, draft[RECIPIENTS].changed(add=[("Globex", "chain 1", address(4))]))
+        return drafts.edit_draft(vault, member)
+
+    monkeypatch.setattr(address_book_entries, "edit_draft", edit_in_another_tab)
+    assert "1 added, 0 changed and 0 removed" in pages.paste(f"Acme,Ethereum,{address(3)}")
+    assert address(4) in pages.visit("book")
 
 
 def test_an_outdated_policy_form_does_not_put_old_settings_back(pages):

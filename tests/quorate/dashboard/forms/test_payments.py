@@ -1,6 +1,7 @@
 """The Pay form without an RPC provider: recipients, amounts and the address book; and the CSV export."""
 
 import csv
+import io
 from operator import length_hint
 from typing import Any
 
@@ -142,6 +143,16 @@ def test_a_replaced_sign_request_is_exported_once(keyed: SimulatedCoordinator, o
 def test_cells_stay_text(text: str) -> None:
     assert format_cell(text) == f"'{text}"
     assert (format_cell("Rent - May"), format_cell(-5)) == ("Rent - May", "-5")
+
+
+@pytest.mark.parametrize("delimiter", [",", ";", "\t"])
+@pytest.mark.parametrize("start", [";", "; ", ';"', "\t", "\n", "\r", ";\n", '";'])
+def test_no_cell_is_a_formula_with_any_delimiter(delimiter: str, start: str) -> None:
+    rows = [["id", f"rent{start}{sign}1+1;", {"note": f"a;{sign}1"}] for sign in "=+-@\uff1d"]
+    text = b"".join(csv_response("x", ["a", "b", "c"], rows)).decode()
+    cells = [cell for row in csv.reader(io.StringIO(text, newline=""), delimiter=delimiter) for cell in row]
+    assert sum("1+1" in cell for cell in cells) >= 1
+    assert [cell for cell in cells if cell.lstrip().startswith(tuple("=+-@\uff1d"))] == []
 
 
 def test_an_export_is_sent_while_its_rows_are_still_being_read() -> None:
