@@ -289,20 +289,15 @@ def _parse_header(number: int, headings: list[str], layout: CsvLayout) -> list[s
 def _build_table(
     delimiter: str, columns: Sequence[str], layout: CsvLayout, rows: Iterator[tuple[int, list[str], str]]
 ) -> CsvTable:
-    start = columns.index("amount") if "amount" in columns else 0
+    start = columns.index("amount") if delimiter == "," and "amount" in columns else None
     # A split amount shifts the cells after it. That goes unnoticed only if their columns are optional.
-    may_split = (
-        delimiter == "," and "amount" in columns and set(layout.required).isdisjoint(columns[start + 1 :])
-    )
+    may_shift = start is not None and set(layout.required).isdisjoint(columns[start + 1 :])
 
     def build_row(number: int, cells: list[str], text: str) -> CsvRow:
-        problem = _check_cell_count(delimiter, columns, cells)
-        return CsvRow(
-            number,
-            dict(zip(columns, cells, strict=False)),
-            problem and f"Row {number} {problem}.",
-            _read_bare_numbers(text, start) if may_split else (),
-        )
+        numbers = [] if start is None else _read_bare_numbers(text, start)
+        problem = _check_cell_count(columns, cells, ",".join(numbers[:2]))
+        values = dict(zip(columns, cells, strict=False))
+        return CsvRow(number, values, problem and f"Row {number} {problem}.", numbers if may_shift else ())
 
     return CsvTable(delimiter, [build_row(*row) for row in rows])
 
@@ -314,16 +309,13 @@ def _read_bare_numbers(row: str, start: int) -> list[str]:
     return list(takewhile(re.compile(r"[0-9][0-9. ']*").fullmatch, cells))
 
 
-def _check_cell_count(delimiter: str, columns: Sequence[str], cells: list[str]) -> str:
+def _check_cell_count(columns: Sequence[str], cells: list[str], joined_amount: str) -> str:
     """Return why the row's cells do not fit the header, or ""."""
-    if delimiter == "," and "amount" in columns and len(cells) != len(columns):
-        position = columns.index("amount")
-        amount = ",".join(cells[position : position + 2])
-        if re.fullmatch(r"[0-9]+(\.[0-9]{3})*,[0-9.]+", amount):
-            return (
-                f"has {len(cells)} cells, but the header has {len(columns)}. If {quote_cell(amount)} is one"
-                " amount, put it in quotes"
-            )
+    if len(cells) != len(columns) and re.fullmatch(r"[0-9]+(\.[0-9]{3})*,[0-9.]+", joined_amount):
+        return (
+            f"has {len(cells)} cells, but the header has {len(columns)}. If {quote_cell(joined_amount)} is"
+            " one amount, put it in quotes"
+        )
     for index, cell in enumerate(cells):
         if cell and not any(columns[index : index + 1]):
             return f"has {quote_cell(cell)} in a column without a heading. Remove it, or name the column"

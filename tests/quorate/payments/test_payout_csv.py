@@ -185,6 +185,7 @@ def test_a_split_amount_is_found_in_any_order_of_columns(text):
     [
         (with_last_cells('"12,500.00",inv-1'), "", (12_500, "inv-1")),
         (with_last_cells('"12",500,'), "", (12, "500")),
+        (with_last_cells('"12",500'), "", (12, "500")),
         (with_last_cells('12,"500",'), "", (12, "500")),
         (with_last_cells("12.00,500,"), "", (12, "500")),
         (with_last_cells("12,1001,"), "", (12, "1001")),
