@@ -13,6 +13,7 @@ FOLDERS = {
     "chains": "tests/live/chains",
     "chaos": "tests/live/chaos",
     "differential": "tests/live/differential",
+    "geth": "tests/live/geth",
     "hostile-coordinator": "tests/signers/hostile",
     "identity-providers": "tests/live/identity_providers",
     "kubernetes": "tests/kubernetes",

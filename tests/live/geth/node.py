@@ -1,0 +1,72 @@
+"""A private geth in developer mode, built from its Go module. It listens on loopback and has no peers."""
+
+import os
+import shutil
+import subprocess
+
+import urllib3
+
+from bin._bootstrap import CACHE, file_lock
+from tests.live.chains.ethereum import AnvilChain
+from tests.live.stack import Stack
+from tests.services.server import ServiceError
+
+VERSION = "v1.17.10"
+CHAIN_ID = 1337
+GWEI, ETHER = 10**9, 10**18
+# The mempool accepts every tip from 1 wei, but a block takes a transaction only with this tip.
+MINED_TIP = GWEI
+# geth refuses a transaction whose gas could cost more ether than this.
+FEE_CAP = "0.01"
+
+
+def _install():
+    """Build geth unless it is in the cache, and return its path. Go verifies the modules' checksums."""
+    program = CACHE / f"geth-{VERSION}" / "geth"
+    with file_lock("geth.lock"):
+        if not program.exists():
+            if not shutil.which("go"):
+                raise ServiceError("Building geth needs Go 1.25 or later on PATH.")
+            subprocess.run(
+                ["go", "install", f"github.com/ethereum/go-ethereum/cmd/geth@{VERSION}"],
+                env=os.environ | {"GOBIN": str(program.parent), "CGO_ENABLED": "0"},
+                stdin=subprocess.DEVNULL,
+                check=True,
+            )
+    return program
+
+
+class GethChain(AnvilChain):
+    """A JSON-RPC client for geth, which mines a block every second and finalises every 32nd block."""
+
+    @classmethod
+    def start(cls, stack: Stack) -> "GethChain":
+        """Start geth as one of the stack's processes. Its chain is only in memory."""
+        stack.processes.start(
+            "geth",
+            (
+                *(str(_install()), "--dev", "--dev.period=1", "--dev.gaslimit=60000000"),
+                *("--nodiscover", "--maxpeers=0", "--nat=none", "--ipcdisable"),
+                *("--http", "--http.addr=127.0.0.1", f"--http.port={stack.ethereum_port}"),
+                *("--http.api=eth,net,txpool,debug", f"--rpc.txfeecap={FEE_CAP}"),
+                *("--txpool.pricelimit=1", f"--miner.gasprice={MINED_TIP}"),
+            ),
+        )
+        chain = cls(f"http://127.0.0.1:{stack.ethereum_port}")
+        stack.wait_for(chain._is_ready, "geth")
+        return chain
+
+    def _is_ready(self) -> bool:
+        try:
+            # Until its first blocks are indexed, geth answers every request for a receipt with an error.
+            return self.ask("eth_getTransactionReceipt", f"0x{bytes(32).hex()}") is None
+        except (AssertionError, urllib3.exceptions.HTTPError):
+            return False
+
+    def fund(self, address: str) -> None:
+        """Send 100 ether from the developer account."""
+        self._from_anybody({"to": address, "value": hex(100 * ETHER)})
+
+    def pending_hashes(self, address: str) -> list[str]:
+        """Return the hashes of the account's transactions in the mempool."""
+        return [each["hash"] for each in self.ask("txpool_contentFrom", address)["pending"].values()]
