@@ -75,7 +75,6 @@ def test_a_failed_simulation_is_refused_with_its_reason(payer, mode, fields, wor
     payer.set_token_mode(mode)
     with pytest.raises(ApiError, match=words) as caught:
         payer.pay(TOKEN, "1", **fields)
-    print(caught.value)
     assert caught.value.status == 400
     assert payer.stack.api.get("/transfers", **{"from": payer.address})["data"] == []
 
@@ -135,7 +134,6 @@ def test_a_token_that_fails_after_the_simulation_is_reverted(payer, geth, approv
     payer.set_token_mode(mode)
     approvers.approve(transfer["tss_request_id"])
     ended = payer.final(transfer)
-    print(ended)
     assert geth.ask("eth_getTransactionReceipt", ended["transaction_hash"])["status"] == status
     assert (ended["state"], payer.received()) == ("Reverted", (0, 0))
 
@@ -145,5 +143,4 @@ def test_a_token_that_pays_without_its_event_stays_mined_and_holds_up_nothing(pa
     silent = payer.pay(TOKEN, "3")
     assert payer.final(payer.pay(COIN, "1"))["state"] == "Confirmed"
     unproven = payer.wait(silent, lambda each: each["state"] != "Mined" or each["state_reason"])
-    print(unproven)
     assert (unproven["state"], payer.received()) == ("Mined", (ETHER, 3 * TOKEN_UNIT))
