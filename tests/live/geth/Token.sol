@@ -3,7 +3,7 @@ pragma solidity ^0.8.20;
 
 // A token that anybody can mint, and whose transfers anybody can make misbehave.
 contract Token {
-    enum Mode { Pays, Reverts, ReturnsFalse, PaysSilently }
+    enum Mode { Pays, Reverts, ReturnsFalse, PaysSilently, TakesFee }
 
     event Transfer(address indexed from, address indexed to, uint256 value);
 
@@ -23,8 +23,12 @@ contract Token {
         require(mode != Mode.Reverts, "transfers are paused");
         if (mode == Mode.ReturnsFalse) return false;
         balanceOf[msg.sender] -= value;
+        if (mode == Mode.TakesFee) {
+            emit Transfer(msg.sender, address(0), value / 50);
+            value -= value / 50;
+        }
         balanceOf[to] += value;
-        if (mode == Mode.Pays) emit Transfer(msg.sender, to, value);
+        if (mode != Mode.PaysSilently) emit Transfer(msg.sender, to, value);
         return true;
     }
 }

@@ -20,7 +20,7 @@ __all__ = ["approvers"]
 COIN, TOKEN = "devETH", "TOK"
 TOKEN_UNIT = 10**6
 # The values of `Mode` in Token.sol.
-PAYS, REVERTS, RETURNS_FALSE, PAYS_SILENTLY = range(4)
+PAYS, REVERTS, RETURNS_FALSE, PAYS_SILENTLY, TAKES_FEE = range(5)
 _FINAL_STATES = ("Confirmed", "Reverted", "Replaced", "Cancelled")
 # A block is final after at most 32 seconds, and the coordinator then needs another pass.
 _PATIENCE_S = 180

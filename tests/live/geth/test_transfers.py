@@ -7,7 +7,7 @@ import pytest
 from chains.decoders.ethereum import EvmTransaction
 from client import ApiError
 from tests.live.chains.conftest import LiveVault
-from tests.live.geth.conftest import COIN, PAYS_SILENTLY, RETURNS_FALSE, REVERTS, TOKEN, TOKEN_UNIT
+from tests.live.geth.conftest import COIN, PAYS_SILENTLY, RETURNS_FALSE, REVERTS, TAKES_FEE, TOKEN, TOKEN_UNIT
 from tests.live.geth.node import CHAIN_ID, ETHER, GWEI, MINED_TIP
 
 # The first run also builds geth.
@@ -35,6 +35,7 @@ def test_coin_and_token_are_confirmed_once_their_block_is_final(payer, geth):
         receipt = geth.ask("eth_getTransactionReceipt", transfer["transaction_hash"])
         assert (transfer["state"], transfer["block_hash"]) == ("Confirmed", receipt["blockHash"])
         assert transfer["block_number"] <= finalized
+    assert transfers[1]["amount_received"] == "12.5"
     assert payer.received() == (15 * ETHER // 10, 125 * TOKEN_UNIT // 10)
     left = 100 - Decimal("1.5") - sum(Decimal(each["fee_paid"]) for each in transfers)
     assert geth.balance(payer.address) == left * ETHER
@@ -114,7 +115,7 @@ def test_a_transfer_that_another_transaction_outbids_is_replaced(payer, geth):
     assert "replacement transaction underpriced" in refused["state_reason"]
     mined = geth.send(winner)["transactionHash"]
     assert (payer.final(refused)["state"], payer.received()) == ("Replaced", (5, 0))
-    assert payer.read(refused)["replaced_by_hash"] in (mined, None)
+    assert payer.read(refused)["replaced_by_hash"] == mined
 
 
 def test_a_transfer_whose_funds_have_left_is_reported_until_they_return(payer, geth):
@@ -127,20 +128,33 @@ def test_a_transfer_whose_funds_have_left_is_reported_until_they_return(payer, g
 
 
 @pytest.mark.parametrize(
-    ("mode", "status"), [(REVERTS, "0x0"), (RETURNS_FALSE, "0x1")], ids=["revert", "false"]
+    ("mode", "status", "cause"),
+    [(REVERTS, "0x0", "The transaction failed."), (RETURNS_FALSE, "0x1", "The token returned false.")],
+    ids=["revert", "false"],
 )
-def test_a_token_that_fails_after_the_simulation_is_reverted(payer, geth, approvers, mode, status):
+def test_a_token_that_fails_after_the_simulation_is_reverted(payer, geth, approvers, mode, status, cause):
     transfer = payer.pay(TOKEN, "3")
     payer.set_token_mode(mode)
     approvers.approve(transfer["tss_request_id"])
     ended = payer.final(transfer)
     assert geth.ask("eth_getTransactionReceipt", ended["transaction_hash"])["status"] == status
     assert (ended["state"], payer.received()) == ("Reverted", (0, 0))
+    assert ended["state_reason"].startswith(cause)
+
+
+def test_a_token_with_a_fee_is_confirmed_with_the_amount_that_arrived(payer):
+    payer.set_token_mode(TAKES_FEE)
+    paid = payer.final(payer.pay(TOKEN, "100"))
+    assert (paid["state"], paid["amount_received"]) == ("Confirmed", "98")
+    assert paid["state_reason"].startswith("Only 98 of 100 TOK arrived")
+    assert payer.received() == (0, 98 * TOKEN_UNIT)
 
 
 def test_a_token_that_pays_without_its_event_stays_mined_and_holds_up_nothing(payer):
     payer.set_token_mode(PAYS_SILENTLY)
     silent = payer.pay(TOKEN, "3")
     assert payer.final(payer.pay(COIN, "1"))["state"] == "Confirmed"
-    unproven = payer.wait(silent, lambda each: each["state"] != "Mined" or each["state_reason"])
+    # The later transfer is final, so the block of the silent one is final too.
+    unproven = payer.read(silent)
+    assert ("Do not pay again" in unproven["state_reason"], unproven["amount_received"]) == (True, None)
     assert (unproven["state"], payer.received()) == ("Mined", (ETHER, 3 * TOKEN_UNIT))
