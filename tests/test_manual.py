@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from django.db.migrations import AddField, AddIndex, CreateModel
+from django.db.migrations.loader import MigrationLoader
 
 from config.settings.base import QUORATE
 from signers.store.schema import STEPS
@@ -144,7 +146,20 @@ RELEASED_MIGRATIONS = {
 }
 
 
-@pytest.mark.parametrize("version", RELEASES)
+def test_a_rollback_to_0_3_0_reverses_nothing_because_later_migrations_only_add() -> None:
+    assert documented_downgrade_steps("0.3.0") == []
+    graph, released = MigrationLoader(None).graph, RELEASED_MIGRATIONS["0.3.0"]
+    later = [key for key in TODAY.migrations() if key[1][:4] > released.get(key[0], "0001")]
+    assert later
+    for operation in (each for key in later for each in graph.nodes[key].operations):
+        # The older release leaves a new column out when it inserts a row.
+        is_optional = isinstance(operation, AddField) and (
+            operation.field.null or operation.field.has_db_default()
+        )
+        assert is_optional or isinstance(operation, CreateModel | AddIndex), operation
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
 def test_the_way_back_takes_every_later_migration_back(version: str) -> None:
     newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
     released = dict.fromkeys(newest, "0001") | RELEASED_MIGRATIONS[version]

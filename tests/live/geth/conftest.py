@@ -1,17 +1,14 @@
 """Fixtures for this folder: a running coordinator whose only RPC provider is geth, and a vault with funds."""
 
-import os
 import secrets
-import subprocess
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
 
 from chains.addresses import evm_checksum_address
-from quickstart.processes import ROOT
 from tests.live.chains.conftest import approvers
-from tests.live.differential.anvil import PACKAGES
+from tests.live.differential.anvil import deploy_source
 from tests.live.geth.node import CHAIN_ID, GethChain
 from tests.live.stack import Stack
 
@@ -48,11 +45,8 @@ def geth(stack):
 
 
 @pytest.fixture(scope="package")
-def token(geth, tmp_path_factory):
-    artifact = tmp_path_factory.mktemp("token") / "Token.json"
-    command = [ROOT / ".venv-node/bin/node", Path(__file__).with_name("compile_token.cjs")]
-    artifact.write_bytes(subprocess.check_output(command, env=os.environ | {"NODE_PATH": str(PACKAGES)}))
-    return geth.deploy(str(artifact))
+def token(geth):
+    return deploy_source(geth, Path(__file__).with_name("Token.sol"))
 
 
 @pytest.fixture(scope="package")
