@@ -1,48 +1,99 @@
-"""Display names and native coins of well-known EVM chains.
+"""The table of well-known EVM networks, with their names and native coins.
 
-The data is from github.com/ethereum-lists/chains (MIT). The coins of test networks are omitted, because they
-are worthless but have the same symbols as real coins.
+The ids and coins are those of viem's chain list, with which `bin/stories` compares them.
 """
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-# Maps a chain id to the chain's name and the symbol of its coin. All these coins have 18 decimals.
-_NETWORKS: Mapping[int, tuple[str, str]] = {
-    1: ("Ethereum", "ETH"),
-    10: ("OP Mainnet", "ETH"),
-    56: ("BNB Smart Chain", "BNB"),
-    100: ("Gnosis", "xDAI"),
-    137: ("Polygon", "POL"),
-    8453: ("Base", "ETH"),
-    42161: ("Arbitrum One", "ETH"),
-    43114: ("Avalanche", "AVAX"),
+COIN_DECIMALS = 18
+
+
+@dataclass(frozen=True)
+class EvmNetwork:
+    """An EVM network. `coin` is what wallets call its native coin, which has `COIN_DECIMALS` decimals.
+
+    `since` is the first version of policy.toml whose limits count the coin. It is 0 for the networks of
+    release 0.3.0, whose coins no address book can rename.
+    """
+
+    id: int
+    name: str
+    coin: str
+    is_test: bool = False
+    since: int = 4
+
+    @property
+    def symbol(self) -> str:
+        """Return the coin's name in limits, which add up by symbol. A worthless coin has its own."""
+        return f"test{self.coin}" if self.is_test else self.coin
+
+
+NETWORKS: Mapping[str, EvmNetwork] = {
+    f"chain {network.id}": network
+    for network in (
+        EvmNetwork(1, "Ethereum", "ETH", since=0),
+        EvmNetwork(10, "OP Mainnet", "ETH", since=0),
+        EvmNetwork(56, "BNB Smart Chain", "BNB", since=0),
+        EvmNetwork(100, "Gnosis", "xDAI", since=0),
+        EvmNetwork(137, "Polygon", "POL", since=0),
+        EvmNetwork(8453, "Base", "ETH", since=0),
+        EvmNetwork(42161, "Arbitrum One", "ETH", since=0),
+        EvmNetwork(43114, "Avalanche", "AVAX", since=0),
+        EvmNetwork(80094, "Berachain", "BERA"),
+        EvmNetwork(81457, "Blast", "ETH"),
+        EvmNetwork(42220, "Celo", "CELO"),
+        EvmNetwork(57073, "Ink", "ETH"),
+        EvmNetwork(59144, "Linea", "ETH"),
+        EvmNetwork(5000, "Mantle", "MNT"),
+        EvmNetwork(143, "Monad", "MON"),
+        EvmNetwork(534352, "Scroll", "ETH"),
+        EvmNetwork(146, "Sonic", "S"),
+        EvmNetwork(130, "Unichain", "ETH"),
+        EvmNetwork(480, "World Chain", "ETH"),
+        EvmNetwork(324, "ZKsync Era", "ETH"),
+        EvmNetwork(11155111, "Sepolia", "ETH", is_test=True),
+        EvmNetwork(17000, "Holesky", "ETH", is_test=True),
+        EvmNetwork(560048, "Hoodi", "ETH", is_test=True),
+        EvmNetwork(11155420, "OP Sepolia", "ETH", is_test=True),
+        EvmNetwork(97, "BNB Smart Chain Testnet", "BNB", is_test=True),
+        EvmNetwork(10200, "Gnosis Chiado", "xDAI", is_test=True),
+        EvmNetwork(80002, "Polygon Amoy", "POL", is_test=True),
+        EvmNetwork(84532, "Base Sepolia", "ETH", is_test=True),
+        EvmNetwork(421614, "Arbitrum Sepolia", "ETH", is_test=True),
+        EvmNetwork(43113, "Avalanche Fuji", "AVAX", is_test=True),
+        EvmNetwork(80069, "Berachain Bepolia", "BERA", is_test=True),
+        EvmNetwork(168587773, "Blast Sepolia", "ETH", is_test=True),
+        EvmNetwork(11142220, "Celo Sepolia", "CELO", is_test=True),
+        EvmNetwork(763373, "Ink Sepolia", "ETH", is_test=True),
+        EvmNetwork(59141, "Linea Sepolia", "ETH", is_test=True),
+        EvmNetwork(5003, "Mantle Sepolia", "MNT", is_test=True),
+        EvmNetwork(10143, "Monad Testnet", "MON", is_test=True),
+        EvmNetwork(534351, "Scroll Sepolia", "ETH", is_test=True),
+        EvmNetwork(57054, "Sonic Blaze", "S", is_test=True),
+        EvmNetwork(1301, "Unichain Sepolia", "ETH", is_test=True),
+        EvmNetwork(4801, "World Chain Sepolia", "ETH", is_test=True),
+        EvmNetwork(300, "ZKsync Sepolia", "ETH", is_test=True),
+        # Anvil and Hardhat use the first of these ids by default, and geth's dev mode uses the second.
+        EvmNetwork(31337, "Local chain", "ETH", is_test=True),
+        EvmNetwork(1337, "Local dev chain", "ETH", is_test=True),
+    )
 }
-_NAMES = {f"chain {number}": name for number, (name, _) in _NETWORKS.items()}
-_COINS = {f"chain {number}": coin for number, (_, coin) in _NETWORKS.items()}
-# Release 0.3.0 named the coins of these chains. This list never grows.
-_FIRST_COINS = frozenset(f"chain {number}" for number in (1, 10, 56, 100, 137, 8453, 42161, 43114))
-# The names under which people can choose a test network.
-TEST_NETWORKS: Mapping[str, str] = {
-    "chain 11155111": "Sepolia",
-    "chain 17000": "Holesky",
-    "chain 560048": "Hoodi",
-    "chain 11155420": "OP Sepolia",
-    "chain 97": "BNB Smart Chain Testnet",
-    "chain 10200": "Gnosis Chiado",
-    "chain 80002": "Polygon Amoy",
-    "chain 84532": "Base Sepolia",
-    "chain 421614": "Arbitrum Sepolia",
-    "chain 43113": "Avalanche Fuji",
-    "chain 31337": "Local chain",  # This is the default id of Anvil and Hardhat.
-}
+# The main networks and the names of the test networks, in the order in which forms offer them.
+KNOWN_CHAINS = tuple(chain for chain, network in NETWORKS.items() if not network.is_test)
+TEST_NETWORKS: Mapping[str, str] = {chain: each.name for chain, each in NETWORKS.items() if each.is_test}
+# No token may use these symbols. Otherwise the token and the coin would share a spending limit. The set never
+# grows, because a stored address book with such a token would no longer parse.
+NATIVE_SYMBOLS = frozenset({"ETH", "BNB", "xDAI", "POL", "AVAX", "SOL", "TRX", "BTC", "test BTC"})
 
 
 def display_name(chain: str) -> str:
     """Return the display name of an effect's chain, such as "Ethereum" for "chain 1".
 
-    Other chains are returned unchanged.
+    Test networks and other chains are returned unchanged.
     """
-    return _NAMES.get(chain, chain)
+    network = NETWORKS.get(chain)
+    return network.name if network and not network.is_test else chain
 
 
 def labelled_name(chain: str) -> str:
@@ -51,24 +102,17 @@ def labelled_name(chain: str) -> str:
 
 
 def canonical_name(name: str) -> str:
-    """Return the name that effects use for a display name, such as "chain 1" for "Ethereum".
+    """Return the name that effects use for a network's name, such as "chain 1" for "Ethereum".
 
     Other names are returned unchanged.
     """
-    return next((chain for chain, display in _NAMES.items() if display.lower() == name.lower()), name)
+    return next((chain for chain, each in NETWORKS.items() if each.name.lower() == name.lower()), name)
 
 
 def native_symbol(chain: str) -> str:
-    """Return the symbol of the chain's native coin, or "" if the chain is not listed."""
-    return _COINS.get(chain, "")
+    """Return the symbol of the chain's coin if it is the same in every vault, or else "".
 
-
-def coin_since(chain: str) -> int:
-    """Return the first version of policy.toml whose limits count the chain's coin under its symbol, or 0."""
-    return 4 if native_symbol(chain) and chain not in _FIRST_COINS else 0
-
-
-# The listed chains, in the order in which forms offer them.
-KNOWN_CHAINS = tuple(_NAMES)
-# No token may use these symbols. Otherwise the token and the coin would share a spending limit.
-NATIVE_SYMBOLS = frozenset({*_COINS.values(), "SOL", "TRX", "BTC", "test BTC"})
+    `AddressBook.find_token` names the coins of the other networks, because a vault's own entries come first.
+    """
+    network = NETWORKS.get(chain)
+    return network.symbol if network and not network.since else ""

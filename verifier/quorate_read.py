@@ -7,7 +7,7 @@ policy and are never guessed. Nothing is omitted: whatever cannot be decoded is 
 
 With `old=True`, a function finds the amounts that release 0.2.0 found, including its mistakes. Nodes of that
 release used those amounts to choose a spending tier, so their receipts are checked against them too. The old
-amounts are never displayed.
+amounts are never displayed. `approvals_to_pay` can also count as release 0.3.0 did.
 """
 
 from __future__ import annotations
@@ -68,10 +68,12 @@ class SmartAccount(str):
 class Effect:
     """The base class for one thing that a signature does.
 
-    `via` lists the Safes through whose transactions the effect is reached, outermost first.
+    `via` lists the Safes through whose transactions the effect is reached, outermost first. `is_new`
+    marks a form that release 0.3.0 could not decode.
     """
 
     via: tuple[str, ...] = ()
+    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -81,7 +83,7 @@ class PaymentEffect(Effect):
     An empty `payer` means the signing key, as do an empty `owner` and `caller` in the classes below.
     `deadline` is the Unix time in seconds by which the signature must be submitted, or None for no limit.
     `rent` marks the amount as an upper bound for the deposit in a new Solana token account. `memos` are the
-    memos that the recipient gets with the payment.
+    memos that the recipient gets with the payment. `added` is the part of a fee that release 0.3.0 missed.
     """
 
     asset: Asset
@@ -92,6 +94,8 @@ class PaymentEffect(Effect):
     rent: bool = False
     via: tuple[str, ...] = ()
     memos: tuple[str, ...] = ()
+    added: int = 0
+    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -110,6 +114,7 @@ class AllowanceEffect(Effect):
     until: int | None = None
     deadline: int | None = None
     via: tuple[str, ...] = ()
+    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -159,6 +164,7 @@ class OperationEffect(Effect):
     via: tuple[str, ...] = ()
     data: bytes = b""
     value: int = 0
+    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -193,6 +199,7 @@ class TextEffect(Effect):
     text: str
     is_memo: bool = False
     login: str = ""
+    is_new: bool = False
 
 
 @dataclass(frozen=True)
@@ -215,11 +222,42 @@ CHAINS = {
     "chain 42161": ("Arbitrum One", "ETH"),
     "chain 43114": ("Avalanche", "AVAX"),
 }
+# The networks that release 0.4.0 added. An entry of the address book takes the place of such a coin.
+NEWER_CHAINS = {
+    "chain 80094": ("Berachain", "BERA"),
+    "chain 81457": ("Blast", "ETH"),
+    "chain 42220": ("Celo", "CELO"),
+    "chain 57073": ("Ink", "ETH"),
+    "chain 59144": ("Linea", "ETH"),
+    "chain 5000": ("Mantle", "MNT"),
+    "chain 143": ("Monad", "MON"),
+    "chain 534352": ("Scroll", "ETH"),
+    "chain 146": ("Sonic", "S"),
+    "chain 130": ("Unichain", "ETH"),
+    "chain 480": ("World Chain", "ETH"),
+    "chain 324": ("ZKsync Era", "ETH"),
+}
+TEST_CHAIN_IDS = {
+    "testETH": "300 1301 1337 4801 17000 31337 59141 84532 421614 534351 560048 763373 11155111 11155420"
+    " 168587773",
+    "testAVAX": "43113",
+    "testBERA": "80069",
+    "testBNB": "97",
+    "testCELO": "11142220",
+    "testMNT": "5003",
+    "testMON": "10143",
+    "testPOL": "80002",
+    "testS": "57054",
+    "testxDAI": "10200",
+}
+NEWER_COINS = {chain: coin for chain, (_, coin) in NEWER_CHAINS.items()} | {
+    f"chain {number}": coin for coin, numbers in TEST_CHAIN_IDS.items() for number in numbers.split()
+}
 
 
 def chain_name(chain: str) -> str:
     """Return the display name of a chain."""
-    return CHAINS.get(chain, (chain, ""))[0]
+    return (CHAINS.get(chain) or NEWER_CHAINS.get(chain) or (chain,))[0]
 
 
 @dataclass(frozen=True)
@@ -237,8 +275,8 @@ class Book:
     memos: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, policy: Mapping[str, Any]) -> Book:
-        """Load the address book from a policy."""
+    def of(cls, policy: Mapping[str, Any], *, before_0_4: bool = False) -> Book:
+        """Load the address book from a policy, with the coins of `NEWER_COINS` unless `before_0_4` is set."""
         book = policy.get("book", {"payees": [], "tokens": []})
         payees, memos = dict[tuple[str, str], str](), dict[tuple[str, str], dict[str, str]]()
         for entry in book["payees"]:
@@ -250,6 +288,14 @@ class Book:
             (entry["chain"], entry["contract"]): (entry["symbol"], entry["decimals"])
             for entry in book["tokens"]
         }
+        # A coin never shares the symbol, and so the limits, of another asset in the address book.
+        others = {
+            symbol.lower()
+            for (chain, contract), (symbol, _) in tokens.items()
+            if contract or symbol.lower() not in ("eth", NEWER_COINS.get(chain, "").lower())
+        }
+        for chain, coin in () if before_0_4 else NEWER_COINS.items():
+            tokens.setdefault((chain, ""), (f"native {coin}" if coin.lower() in others else coin, 18))
         contracts = {(entry["chain"], entry["address"]): entry for entry in book.get("contracts", [])}
         return cls(payees, tokens, contracts, memos)
 
@@ -339,12 +385,21 @@ def address_ends(address: str) -> tuple[str, str]:
     return rest[:3], rest[-3:]
 
 
-def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[DecodedPayload]) -> int:
-    """Return the approvals that the policy's spending tiers require for these payloads together, or 0."""
-    book, paid = Book.of(policy), dict[str, Fraction]()
+def approvals_to_pay(
+    policy: Mapping[str, Any], payloads: Sequence[DecodedPayload], *, before_0_4: bool = False
+) -> int:
+    """Return the approvals that the policy's spending tiers require for these payloads together, or 0.
+
+    `before_0_4` leaves out the forms, coins and fees that release 0.4.0 added.
+    """
+    book, paid = Book.of(policy, before_0_4=before_0_4), dict[str, Fraction]()
     unknown = False
     for effect, signer in ((effect, payload.signer) for payload in payloads for effect in payload.effects):
         listed = CallCounter(policy.get("calls", []), book, effect, signer).count()
+        if before_0_4 and effect.is_new:
+            listed = [(None, None)]
+        elif before_0_4 and isinstance(effect, PaymentEffect) and effect.added:
+            listed = [(effect.asset, effect.amount - effect.added)]
         for asset, amount in list_spending(effect, book) if listed is None else listed:
             token_info = book.symbol_and_decimals(asset) if asset else None
             if token_info is None or amount is None:
@@ -1662,7 +1717,12 @@ TOKEN_PROGRAMS = (
 )
 ACCOUNT_PROGRAM = "ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL"
 STAKE_PROGRAM = "Stake11111111111111111111111111111111111111"
-MEMO_PROGRAMS = ("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo", "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr")
+NEW_MEMO_PROGRAM = "Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH"
+MEMO_PROGRAMS = (
+    "Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo",
+    "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr",
+    NEW_MEMO_PROGRAM,
+)
 # The highest rent deposit of a new account of each token program, in lamports: for 165 and for 256 bytes.
 DEPOSITS = dict(zip(TOKEN_PROGRAMS, (2_039_280, 2_672_640), strict=True))
 # The stake program's instructions by number, data size and number of accounts. Each has an action, and the
@@ -1674,6 +1734,8 @@ STAKE_INSTRUCTIONS = {
     (5, 4, 3): ("deactivate stake", ""),
     (7, 4, 5): ("merge stake", "closed stake account"),
 }
+# The forms without sysvar accounts, each with the form that it stands for.
+SHORT_STAKE_FORMS = {(2, 4, 3): (2, 4, 6), (4, 12, 3): (4, 12, 5), (5, 4, 2): (5, 4, 3), (7, 4, 3): (7, 4, 5)}
 
 
 def token_accounts(owner: str, token: str) -> list[str]:
@@ -1821,7 +1883,7 @@ def decode_solana_steps(steps: Sequence[SolanaStep], old: bool) -> Iterator[Effe
         elif old:
             pass
         elif step.program in MEMO_PROGRAMS and (text := readable_text(step.data, "none")) is not None:
-            effects = [TextEffect(text, is_memo=True)]
+            effects = [TextEffect(text, is_memo=True, is_new=step.program == NEW_MEMO_PROGRAM)]
         elif step.program == STAKE_PROGRAM:
             effects = decode_stake_step(step)
         elif rest and (effects := decode_new_stake_account(step, rest[0])):
@@ -1869,11 +1931,12 @@ def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]], 
 def decode_stake_step(step: SolanaStep) -> list[Effect]:
     """Return the effect of an instruction for an existing stake account, or none if it is unknown."""
     form = from_little(step.data[:4]), len(step.data), len(step.places)
+    is_new, form = form in SHORT_STAKE_FORMS, SHORT_STAKE_FORMS.get(form, form)
     if form not in STAKE_INSTRUCTIONS:
         return []
     action, second = STAKE_INSTRUCTIONS[form]
     effect = OperationEffect(
-        "Solana", action, details=(("stake account", step.address(0)),), account=step.payer(-1)
+        "Solana", action, details=(("stake account", step.address(0)),), account=step.payer(-1), is_new=is_new
     )
     if action == "merge stake":
         # Idle stake goes to the validator of the remaining account, which anybody may have prepared.
@@ -1900,7 +1963,12 @@ def decode_new_stake_account(create: SolanaStep, setup: SolanaStep) -> list[Effe
     if form == (b"\3\0\0\0", 12, 3) and setup.address(1) == account:
         return [*[PaymentEffect(SOL, lamports, account, payer)] * (lamports > 0), *decode_stake_step(setup)]
     # Initialize has two authorities and a lockup, whose time and epoch must be zero.
-    if form != (bytes(4), 116, 2) or setup.address(0) != account or setup.data[68:84] != bytes(16):
+    is_new = form == (bytes(4), 116, 1)  # This form has no account for the rent sysvar.
+    if (
+        not (is_new or form == (bytes(4), 116, 2))
+        or setup.address(0) != account
+        or setup.data[68:84] != bytes(16)
+    ):
         return []
     roles = {"stake authority": 4, "withdraw authority": 36, "lockup custodian": 84}
     keys = {role: public.base58(setup.data[at : at + 32]) for role, at in roles.items()}
@@ -1910,7 +1978,11 @@ def decode_new_stake_account(create: SolanaStep, setup: SolanaStep) -> list[Effe
         if (role, key) != ("lockup custodian", SYSTEM_PROGRAM)
     )
     details = (("new stake account", account),)
-    return [OperationEffect("Solana", "stake", SOL, lamports, parties, True, details=details, account=payer)]
+    return [
+        OperationEffect(
+            "Solana", "stake", SOL, lamports, parties, True, details=details, account=payer, is_new=is_new
+        )
+    ]
 
 
 def decode_solana(message: bytes, old: bool = False) -> Iterator[Effect]:
@@ -2029,22 +2101,36 @@ def decode_tron(message: bytes, old: bool = False) -> Iterator[Effect]:
         if value or not data:
             effects.append(PaymentEffect(TRX, value, public.base58check(to), payer))
         if data:
-            effects += map(with_tron_addresses, decode_call("Tron", payer, 0, to[1:], 0, data, old))
+            effects += map(with_tron_addresses, decode_tron_call(payer, to[1:], data, old))
     else:
         effects.append(UnknownEffect(f"a transaction of type {name} on Tron, which may have fees of its own"))
     yield from with_memos([*effects, *read_memo(raw[9] or b"", "Tron")])
     # The bound adds bandwidth for each byte, including signature and result, the activation of a new account,
     # and the fee for a memo.
     fee = raw[17] + 1000 * (len(message) + 134) + 1_100_000 + 1_000_000 * bool(raw[9])
+    # Every permission has up to five keys. Several signatures cost a fee, and each takes 67 bytes.
+    signatures = 0 if old else 1_000_000 + 1000 * 4 * 67
     if permission:
-        # A permission has up to five keys. Several signatures cost a fee, and each takes 67 bytes.
-        fee += 1_000_000 + 1000 * 4 * 67
         detail = "permission id", str(permission)
         use = OperationEffect(
             "Tron", "use a permission", parties=(Party("account", payer),), details=(detail,)
         )
         yield use if payer else DetailEffect(*detail)
-    yield PaymentEffect(TRX, fee, NETWORK, payer)
+    yield PaymentEffect(TRX, fee + signatures, NETWORK, payer, added=0 if permission else signatures)
+
+
+def decode_tron_call(payer: str, contract: bytes, data: bytes, old: bool) -> Iterator[Effect]:
+    """Yield the effects of a call on Tron. An address argument of TRC-20 may keep its prefix 0x41."""
+    name, cleaned = FUNCTIONS.get(data[:4].hex(), ""), bytearray(data)
+    if name.partition("(")[0] in ("transfer", "transferFrom", "approve") and not old:
+        for at in range(4, 4 + 32 * name.count("address"), 32):
+            if data[at : at + 12] == (0x41).to_bytes(12, "big"):
+                cleaned[at + 11] = 0
+    for effect in decode_call("Tron", payer, 0, contract, 0, bytes(cleaned), old):
+        if cleaned != data and isinstance(effect, (PaymentEffect, AllowanceEffect)):
+            yield replace(effect, is_new=True)
+        else:
+            yield effect
 
 
 COSMOS_ACCOUNT = re.compile(b"[a-z]{1,20}1[qpzry9x8gf2tvdw0s3jn54khce6mua7l]{38,58}")

@@ -1485,10 +1485,10 @@ def check_policies(document: Mapping[str, Any], intent: Mapping[str, Any]) -> di
     return policy
 
 
-def allows_old_decoding(intent: Mapping[str, Any]) -> bool:
-    """Return whether nodes older than 0.3.0 could sign, which decoded some transactions wrongly."""
+def allows_nodes_before(intent: Mapping[str, Any], version: list[int]) -> bool:
+    """Return whether nodes older than `version` could sign, which decoded some transactions differently."""
     parts = intent["min_software"].split(".")
-    return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < [0, 3, 0]
+    return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < version
 
 
 def required_votes(
@@ -1512,10 +1512,9 @@ def required_votes(
         require(
             reader is not None, "quorate_read.py", "is missing: copy it into the same folder as this program"
         )
-        needed = max(
-            needed,
-            reader.approvals_to_pay(policy, reader.readings(intent, allows_old_decoding(intent))),
-        )
+        payloads = reader.readings(intent, allows_nodes_before(intent, [0, 3, 0]))
+        before_0_4 = allows_nodes_before(intent, [0, 4, 0])
+        needed = max(needed, reader.approvals_to_pay(policy, payloads, before_0_4=before_0_4))
     source = RequiredVote("source", intent["eligible"], needed)
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
@@ -2083,7 +2082,7 @@ def check_sign_request(checked: Checked, report: VerificationReport) -> None:
     required = reader.approvals_to_pay(checked.policy, payloads)
     if required > checked.needed:
         report.notes.append(
-            f"OLD DECODING: nodes before 0.3.0 required {checked.needed} approvals for this request. With"
+            f"OLD DECODING: older nodes required {checked.needed} approvals for this request. With"
             f" the correct decoding, the policy's spending tiers require {required}."
         )
     if is_receipt:

@@ -6,6 +6,7 @@ The address book is part of the vault's policy, so the Main group approves every
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Annotated
@@ -15,7 +16,7 @@ from chains.address_validation import ADDRESS_VALIDATORS
 from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from chains.confusables import is_visible
-from chains.decoders.effects import Asset, PaymentEffect
+from chains.decoders.effects import LATEST_VERSION, VERSION_OF_0_3, Asset, PaymentEffect
 from chains.erc7730.descriptor import Descriptor
 from chains.ibc_addresses import is_cosmos_recipient, strip_channel
 from chains.solana_token_account import (
@@ -159,8 +160,8 @@ class NamedContract(Record):
 class NamedToken(Record):
     """A named token.
 
-    On Cosmos chains, `contract` is the denomination. It is "" for the native coin of an EVM chain that
-    `chains.evm_networks` does not list.
+    On Cosmos chains, `contract` is the denomination. It is "" for the native coin of an EVM chain that has
+    no `evm_networks.native_symbol`.
     """
 
     chain: _Chain
@@ -195,6 +196,7 @@ class AddressBook(Record):
     """
 
     NAME, MAX_BYTES = "book", MAX_ATTACHMENT_BYTES
+    _version = LATEST_VERSION  # See `as_of`.
 
     payees: Annotated[tuple[NamedRecipient, ...], list_of(NamedRecipient, MAX_RECIPIENTS)] = ()
     tokens: Annotated[tuple[NamedToken, ...], list_of(NamedToken, MAX_TOKENS)] = ()
@@ -232,7 +234,8 @@ class AddressBook(Record):
         if self.contracts:
             self._check_contract_names(fields.path("contracts"))
         for position, contract in enumerate(self.contracts):
-            if contract.asset and self.find_asset(contract.chain, contract.asset) is None:
+            # Older nodes must accept the same address books, and they know fewer coins.
+            if contract.asset and not self.as_of(VERSION_OF_0_3).find_asset(contract.chain, contract.asset):
                 raise WireError(
                     f"{fields.path('contracts')}[{position}].asset",
                     f"must be the symbol of a token on the same chain: add {contract.asset} to the tokens",
@@ -300,7 +303,20 @@ class AddressBook(Record):
         return self._index.contracts_by_address.get((chain, address))
 
     def find_token(self, chain: str, contract: str) -> NamedToken | None:
-        return self._index.tokens_by_contract.get((chain, contract))
+        """Return the token with this contract, or the native coin for "". Listed entries come first."""
+        listed = self._index.tokens_by_contract.get((chain, contract))
+        network = evm_networks.NETWORKS.get(chain)
+        if listed or contract or network is None or network.since > self._version:
+            return listed
+        # The coin must not share the limits of a listed asset. No listed symbol contains a space.
+        prefix = "native " if network.symbol.lower() in self._index.taken_symbols else ""
+        return NamedToken(chain, "", prefix + network.symbol, evm_networks.COIN_DECIMALS)
+
+    def as_of(self, version: int) -> "AddressBook":
+        """Return this address book without the networks' coins that are newer than a policy.toml version."""
+        older = copy(self)
+        vars(older).update(_version=version, _index=self._index)
+        return older
 
     @property
     def descriptor_hashes(self) -> tuple[bytes, ...]:
@@ -382,9 +398,7 @@ class AddressBook(Record):
             return None
         if asset.symbol:
             return asset.symbol, asset.decimals or 0
-        token = self._index.tokens_by_contract.get(
-            (asset.chain, self.resolve_token(asset.chain, asset.contract))
-        )
+        token = self.find_token(asset.chain, self.resolve_token(asset.chain, asset.contract))
         if token is None or asset.decimals not in (None, token.decimals):
             return None
         return token.symbol, token.decimals
@@ -393,13 +407,25 @@ class AddressBook(Record):
         """Return the native coin or the listed token that has this symbol on an EVM chain, or None."""
         if symbol == evm_networks.native_symbol(chain):
             return Asset(chain, symbol=symbol, decimals=18)
-        tokens = (token for token in self.tokens if (token.chain, token.symbol) == (chain, symbol))
+        tokens = (token for token in self.list_assets(chain) if token.symbol == symbol)
         return next((Asset(chain, token.contract) for token in tokens), None)
+
+    def list_assets(self, chain: str) -> list[NamedToken]:
+        """Return the named assets of a chain: its coin, which has no `contract`, and then its tokens."""
+        coin = self.find_token(chain, "")
+        tokens = [token for token in self.tokens if token.chain == chain and token.contract]
+        return [coin, *tokens] if coin else tokens
 
     @property
     def symbols(self) -> frozenset[str]:
-        """Return all symbols in which amounts can be stated: native coins and named tokens."""
+        """Return the symbols that a vault policy may use, which nodes of every release know."""
         return evm_networks.NATIVE_SYMBOLS.union(token.symbol for token in self.tokens)
+
+    @property
+    def network_symbols(self) -> frozenset[str]:
+        """Return the symbols of the well-known networks' coins, which the rules of a node may use too."""
+        coins = (self.find_token(chain, "") for chain in evm_networks.NETWORKS)
+        return frozenset(coin.symbol for coin in coins if coin)
 
     def fee_symbols(self, symbols: Iterable[str]) -> frozenset[str]:
         """Return those of `symbols` in which network fees can be paid."""
@@ -407,7 +433,7 @@ class AddressBook(Record):
             token for token in self.tokens if not token.contract or _COSMOS_CHAIN.fullmatch(token.chain)
         )
         fee_coins = evm_networks.NATIVE_SYMBOLS.union(token.symbol for token in fee_tokens)
-        return fee_coins.intersection(symbols)
+        return (fee_coins | self.network_symbols).intersection(symbols)
 
 
 class AttachedAddressBook(AddressBook):
@@ -419,8 +445,13 @@ class AttachedAddressBook(AddressBook):
 
     _loader: AttachmentLoader
 
-    def __init__(self, hash: bytes, loader: AttachmentLoader = NO_ATTACHMENTS) -> None:
-        vars(self).update(hash=hash, is_legacy=False, _loader=loader)
+    def __init__(
+        self, hash: bytes, loader: AttachmentLoader = NO_ATTACHMENTS, version: int = LATEST_VERSION
+    ) -> None:
+        vars(self).update(hash=hash, is_legacy=False, _loader=loader, _version=version)
+
+    def as_of(self, version: int) -> AddressBook:
+        return AttachedAddressBook(self.hash, self._loader, version)
 
     def __bool__(self) -> bool:
         return True
@@ -480,6 +511,7 @@ class _Index:
         named: list[NamedRecipient | NamedContract] = [*contracts, *recipients]
         self.entries_by_ends = {_address_ends(entry.address): entry for entry in named}
         self.tokens_by_contract = {(token.chain, token.contract): token for token in tokens}
+        self.taken_symbols = {token.symbol.lower() for token in tokens if not _is_network_coin(token)}
         self._addresses_by_chain: dict[str, set[str]] = {}
         for entry in recipients:
             self.recipients_by_address.setdefault((entry.chain, entry.address), {})[entry.memo] = entry
@@ -506,6 +538,13 @@ def list_descriptor_hashes(text: str) -> tuple[bytes, ...]:
         return AddressBook.parse(text.encode()).descriptor_hashes if '"descriptor"' in text else ()
     except (CanonicalError, WireError):
         return ()
+
+
+def _is_network_coin(token: NamedToken) -> bool:
+    """Return whether an entry names a coin with a reserved symbol, or as the table of networks does."""
+    network = evm_networks.NETWORKS.get(token.chain)
+    symbols = {*evm_networks.NATIVE_SYMBOLS, *([network.symbol] if network else ())}
+    return not token.contract and token.symbol.lower() in map(str.lower, symbols)
 
 
 def _recipient_key(entry: NamedRecipient) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ could lower those numbers.
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from chains.decoders.effects import VERSION_OF_0_3
 from wire.fields import WireError
 from wire.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
 from wire.manifest import Manifest
@@ -24,8 +25,8 @@ from wire.software_version import parse_version
 from wire.vault_policy import VaultPolicy
 
 SOURCE, TARGET = "source", "target"
-# The first release that decodes transactions as this one does.
-DECODING_SINCE = "0.3.0"
+# The first release that decodes transactions as this one does, and the first that corrected release 0.2.0.
+DECODING_SINCE, CORRECTED_DECODING_SINCE = "0.4.0", "0.3.0"
 
 
 @dataclass(frozen=True)
@@ -86,8 +87,11 @@ def source_approvals_needed(
     older nodes may take part, their count for the spending tiers must be met too. The current count always
     applies, so a low `min_software` can only raise the number.
     """
-    current, legacy = tier_approvals(policy, tuple(payloads))  # R35
-    if parse_version(min_software) >= parse_version(DECODING_SINCE):
+    payloads, oldest = tuple(payloads), parse_version(min_software)
+    current, legacy = tier_approvals(policy, payloads)  # R35
+    if oldest < parse_version(DECODING_SINCE):
+        current = max(current, tier_approvals_of_0_3(policy, payloads))
+    if oldest >= parse_version(CORRECTED_DECODING_SINCE):
         legacy = 0
     # The result is never below the protocol's threshold, whatever the policy says.
     return max(threshold, policy.approvals_for(type, holders), current, legacy)
@@ -97,8 +101,13 @@ def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> t
     """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
     return (
         policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects),
-        policy.approvals_to_pay(effect for payload in payloads for effect in payload.legacy_effects),
+        policy.approvals_to_pay((each for one in payloads for each in one.legacy_effects), VERSION_OF_0_3),
     )
+
+
+def tier_approvals_of_0_3(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
+    """Return the approvals that the spending tiers require by the decoding and the coins of release 0.3.0."""
+    return policy.approvals_to_pay((each for one in payloads for each in one.effects), VERSION_OF_0_3)
 
 
 def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:

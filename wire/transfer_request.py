@@ -1,7 +1,6 @@
 """The validator of EVM transfers, which the REST API, JSON-RPC, the web console and the nodes share."""
 
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -14,7 +13,7 @@ from wire.canonical_json import MAX_SAFE_INTEGER, Json
 from wire.client_fields import ClientFields, read_external_id
 from wire.fields import WireError
 
-COIN_DECIMALS = 18
+COIN_DECIMALS = evm_networks.COIN_DECIMALS
 MAX_UINT256 = 2**256 - 1
 _ADDRESS = re.compile(r"0x[0-9a-fA-F]{40}")
 _DECIMAL = re.compile(r"([0-9]{1,78})(?:\.([0-9]{1,78}))?")
@@ -122,26 +121,32 @@ def format_amount(amount: int, decimals: int) -> str:
     return format_decimal(amount, decimals).replace(",", "")
 
 
-def list_assets(book: AddressBook, chain_id: int) -> Iterator[NamedToken]:
-    """Yield the assets with a name on a chain: its coin, which has no `contract`, and then its tokens."""
-    chain = f"chain {chain_id}"
-    if symbol := evm_networks.native_symbol(chain):
-        yield NamedToken(chain, "", symbol, COIN_DECIMALS)
-    yield from sorted(
-        (each for each in book.tokens if each.chain == chain), key=lambda each: bool(each.contract)
-    )
+def list_assets(book: AddressBook, chain_id: int) -> list[NamedToken]:
+    """Return the assets with a name on a chain: its coin, which has no `contract`, and then its tokens."""
+    return book.list_assets(f"chain {chain_id}")
 
 
 def find_asset(book: AddressBook, chain_id: int, symbol: str, field: str) -> NamedToken:
-    """Return the asset with this symbol, in any letter case. Raises `WireError` if there is none."""
-    assets = list(list_assets(book, chain_id))
+    """Return the asset with this symbol, in any letter case. Raises `WireError` if there is none.
+
+    A network's coin also has the name that wallets use, such as ETH for testETH. A coin that `book` lists
+    does not, because older rules files can approve it, and must accept no more requests than before (R35).
+    """
+    assets, network = list_assets(book, chain_id), evm_networks.NETWORKS.get(f"chain {chain_id}")
     for asset in assets:
         if asset.symbol.lower() == symbol.lower():
             return asset
+    is_coin = network and symbol.lower() in (network.coin.lower(), network.symbol.lower())
+    if is_coin and assets[0] not in book.tokens:
+        return assets[0]
     known = f"one of {', '.join(each.symbol for each in assets)}" if assets else "a named asset"
-    raise WireError(
-        field, f"must be {known} on chain {chain_id}; add other assets to the vault's address book"
-    )
+    advice = "add other assets to the vault's address book"
+    if all(each.contract for each in assets):
+        entry = (
+            f'{{"chain": "chain {chain_id}", "contract": "", "symbol": "...", "decimals": {COIN_DECIMALS}}}'
+        )
+        advice = f"to pay this network's own coin, add {entry} to the tokens in the vault's address book"
+    raise WireError(field, f"must be {known} on chain {chain_id}; {advice}")
 
 
 def build_transfer_call(asset: NamedToken, recipient: bytes, amount: int) -> EvmCall:

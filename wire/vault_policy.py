@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import Annotated, Self
 
 from chains.amounts import Amounts, is_within
-from chains.decoders.effects import Effect
+from chains.decoders.effects import LATEST_VERSION, Effect, as_of_version
 from mpc.encoding import tagged_hash
 from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, AttachedAddressBook
 from wire.allowed_calls import AllowedCall, apply_allowlist
@@ -163,15 +163,16 @@ class VaultPolicy(Record):
             )
         return self.required_approvals
 
-    def approvals_to_pay(self, effects: Iterable[Effect]) -> int:
+    def approvals_to_pay(self, effects: Iterable[Effect], version: int = LATEST_VERSION) -> int:
         """Return how many source holders the spending tiers require for these effects (R35).
 
         Return 0 if no tier applies. Effects whose total is unknown could pay anything, so they exceed every
-        tier.
+        tier. With an older `version` of policy.toml, the count is that of its release.
         """
         if not self.spending:
             return 0
-        paid = total_spent(apply_allowlist(effects, self.calls, self.book), self.book)
+        book, known = self.book.as_of(version), (as_of_version(effect, version) for effect in effects)
+        paid = total_spent(apply_allowlist(known, self.calls, book), book)
         return max(
             (tier.approvals for tier in self.spending if paid is None or not is_within(paid, tier.above)),
             default=0,
@@ -213,9 +214,12 @@ class VaultPolicy(Record):
         for position, tier in enumerate(self.spending):
             path = f"{tiers_path}[{position}].above"
             if unknown := sorted(set(tier.above) - symbols):
-                raise WireError(
-                    f"{path}.{unknown[0]}", "is neither a native coin nor a token in the address book"
-                )
+                problem = "is neither a native coin nor a token in the address book"
+                if unknown[0] in self.book.network_symbols:
+                    problem = (
+                        "needs an entry in the address book: add this coin as a token without a contract"
+                    )
+                raise WireError(f"{path}.{unknown[0]}", problem)
             if not self.book.fee_symbols(tier.above):
                 raise WireError(
                     path,

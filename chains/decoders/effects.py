@@ -8,12 +8,12 @@ people and rules must see its address.
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 
-from chains import evm_networks
-
 # The recipient of fees. The amount of such a payment is the maximum that can be charged.
 NETWORK = "the network"
 # The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
+# The newest version of policy.toml, and the version that release 0.3.0 introduced.
+LATEST_VERSION, VERSION_OF_0_3 = 4, 3
 # The year 10000, in Unix seconds.
 FOREVER = 253_402_300_800
 
@@ -40,9 +40,10 @@ def account_kind(address: str) -> str:
 class Asset:
     """A coin, token or NFT on a chain.
 
-    `contract` is a token's contract, or "" for the native coin. `symbol` is set only for well-known coins.
-    `decimals` is None if the signed bytes do not state it. `number` is the token id of an NFT. `unsure` means
-    that the contract could be an NFT collection, in which case the amount is a token id.
+    `contract` is a token's contract, or "" for the native coin. `symbol` is set only for the coins that no
+    address book can rename. `decimals` is None if the signed bytes do not state it. `number` is the token id
+    of an NFT. `unsure` means that the contract could be an NFT collection, in which case the amount is a
+    token id.
     """
 
     chain: str
@@ -72,7 +73,8 @@ class PaymentEffect(_KnownEffect):
     which the signature can be submitted, in Unix seconds, or None for no limit. `rent` means that the amount
     is an upper bound for the deposit in a new Solana token account, which the account's owner can withdraw.
     `data` is the call data for the token's contract if a Safe makes the call, so that it can be described.
-    `memos` are all memos that the recipient gets with the payment.
+    `memos` are all memos that the recipient gets with the payment. `missed_in_0_3` is the part of a fee that
+    release 0.3.0 did not count.
     """
 
     asset: Asset
@@ -84,6 +86,7 @@ class PaymentEffect(_KnownEffect):
     via: tuple[str, ...] = ()
     data: bytes = field(default=b"", compare=False, repr=False)
     memos: tuple[str, ...] = ()
+    missed_in_0_3: int = field(default=0, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -266,16 +269,11 @@ Effect = Action | TextEffect
 
 
 def as_of_version(effect: Effect, version: int) -> Effect:
-    """Return the effect without the forms and coins that are newer than this version of policy.toml."""
+    """Return the effect as the release that introduced this version of policy.toml counted it."""
     if isinstance(effect, _KnownEffect) and effect.since > version:
         return UnknownEffect("a form that only a later release decodes")
-    if (
-        isinstance(effect, PaymentEffect | OperationEffect)
-        and effect.asset
-        and evm_networks.coin_since(effect.asset.chain) > version
-    ):
-        # Without its symbol, the coin has the name that the address book gives it, if any.
-        return replace(effect, asset=replace(effect.asset, symbol=""))
+    if isinstance(effect, PaymentEffect) and effect.missed_in_0_3 and version <= VERSION_OF_0_3:
+        return replace(effect, amount=effect.amount - effect.missed_in_0_3, missed_in_0_3=0)
     return effect
 
 

@@ -15,11 +15,12 @@ from chains.decoders.solana_message import VERSION_1, Instruction, SolanaMessage
 from mpc.base58 import b58decode, b58encode
 
 _BUDGET = b58decode("ComputeBudget111111111111111111111111111111")
-# Versions 1 and 2 of the memo program. Both only check that the data is UTF-8 (solana-program.com/docs/memo).
-_MEMO_PROGRAMS = (
-    b58decode("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo"),
-    b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"),
-)
+# The memo programs that @solana-program/memo lists, each with the `since` of its memos. They move nothing.
+_MEMO_PROGRAMS = {
+    b58decode("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo"): 0,
+    b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"): 0,
+    b58decode("Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH"): 4,
+}
 _TRANSFER, _ADVANCE_NONCE = (b"\x02\0\0\0", 12, 2), (b"\x04\0\0\0", 4, 3)
 # Compute budget instructions by their first byte, with the size of their number: heap size, unit limit, unit
 # price and size of loaded accounts. The runtime ignores their accounts and any bytes after the number.
@@ -148,7 +149,9 @@ def _decode_transfer(instruction: ResolvedInstruction) -> list[Effect] | None:
 
 def _decode_memo(instruction: ResolvedInstruction) -> list[Effect] | None:
     text = visible_text(instruction.data) if instruction.program in _MEMO_PROGRAMS else None
-    return None if text is None else [TextEffect(text, is_memo=True)]
+    return (
+        None if text is None else [TextEffect(text, is_memo=True, since=_MEMO_PROGRAMS[instruction.program])]
+    )
 
 
 def _budget_value(instruction: Instruction) -> int | None:

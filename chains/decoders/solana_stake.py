@@ -5,6 +5,7 @@ state.
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
 from chains.decoders.effects import Effect, OperationEffect, Party, PaymentEffect, UnknownEffect
@@ -23,6 +24,9 @@ _STAKE_PROGRAM = b58decode("Stake11111111111111111111111111111111111111")
 _INITIALIZE, _SPLIT = (b"\0\0\0\0", 116, 2), (b"\x03\0\0\0", 12, 3)
 _DELEGATE, _WITHDRAW = (b"\x02\0\0\0", 4, 6), (b"\x04\0\0\0", 12, 5)
 _DEACTIVATE, _MERGE = (b"\x05\0\0\0", 4, 3), (b"\x07\0\0\0", 4, 5)
+# Current clients leave out the sysvar accounts, and the authority stays last. The program tells the forms
+# apart by the clock's account (solana-program/stake, program/src/processor.rs). Split never had any.
+_ACCOUNTS_WITHOUT_SYSVARS = {_INITIALIZE: 1, _DELEGATE: 3, _WITHDRAW: 3, _DEACTIVATE: 2, _MERGE: 3}
 # These instructions of the system program end with the lamports, the size and the owner of the new account.
 # The second has a base address and a seed before them, and the base is its third account unless it pays.
 _CREATE_ACCOUNT, _CREATE_WITH_SEED = (b"\0\0\0\0", 52, 2), b"\x03\0\0\0"
@@ -48,8 +52,8 @@ def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) 
         # The new account gets the authorities of the old one, which the message does not show.
         deposit = PaymentEffect(SOL, funding.lamports, funding.account.address, funding.payer.payer)
         return [*([deposit] if funding.lamports else []), _decode_split(second)]
-    data = second.data
-    if not second.matches(_INITIALIZE) or second.accounts[0] != funding.account or any(data[68:84]):
+    data, since = second.data, _match(second, _INITIALIZE)
+    if since is None or second.accounts[0] != funding.account or any(data[68:84]):
         return None
     authorities = {"stake authority": data[4:36], "withdraw authority": data[36:68]}
     if any(data[84:]):
@@ -69,6 +73,7 @@ def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) 
             outgoing=True,
             details=((_NEW_ACCOUNT, funding.account.address),),
             account=funding.payer.payer,
+            since=since,
         )
     ]
 
@@ -77,7 +82,18 @@ def decode_instruction(instruction: ResolvedInstruction) -> list[Effect] | None:
     """Return the effects of an instruction for an existing stake account, or None if it is unknown."""
     if instruction.program != _STAKE_PROGRAM:
         return None
-    return next(([decode(instruction)] for form, decode in _DECODERS if instruction.matches(form)), None)
+    for pattern, decode in _DECODERS:
+        if (since := _match(instruction, pattern)) is not None:
+            return [replace(decode(instruction), since=since)]
+    return None
+
+
+def _match(instruction: ResolvedInstruction, pattern: Pattern) -> int | None:
+    """Return the `since` of the form in which the instruction has this pattern, or None if it has another."""
+    if instruction.matches(pattern):
+        return 0
+    start, size, accounts = pattern
+    return 4 if instruction.matches((start, size, _ACCOUNTS_WITHOUT_SYSVARS.get(pattern, accounts))) else None
 
 
 def find_takeovers(effects: Iterable[Effect]) -> Iterator[Effect]:
@@ -126,26 +142,26 @@ def _operation(
     )
 
 
-def _decode_delegate(instruction: ResolvedInstruction) -> Effect:
+def _decode_delegate(instruction: ResolvedInstruction) -> OperationEffect:
     return _operation(instruction, "delegate stake", instruction.accounts[1].as_party("validator"))
 
 
-def _decode_withdraw(instruction: ResolvedInstruction) -> Effect:
+def _decode_withdraw(instruction: ResolvedInstruction) -> OperationEffect:
     receiver = instruction.accounts[1].as_party("receiver", receives=True)
     return _operation(instruction, "withdraw", receiver, amount=instruction.read_u64(4))
 
 
-def _decode_deactivate(instruction: ResolvedInstruction) -> Effect:
+def _decode_deactivate(instruction: ResolvedInstruction) -> OperationEffect:
     return _operation(instruction, "deactivate stake")
 
 
-def _decode_split(instruction: ResolvedInstruction) -> Effect:
+def _decode_split(instruction: ResolvedInstruction) -> OperationEffect:
     """Return a split. The program gives the new account the authorities of the old account."""
     amount = instruction.read_u64(4)
     return _operation(instruction, "split off", amount=amount, other_account=_NEW_ACCOUNT)
 
 
-def _decode_merge(instruction: ResolvedInstruction) -> Effect:
+def _decode_merge(instruction: ResolvedInstruction) -> OperationEffect:
     """Return a merge. The program accepts only two accounts with the same authorities.
 
     Anybody can give an account those authorities after delegating it to their own validator, and idle stake
@@ -161,7 +177,7 @@ def _decode_merge(instruction: ResolvedInstruction) -> Effect:
     )
 
 
-_DECODERS: tuple[tuple[Pattern, Callable[[ResolvedInstruction], Effect]], ...] = (
+_DECODERS: tuple[tuple[Pattern, Callable[[ResolvedInstruction], OperationEffect]], ...] = (
     (_DELEGATE, _decode_delegate),
     (_WITHDRAW, _decode_withdraw),
     (_DEACTIVATE, _decode_deactivate),

@@ -8,6 +8,8 @@ from typing import Any, NamedTuple
 
 from chains.decoders.effects import (
     NETWORK,
+    VERSION_OF_0_3,
+    AllowanceEffect,
     Asset,
     DecodeError,
     DetailEffect,
@@ -16,6 +18,7 @@ from chains.decoders.effects import (
     Party,
     PaymentEffect,
     UnknownEffect,
+    as_of_version,
 )
 from chains.decoders.evm_contracts import ContractCaller
 from chains.decoders.memos import attach_memos, decode_memo
@@ -44,9 +47,12 @@ _TYPES = {
 # The fees in millionths of a TRX for each byte and for a new account, and the bytes that the signature and
 # the result add. The network's voters can change the fees.
 _FEE_PER_BYTE, _NEW_ACCOUNT_FEE, _OVERHEAD_BYTES = 1000, 1_100_000, 134
-# A memo costs 1 TRX, and so do several signatures. A permission has up to four more keys, and each of their
-# signatures adds 67 bytes.
-_MEMO_FEE, _PERMISSION_FEE = 1_000_000, 1_000_000 + 4 * 67 * _FEE_PER_BYTE
+# A memo costs 1 TRX, and so do several signatures (java-tron, Manager.consumeMultiSignFee). The signed bytes
+# do not say how many there will be. Every permission, also the default one, has up to four more keys, and
+# each of their signatures adds 67 bytes.
+_MEMO_FEE, _SIGNATURES_FEE = 1_000_000, 1_000_000 + 4 * 67 * _FEE_PER_BYTE
+# The number of leading address arguments of TRC-20's transfer, approve and transferFrom, by selector.
+_TRC20_ADDRESSES = {"a9059cbb": 1, "095ea7b3": 1, "23b872dd": 2}
 
 
 class _Call(NamedTuple):
@@ -97,8 +103,10 @@ class TronTransaction:
         if self.permission:
             yield self._permission_effect(payer)
         fee = self.fee_limit + (len(self.raw) + _OVERHEAD_BYTES) * _FEE_PER_BYTE + _NEW_ACCOUNT_FEE
-        fee += _MEMO_FEE * bool(self.memo) + _PERMISSION_FEE * bool(self.permission)
-        yield PaymentEffect(_COIN, fee, NETWORK, payer)
+        fee += _MEMO_FEE * bool(self.memo) + _SIGNATURES_FEE
+        missed = 0 if self.permission else _SIGNATURES_FEE
+        effect = PaymentEffect(_COIN, fee, NETWORK, payer, missed_in_0_3=missed)
+        yield as_of_version(effect, VERSION_OF_0_3) if legacy else effect
 
     def _call_effects(self, payer: str, legacy: bool) -> Iterator[Effect]:
         if self.call is None:
@@ -109,7 +117,12 @@ class TronTransaction:
             yield PaymentEffect(_COIN, value, _address(to), payer)
         if data:
             caller = ContractCaller(_CHAIN, payer, native=None if legacy else _COIN, legacy=legacy)
-            yield from map(_with_tron_addresses, caller.decode_call(to[1:], 0, data))
+            plain = data if legacy else _without_address_prefixes(data)
+            for effect in caller.decode_call(to[1:], 0, plain):
+                if plain != data and isinstance(effect, PaymentEffect | AllowanceEffect):
+                    yield _with_tron_addresses(replace(effect, since=4))
+                else:
+                    yield _with_tron_addresses(effect)
 
     def _permission_effect(self, owner: str) -> Effect:
         """Return the use of a permission, by which the key may act for an account that is not its own."""
@@ -142,6 +155,19 @@ def _parse_call(parameters: bytes, schema: dict[int, Any]) -> _Call | None:
     if any(len(each) != _ACCOUNT or not each.startswith(_PREFIX) for each in (call[1], call[2])):
         raise DecodeError("the Tron transaction has a missing or invalid account address")
     return _Call(call[1], call[2], call[3], call.get(4, b""))
+
+
+def _without_address_prefixes(data: bytes) -> bytes:
+    """Return a TRC-20 call without the byte 0x41, which some wallets leave before each address argument.
+
+    A token reads the last 20 bytes of such an argument (tronprotocol/java-tron, issue 3182), or else it
+    reverts. In an argument of any other type, the byte is part of the value.
+    """
+    for position in range(_TRC20_ADDRESSES.get(data[:4].hex(), 0)):
+        start = 4 + 32 * position
+        if data.startswith(bytes(11) + _PREFIX, start):
+            data = data[:start] + bytes(12) + data[start + 12 :]
+    return data
 
 
 def _address(account: bytes) -> str:

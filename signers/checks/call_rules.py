@@ -53,7 +53,7 @@ def apply_rule_calls(
 def list_call_warnings(calls: Iterable[AllowedCall], books: Collection[AddressBook]) -> Iterator[str]:
     """Yield a warning for each entry that cannot match, and for each argument that an attacker can choose."""
     names = {contract.name for book in books for contract in book.contracts}
-    symbols = {symbol for book in books for symbol in book.symbols}
+    symbols = {symbol for book in books for symbol in book.symbols | book.network_symbols}
     for entry in calls:
         if books and entry.contract not in names:
             yield f"`calls` names {entry.contract}, but the vault's address book has no such contract"

@@ -43,10 +43,10 @@ from pathlib import Path
 from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
-from chains.decoders.effects import UnknownEffect
+from chains.decoders.effects import LATEST_VERSION, UnknownEffect
 from mpc.signing import SIGN_ECDSA_1
 from signers.checks.fee_limits import DEFAULT_FEES
-from signers.checks.rule_input import LATEST_VERSION, LEGACY_VERSION, RuleInput
+from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
 from signers.checks.signing_conditions import SigningConditions
 from signers.checks.spending_limits import ANYBODY, SpendingLimits
@@ -375,8 +375,6 @@ class LocalPolicy(TomlTable):
         the stricter of both results keeps an upgrade from approving more. Raises RefusalError.
         """
         older = request.as_of(version)
-        if version > LEGACY_VERSION and older.effects == request.effects:
-            return rule
         # Release 0.2.0 rejects `calls`, so the holder wrote these for a later release's decoding.
         called = request.with_calls(rule.calls)
         if version == LEGACY_VERSION and called.operations and called.has_only_allowed_calls:

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from chains.amounts import Amounts
 from chains.decoders.effects import (
+    LATEST_VERSION,
     NETWORK,
     UNLIMITED,
     AllowanceEffect,
@@ -34,8 +35,8 @@ from wire.payloads import DecodedPayload, DecodedUserOperation
 from wire.spending import total_spent
 from wire.summaries.effects import is_fully_decoded
 
-# The newest version of policy.toml, and the version of release 0.2.0, whose decoding is `legacy_effects`.
-LATEST_VERSION, LEGACY_VERSION = 4, 2
+# The version of policy.toml in release 0.2.0, whose decoding is `legacy_effects`.
+LEGACY_VERSION = 2
 _INCOMPLETE_REQUESTER = VerifiedRequester(
     problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
     " a fee bump; add these fields, or upgrade the Python client"
@@ -70,7 +71,7 @@ class RuleInput:
 
     def as_of(self, version: int) -> "RuleInput":
         """Return the facts as the release that introduced this version of policy.toml decoded them."""
-        return replace(self, version=version)
+        return replace(self, version=version, book=self.book.as_of(version))
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""

@@ -1,6 +1,7 @@
 """Transactions as web3.js, spl-token, tronweb and cosmjs build them, and an address book for them.
 
-tests/live/chains/build_transactions.mjs builds them, and `bin/chains` compares them with the JSON file.
+tests/live/chains/build_transactions.mjs builds them, and `bin/chains` compares them with the JSON file. The
+messages of Solana's current clients come from tests/live/differential/build_with_kit.cjs.
 """
 
 import json
@@ -14,6 +15,7 @@ from wire.address_book import AddressBook
 from wire.sign_batch import BatchItem, SignBatch
 
 FILE = Path(__file__).with_suffix(".json")
+KIT_FILE = FILE.with_name("kit_transactions.json")
 PATH, HUB = (0, 1), "cosmoshub-4 (Cosmos)"
 
 
@@ -67,10 +69,13 @@ BOOK_JSON = {
     ],
 }
 BOOK = AddressBook.from_json(BOOK_JSON)
-# The signed bytes by "chain: case". The chain "amino" is Cosmos in amino JSON.
+# The signed bytes by "chain: case". The chain "amino" is Cosmos in amino JSON, and "solana kit" is
+# Solana with @solana/kit and the clients in @solana-program.
 MESSAGES = {
     f"{chain}: {case}": bytes.fromhex(message)
-    for chain, cases in json.loads(FILE.read_text()).items()
+    for chain, cases in (
+        json.loads(FILE.read_text()) | {"solana kit": json.loads(KIT_FILE.read_text())}
+    ).items()
     for case, message in cases.items()
 }
 

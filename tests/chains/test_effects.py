@@ -184,9 +184,8 @@ def test_coins_are_exact_and_have_the_names_that_people_know() -> None:
         f"Pay 1,000 POL to {PAYEE_TEXT} on Polygon.",
         "Pay a fee of at most 0.004 POL.",
     ]
-    # Test networks are not in the list.
-    assert effect_sentences(transaction(PAYEE, value=10**21, chain=11155111)) == [
-        f"Pay 1,000 native coins to {PAYEE_TEXT} on chain 11155111.",
+    assert effect_sentences(transaction(PAYEE, value=10**21, chain=777)) == [
+        f"Pay 1,000 native coins to {PAYEE_TEXT} on chain 777.",
         "Pay a fee of at most 0.004 native coins.",
     ]
 

@@ -5,6 +5,8 @@ from functools import partial
 
 import pytest
 
+from chains.decoders.effects import ContractCallEffect
+from chains.decoders.registry import decode_effects
 from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
 from signers.checks.rule_input import RuleInput
@@ -15,7 +17,7 @@ from tests.wire.builders import EXPECTED, intent, policy
 from tests.wire.test_approval_summary import rows, summarize
 from verifier import quorate_read as reader
 from wire.address_book import AddressBook, NamedRecipient
-from wire.required_approvals import tier_approvals
+from wire.required_approvals import tier_approvals, tier_approvals_of_0_3
 from wire.summaries.effects import describe_effect
 from wire.vault_policy import SpendingTier
 
@@ -47,6 +49,12 @@ _OUTCOMES = {
         "stake with a stranger, stake that a stranger withdraws, stake that a stranger manages, "
         "stake with a lockup, stake that anybody initializes, withdraw to a stranger, "
         "withdraw to the exchange, authorize, merge",
+    },
+    "solana kit": {
+        FITS: "memo, deposit, stake, deactivate, withdraw, withdraw to a recipient",
+        OTHER_RECIPIENT: "deposit with another memo",
+        UNKNOWN: "stake with a stranger, stake that a stranger withdraws, stake with a lockup, "
+        "withdraw to a stranger, merge",
     },
     "tron": {
         FITS: "memo, deposit, token deposit, permission, permission of a listed account",
@@ -85,6 +93,20 @@ def test_r35_a_transaction_fits_only_if_all_parties_are_the_vault_or_listed(name
         tuple(reader.approvals_to_pay(rules, reader.readings(document, old)) for old in (False, True))
         == tiers
     )
+    previous = tier_approvals_of_0_3(TIERS, asked.decoded_payloads)
+    assert reader.approvals_to_pay(rules, [read], before_0_4=True) == previous
+    assert previous == (3 if name.startswith("solana kit") else tiers[0])
+
+
+@pytest.mark.parametrize("name", [name for name in MESSAGES if name.startswith("solana kit")])
+def test_the_forms_of_solanas_current_clients_read_like_the_older_forms(name):
+    assert sentences(name) == sentences(name.replace(" kit", ""))
+
+
+def test_another_program_with_the_data_of_a_stake_instruction_is_not_decoded():
+    stake_program = b58decode("Stake11111111111111111111111111111111111111")
+    message = MESSAGES["solana kit: deactivate"].replace(stake_program, b"\7" * 32)
+    assert isinstance(decode_effects("ed25519", "none", message)[0], ContractCallEffect)
 
 
 def test_r35_release_0_2_0_knew_only_the_plain_payments():
@@ -173,9 +195,11 @@ def test_trons_fee_includes_the_memo_and_further_signatures():
         (payload,) = intent("Sign", sign=library_batch(name)).decoded_payloads
         return payload.effects[-1].amount - 1000 * len(payload.data)
 
+    # The default permission can need several signatures too. The rest is for 134 bytes and a new account.
     plain = fee_beyond_bandwidth("tron: deposit without a memo")
+    assert plain == 10**6 + 4 * 67 * 1000 + 134 * 1000 + 1_100_000
     assert fee_beyond_bandwidth("tron: deposit") == plain + 10**6
-    assert fee_beyond_bandwidth("tron: permission of a stranger") == plain + 10**6 + 4 * 67 * 1000
+    assert fee_beyond_bandwidth("tron: permission of a stranger") == plain
 
 
 @pytest.mark.parametrize(

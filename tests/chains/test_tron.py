@@ -6,11 +6,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chains.addresses import tron_address
-from chains.decoders.effects import DecodeError
+from chains.decoders.effects import ContractCallEffect, DecodeError, as_of_version
+from chains.decoders.protobuf import encode_bytes_field
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from chains.decoders.tron import TronTransaction
 from mpc.signing import Signature
+from tests.chains.evm_builders import abi_call, transaction
+from tests.chains.library_transactions import MESSAGES
+from tests.chains.test_effects import TO, safe_exec_call
+from verifier import quorate_read as reader
 from wire.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.summaries.effects import describe_effect
 
@@ -33,6 +38,22 @@ TOKENS = bytes.fromhex(
     "a3c347"
 )
 TETHER = "TXYZopYRdj2D9XRtbG411XZZ3kM5VkAeBf"
+# Trust Wallet Core 4.8.2 built this payment of 25,000,000 base units of TETHER from OWNER to PAYEE.
+PREFIXED = bytes.fromhex(
+    "0a0200052208842244d415af0b1d40e0f4f4c2b1345aae01081f12a9010a31747970652e676f6f676c65617069732e636f6d2f70"
+    "726f746f636f6c2e54726967676572536d617274436f6e747261637412740a1541859009fd225692b11237a6ffd8fdba2eb7140c"
+    "ca121541eca9bc828a3005b9a3b909f2cc5c2a54794de05f2244a9059cbb000000000000000000000041bf97a54f4b829c4e9253"
+    "b26024b1829e1a3b112000000000000000000000000000000000000000000000000000000000017d78407080a0f1c2b134900180"
+    "87a70e"
+)
+ACCOUNT, WITH_PREFIX = int("bf" * 20, 16), int("41" + "bf" * 20, 16)
+
+
+def tron_call(data: bytes, contract: bytes = b"A" + b"\7" * 20, value: int = 0) -> bytes:
+    call = encode_bytes_field(1, b"A" * 21) + encode_bytes_field(2, contract)
+    call += (bytes([3 << 3, value]) if value else b"") + (encode_bytes_field(4, data) if data else b"")
+    url = encode_bytes_field(1, b"type.googleapis.com/protocol.TriggerSmartContract")
+    return encode_bytes_field(11, b"\x08\x1f" + encode_bytes_field(2, url + encode_bytes_field(2, call)))
 
 
 def effect_sentences(message: bytes, book: AddressBook | None = None) -> list[str]:
@@ -44,15 +65,83 @@ def effect_sentences(message: bytes, book: AddressBook | None = None) -> list[st
 def test_coins_and_tokens_are_payments() -> None:
     paid, fee = effect_sentences(COINS)
     assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
-    assert fee == f"Pay a fee of at most 1.368 TRX from {OWNER}."
+    assert fee == f"Pay a fee of at most 2.636 TRX from {OWNER}."
     paid, fee = effect_sentences(TOKENS)
     assert paid.startswith(f"Pay 100 base units of token {TETHER} to TH")
-    assert "Pay a fee of at most 151." in fee
+    assert "Pay a fee of at most 152." in fee
     payee = paid.split()[8]
     book = AddressBook((NamedRecipient("payroll", "Tron", payee),), (NamedToken("Tron", TETHER, "USDT", 6),))
     assert effect_sentences(TOKENS, book)[0].startswith(
         f"Pay 0.0001 USDT to payroll ({payee}) on Tron from T"
     )
+
+
+def test_a_token_payment_of_trust_wallet_names_its_recipient() -> None:
+    paid, _ = effect_sentences(PREFIXED)
+    assert paid == f"Pay 25,000,000 base units of token {TETHER} to {PAYEE} on Tron from {OWNER}."
+
+
+def decoded_by_node_and_verifier(data: bytes) -> tuple:
+    message = tron_call(data)
+    effects, read = decode_effects("ecdsa", "sha256", message), list(reader.decode_tron(message))
+    assert [reader.say(each) for each in read] == effect_sentences(message)
+    assert [each.is_new for each in read] == [getattr(each, "since", 0) == 4 for each in effects]
+    return effects
+
+
+@pytest.mark.parametrize(
+    ("function", "addresses"),
+    [
+        ("transfer(address,uint256)", [WITH_PREFIX]),
+        ("approve(address,uint256)", [WITH_PREFIX]),
+        ("transferFrom(address,address,uint256)", [WITH_PREFIX, ACCOUNT]),
+        ("transferFrom(address,address,uint256)", [ACCOUNT, WITH_PREFIX]),
+    ],
+)
+def test_the_prefix_is_dropped_from_addresses_but_not_from_the_amount(function, addresses) -> None:
+    plain = decoded_by_node_and_verifier(abi_call(function, *[ACCOUNT] * len(addresses), WITH_PREFIX))
+    prefixed = decoded_by_node_and_verifier(abi_call(function, *addresses, WITH_PREFIX))
+    assert prefixed == plain
+    assert (prefixed[0].amount, prefixed[0].since, plain[0].since) == (WITH_PREFIX, 4, 0)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        abi_call("transfer(address,uint256)", WITH_PREFIX + (1 << 160), 1),
+        abi_call("transfer(address,uint256)", WITH_PREFIX + (1 << 168), 1),
+        abi_call("transfer(address,uint256)", WITH_PREFIX),
+        abi_call("setApprovalForAll(address,bool)", WITH_PREFIX, 1),
+    ],
+)
+def test_other_bytes_before_an_address_and_other_functions_stay_undecoded(data) -> None:
+    assert isinstance(decoded_by_node_and_verifier(data)[0], ContractCallEffect)
+
+
+def test_r35_older_releases_keep_their_own_fee_and_do_not_know_the_prefix() -> None:
+    for message, missed in ((PREFIXED, 1_268_000), (MESSAGES["tron: permission"], 0)):
+        *_, fee = TronTransaction.parse(message).effects()
+        assert fee.amount - as_of_version(fee, 3).amount == missed
+    call, legacy_fee = TronTransaction.parse(PREFIXED).effects(legacy=True)
+    assert isinstance(call, ContractCallEffect)
+    assert legacy_fee == as_of_version(decode_effects("ecdsa", "sha256", PREFIXED)[-1], 3)
+
+
+def test_release_0_2_0_did_not_name_the_coins_that_a_safe_pays() -> None:
+    transaction = TronTransaction.parse(tron_call(safe_exec_call(TO, b"")))
+    assert next(transaction.effects()).asset.symbol == "TRX"
+    assert next(transaction.effects(legacy=True)).asset.symbol == ""
+
+
+@pytest.mark.parametrize(("data", "value"), [(b"\1\2\3\4", 5), (b"", 0)])
+def test_a_call_with_coins_or_without_data_is_a_payment(data, value) -> None:
+    paid = decode_effects("ecdsa", "sha256", tron_call(data, value=value))[0]
+    assert (paid.asset.symbol, paid.amount) == ("TRX", value)
+
+
+def test_the_prefix_is_not_an_address_on_ethereum() -> None:
+    message = transaction(b"\7" * 20, abi_call("transfer(address,uint256)", WITH_PREFIX, 1))
+    assert isinstance(decode_effects("ecdsa", "keccak256", message)[0], ContractCallEffect)
 
 
 def test_it_is_signed_as_it_was() -> None:

@@ -81,9 +81,10 @@ def test_every_known_coin_has_a_documented_default_that_covers_a_token_transfer(
     manual = Path("docs/reference/policy.md").read_text()
     assert f"| coin | {' | '.join(DEFAULT_FEES)} |" in manual
     assert f"| default `fee` | {' | '.join(map(format_decimal, DEFAULT_FEES.values()))} |" in manual
-    for chain in evm_networks.KNOWN_CHAINS:
-        paid = make_batch(with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=int(chain.split()[1])))
-        assert verdict(paid, {"to": ["*"]}) == "auto"
+    for network in evm_networks.NETWORKS.values():
+        paid = make_batch(with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=network.id))
+        said = verdict(paid, {"to": ["*"]}, version=4)
+        assert said == "auto" if network.symbol in DEFAULT_FEES else f"limit is 0 {network.symbol}" in said
 
 
 def test_a_rule_for_higher_fees_is_not_hidden_by_the_default():

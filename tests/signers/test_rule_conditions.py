@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from chains import evm_networks
 from chains.decoders.effects import NETWORK, UNLIMITED, Asset, PaymentEffect
 from chains.decoders.evm_contracts import native_coin
 from signers.checks.fee_limits import DEFAULT_FEES
@@ -590,10 +589,9 @@ def test_r35_only_listed_calls_are_exempt_from_the_decoding_of_version_2() -> No
     assert "rules of version 2" in outcome(facts(WRAP), {"to": ["WETH"]}, ASK | SMALL, version=2)
 
 
-def test_r35_a_listed_call_pays_its_fee_in_a_new_coin_from_version_4_on(monkeypatch) -> None:
-    monkeypatch.setitem(evm_networks._COINS, "chain 777", "ETH")
-    book = AddressBook(contracts=(NamedContract("Pool", "chain 777", POOL),))
-    asked = facts(call(POOL, "claim()", chain=777), book=book)
+def test_r35_a_listed_call_pays_its_fee_in_a_new_coin_from_version_4_on() -> None:
+    book = AddressBook(contracts=(NamedContract("Pool", "chain 59144", POOL),))
+    asked = facts(call(POOL, "claim()", chain=59144), book=book)
     entries = {"calls": [{"contract": "Pool", "function": "claim()"}]}
     assert outcome(asked, entries) == "auto"
     assert "rules of version 3" in outcome(asked, entries, version=3)

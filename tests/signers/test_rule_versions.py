@@ -9,8 +9,6 @@ from random import Random
 
 import pytest
 
-from chains import evm_networks
-from chains.decoders import solana
 from chains.decoders.ethereum import EvmTransaction
 from product import ROOT
 from signers.checks.local_policy import BY_STRICTNESS, parse_policy
@@ -23,10 +21,12 @@ from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction, usdc_t
 from tests.chains.library_transactions import library_batch
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
 from tests.chains.test_effects import SAFE, TO, safe_exec_call
+from tests.chains.test_tron import tron_call
 from tests.signers.test_cli import run_ok
 from tests.signers.test_spending_limits import ETH, URL, make_batch
 from tests.wire.builders import intent
 from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.sign_batch import BatchItem, SignBatch
 
 # Release 0.2.0 knows neither memos nor IBC addresses, and has a name on only one chain.
 _PAYEES = [each for each in library.BOOK.payees if "/" not in each.address and each.name != "Broker"]
@@ -44,15 +44,18 @@ LISTED = {"to": NAMES, "most": MOST}
 SAFEGUARDS = {"requesters": ["*"], "per_day": MOST, "fee": {"ATOM": "1"}}
 ASK, NODE = {"action": "ask"}, {"action": "node"}
 MEMO, COSMOS_MEMO = library_batch("solana: deposit"), library_batch("cosmos: deposit")
-_CHAIN_IDS = sorted(
-    {59144, *(int(chain.split()[1]) for chain in (*evm_networks.KNOWN_CHAINS, *evm_networks.TEST_NETWORKS))}
-)
+# An unknown chain, the networks of release 0.3.0, and some of each kind that release 0.4.0 added.
+_CHAIN_IDS = [777, 1, 10, 56, 100, 137, 8453, 42161, 43114, 59144, 5000, 11155111, 97, 31337]
+_PREFIXED = abi_call("transfer(address,uint256)", int.from_bytes(b"A" + b"\2" * 20), 1)
 # Every form that a decoder knows needs an example here, or in library_transactions.json.
 REQUESTS = {
     **{name: library_batch(name) for name in library.MESSAGES},
     **OVERSTATED,
     **UNDERSTATED,
     **{f"coin of chain {id}": make_batch(transaction(PAYEE, value=ETH, chain=id)) for id in _CHAIN_IDS},
+    "tron: prefixed address": SignBatch(
+        "ecdsa", "sha256", (BatchItem(tron_call(_PREFIXED, b"A" + b"\6" * 20), library.PATH),)
+    ),
     "token": make_batch(usdc_transfer()),
     "suffix": make_batch(
         transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 1) + b"\7")
@@ -164,24 +167,51 @@ def test_r35_calls_and_logins_keep_working_in_version_2():
     assert decide(MEMO, document(2, rule)) is None
 
 
-def test_r35_a_form_that_a_decoder_marks_matches_from_that_version_on(monkeypatch):
-    decode = solana._decode_memo
-    monkeypatch.setattr(
-        solana, "_decode_memo", lambda each: [replace(memo, since=4) for memo in decode(each) or ()]
-    )
-    rule = LISTED | SAFEGUARDS
+@pytest.mark.parametrize("action", ["auto", "passkey"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "solana kit: deposit",
+        "solana kit: stake",
+        "solana kit: deactivate",
+        "solana kit: withdraw to a recipient",
+        "tron: prefixed address",
+    ],
+)
+def test_r35_the_forms_of_release_0_4_0_match_from_version_4_on(name, action):
+    rule = LISTED | SAFEGUARDS | {"action": action}
     with pytest.raises(RefusalError, match="write version = 4"):
-        match(MEMO, document(3, rule))
-    assert decide(MEMO, document(3, rule, ASK)) == ("ask", 0)
-    assert decide(MEMO, document(4, rule)) == ("auto", 0)
+        match(REQUESTS[name], document(3, rule))
+    assert decide(REQUESTS[name], document(3, rule, ASK)) == ("ask", 0)
+    assert decide(REQUESTS[name], document(4, rule)) == (action, 0)
 
 
-def test_r35_a_new_coin_matches_from_version_4_on_unless_the_address_book_names_it(monkeypatch):
-    book = replace(BOOK, tokens=(*BOOK.tokens, NamedToken("chain 777", "", "ETH", 18)))
-    monkeypatch.setitem(evm_networks._COINS, "chain 777", "ETH")
-    batch = make_batch(transaction(PAYEE, value=ETH, chain=777))
+def test_r35_a_new_coin_matches_from_version_4_on_unless_the_address_book_names_it():
+    book = replace(BOOK, tokens=(*BOOK.tokens, NamedToken("chain 59144", "", "ETH", 18)))
+    batch = REQUESTS["coin of chain 59144"]
     assert [decide(batch, document(each, SAFEGUARDS)) for each in (2, 3, 4)] == [None, None, ("auto", 0)]
     assert [decide(batch, document(each, SAFEGUARDS), book) for each in (2, 3)] == [("auto", 0)] * 2
+
+
+def test_r35_a_test_coin_has_limits_of_its_own():
+    batch, limit = REQUESTS["coin of chain 11155111"], {"testETH": "2"}
+    assert decide(batch, document(4, SAFEGUARDS)) is None
+    rule = SAFEGUARDS | {"per_day": limit, "fee": limit}
+    assert [decide(batch, document(each, rule)) for each in (3, 4)] == [None, ("auto", 0)]
+    assert decide(REQUESTS["coin of chain 1"], document(4, rule)) is None
+    assert not parse_policy(document(4, rule), URL).rules[0].explain_never_matches([BOOK])
+
+
+@pytest.mark.parametrize(("version", "delay"), [(2, 60), (3, 60), (4, 0)])
+def test_r35_a_higher_count_does_not_drop_a_request_to_a_more_permissive_rule(version, delay):
+    # Only with the fee for several signatures does this payment of 125 TRX exceed the first rule.
+    file = document(version, SAFEGUARDS | {"most": {"TRX": "127"}, "delay": 60}, SAFEGUARDS)
+    assert decide(REQUESTS["tron: deposit without a memo"], file) == ("auto", delay)
+    # Only with an earlier payment on Linea does this payment exceed the first rule.
+    file = document(version, SAFEGUARDS | {"per_day": {"ETH": "2"}, "delay": 60}, SAFEGUARDS)
+    earlier, asked = (intent("Sign", sign=REQUESTS[f"coin of chain {id}"]) for id in (59144, 1))
+    request = RuleInput(asked, BOOK, spent=RuleInput(earlier, BOOK).payments)
+    assert parse_policy(file, URL).rule_for(request).delay == delay
 
 
 def test_only_a_demo_rule_with_bare_digests_signs_anything_in_version_4():

@@ -152,6 +152,17 @@ def test_r35_a_symbol_means_the_token_in_the_policy_that_the_intent_names(transf
     assert "is not the vault policy that the intent names" in verified((1).to_bytes(20), forged).problem
 
 
+def test_r35_a_signed_eth_selects_the_test_coin_on_its_own_chain(transfers):
+    limits = '{ testETH = "9" }\nfee = { testETH = "0.01" }'
+    for name, text in (("b", AUTO.replace('{ ETH = "9" }', limits)), ("a", AUTO)):
+        (transfers.world.state(name) / "policy.toml").write_text(text.replace("version = 3", "version = 4"))
+    call, on_sepolia = transfers.create(chain_id=11155111, target_group_id=GROUP), {"chain_id": 11155111}
+    request = transfers.present(replace(PAYMENT, **on_sepolia), call)
+    assert transfers.verdict(request, "b") == "auto"
+    assert "the highest limit is 0 testETH" in refusal(transfers.world, request)
+    assert mismatch(transfers.present(PAYMENT, call)) == "chain_id"
+
+
 def test_r35_a_replacement_does_only_what_its_last_request_says(transfers):
     created, speed_up, cancel = transfers.create(), transfers.replace("speed_up"), transfers.replace("cancel")
     assert mismatch(transfers.present(PAYMENT, created, cancel)) == "sign"

@@ -11,7 +11,8 @@ from mpc.signing import SCHEMES
 from quorate.dashboard.summaries import load_documents
 from tests.chains import call_builders
 from tests.chains.eip712_builders import encode_document, permit
-from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
+from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction, usdc_transfer
+from tests.chains.library_transactions import library_batch
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.tss.request_helpers import intent, overwrite_policy, request_error
@@ -193,6 +194,27 @@ def test_r35_nodes_that_count_too_many_approvals_still_take_part(keyed: Simulate
         set_versions(keyed, "0.3.0", oldest, "0.3.0")
         request = keyed.request(**sign_params(batch=OVERSTATED["Safe 1.5.0"]))
         assert (intent(request).min_software, request.approvals_needed) == (oldest, approvals)
+
+
+def test_r35_a_new_coin_lowers_the_tier_once_all_nodes_know_it(keyed: SimulatedCoordinator) -> None:
+    overwrite_policy(keyed, spending=TIER)
+    on_linea = sign_params(batch=call_builders.batch_of(transaction(PAYEE, value=10**18, chain=59144)))
+    for oldest, needed in (("0.2.0", ("0.2.0", 3)), ("0.3.0", ("0.2.0", 3)), ("0.4.0", ("0.4.0", 2))):
+        set_versions(keyed, "0.4.0", oldest, "0.4.0")
+        request = keyed.request(**on_linea)
+        assert (intent(request).min_software, request.approvals_needed) == needed
+
+
+def test_r35_nodes_that_miss_trons_fee_for_several_signatures_are_left_out(
+    keyed: SimulatedCoordinator,
+) -> None:
+    overwrite_policy(keyed, spending=[{"above": {"TRX": "127"}, "approvals": 3}])
+    params = sign_params(batch=library_batch("tron: deposit without a memo"))
+    set_versions(keyed, "0.4.0", "0.3.0", "0.4.0")
+    assert "Holder B (0.3.0). Older nodes count too low a fee" in request_error(keyed, **params).message
+    set_versions(keyed, "0.4.0", "0.4.0", "0.4.0")
+    request = keyed.request(**params)
+    assert (intent(request).min_software, request.approvals_needed) == ("0.4.0", 3)
 
 
 def test_user_operations_need_nodes_that_decode_them(keyed: SimulatedCoordinator) -> None:

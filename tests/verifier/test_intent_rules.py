@@ -11,7 +11,7 @@ from verifier.quorate_verify import (
     Fault,
     VerificationReport,
     allowed_protocols,
-    allows_old_decoding,
+    allows_nodes_before,
     check_intent,
     check_request,
     intent_shape,
@@ -72,8 +72,8 @@ def test_only_ecdsa_has_two_signing_protocols() -> None:
 
 @pytest.mark.parametrize("version", ["0.3.0", "0.10.0", "1.0.0", "latest", "0.-1.0", "0.\u0662.0"])
 def test_only_a_valid_version_before_030_allows_the_old_decoding(version: str) -> None:
-    assert allows_old_decoding({"min_software": "0.2.9"})
-    assert not allows_old_decoding({"min_software": version})
+    assert allows_nodes_before({"min_software": "0.2.9"}, [0, 3, 0])
+    assert not allows_nodes_before({"min_software": version}, [0, 3, 0])
 
 
 @pytest.mark.parametrize("missing", RESPONSE_FIELDS)

@@ -56,9 +56,9 @@ def test_an_allowance_of_a_known_token_is_no_item_of_a_collection() -> None:
 
 
 def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
-    book = AddressBook(tokens=(NamedToken("chain 59144", "", "ETH", 18),))
-    payment = transaction(PAYEE, value=10**18, chain=59144)
-    assert effect_sentences(payment, book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 59144.", FEE]
+    book = AddressBook(tokens=(NamedToken("chain 777", "", "ETH", 18),))
+    payment = transaction(PAYEE, value=10**18, chain=777)
+    assert effect_sentences(payment, book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 777.", FEE]
 
 
 @pytest.mark.parametrize(

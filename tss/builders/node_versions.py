@@ -30,7 +30,14 @@ from wire.intent import ERASE, NAMED_FREEZES_SINCE
 from wire.manifest import Manifest
 from wire.passkey_credential import RS256
 from wire.payloads import DecodedPayload
-from wire.required_approvals import DECODING_SINCE, RequiredVote, all_voters, tier_approvals
+from wire.required_approvals import (
+    CORRECTED_DECODING_SINCE,
+    DECODING_SINCE,
+    RequiredVote,
+    all_voters,
+    tier_approvals,
+    tier_approvals_of_0_3,
+)
 from wire.sign_batch import EVM_USER_OPERATION, SignBatch
 from wire.software_version import parse_version
 from wire.vault_policy import VaultPolicy
@@ -38,9 +45,9 @@ from wire.vault_policy import VaultPolicy
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
 # This feature stands for a passkey whose id has more than `_SHORT_ID_SIZE` bytes.
 _LONG_PASSKEY_ID, _SHORT_ID_SIZE = "manifest.credentials.long_id", 255
-# This feature stands for a transaction whose spending tier requires a different number of approvals than
-# older nodes count.
-_DECODING = "policy.spending.decoding"
+# These features stand for a transaction whose spending tier requires a different number of approvals than
+# nodes of release 0.2.0, or of release 0.3.0, count.
+_DECODING, _NEWEST_DECODING = "policy.spending.decoding", "policy.spending.decoding.2"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES = "intent.lifts"
@@ -63,7 +70,8 @@ FEATURE_VERSIONS = {
     _PAYLOADS: "0.2.0",
     "policy.book": "0.2.0",
     "policy.spending": "0.2.0",
-    _DECODING: DECODING_SINCE,
+    _DECODING: CORRECTED_DECODING_SINCE,
+    _NEWEST_DECODING: DECODING_SINCE,
     KEY_PROOF: "0.3.0",
     _ERASE: "0.3.0",
     _ATTACHED_BOOK: "0.3.0",
@@ -79,6 +87,7 @@ _UPGRADE_ALTERNATIVES = {
     "policy.book": " Alternatively, leave the address book (`book`) out of the vault policy.",
     "policy.spending": " Alternatively, leave the spending limits (`spending`) out of the vault policy.",
     _DECODING: " Older nodes decode this transaction incorrectly and would require too few approvals.",
+    _NEWEST_DECODING: " Older nodes count too low a fee and would require too few approvals.",
     _ERASE: f" Alternatively, leave {ERASE} out of `creators` in the vault policy.",
     _CALLS: " Alternatively, leave the contract calls (`calls`) out of the vault policy.",
     _USER_OPERATION: " Older nodes cannot decode user operations.",
@@ -125,9 +134,16 @@ def find_decoding_feature(
     """
     current, legacy = tier_approvals(policy, payloads)
     # A tier has no effect if it requires no more approvals than every request needs.
-    current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
-    upgraded = all(parse_version(each.software) >= parse_version(DECODING_SINCE) for each in nodes)
-    return _DECODING if current > legacy or (current < legacy and upgraded) else ""
+    current, previous, legacy = (
+        max(each, threshold, policy.required_approvals)
+        for each in (current, tier_approvals_of_0_3(policy, payloads), legacy)
+    )
+    versions = [parse_version(node.software) for node in nodes]
+    for feature, newer, older in ((_NEWEST_DECODING, current, previous), (_DECODING, previous, legacy)):
+        upgraded = all(version >= parse_version(FEATURE_VERSIONS[feature]) for version in versions)
+        if newer > older or (newer < older and upgraded):
+            return feature
+    return ""
 
 
 def can_parse_card(node: Node, card: Mapping[str, Any]) -> bool:

@@ -7,7 +7,7 @@ publication, which its `Source` names. Bridged tokens of other issuers are left 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from chains.evm_networks import TEST_NETWORKS
+from chains.evm_networks import COIN_DECIMALS, NATIVE_SYMBOLS, NETWORKS, TEST_NETWORKS
 
 # Limits add up amounts by symbol, so an asset without value must not have the symbol of a real one.
 _TEST_PREFIX = "test"
@@ -26,7 +26,7 @@ class Source:
 
 @dataclass(frozen=True)
 class Preset:
-    """A token for the address book. A test network's coin has no `contract` and no `source`."""
+    """A token for the address book. A network's coin has no `contract` and no `source`."""
 
     symbol: str
     chain: str
@@ -136,8 +136,6 @@ _SOURCES = (
         {"chain 1": "0x6B175474E89094C44Da98b954EedeAC495271d0F"},
     ),
 )
-# The other test networks have a test version of ETH.
-_TEST_COINS = {"chain 97": "BNB", "chain 10200": "xDAI", "chain 80002": "POL", "chain 43113": "AVAX"}
 
 
 def _list_presets() -> Iterator[Preset]:
@@ -145,9 +143,10 @@ def _list_presets() -> Iterator[Preset]:
         for chain, contract in source.contracts.items():
             prefix = _TEST_PREFIX if chain in TEST_NETWORKS else ""
             yield Preset(prefix + source.symbol, chain, contract, source.decimals, source)
-    # Nodes know no symbol for these coins. A vault's limits count them once its holders approve the entry.
-    for chain in TEST_NETWORKS:
-        yield Preset(_TEST_PREFIX + _TEST_COINS.get(chain, "ETH"), chain, "", 18)
+    # A spending tier can name these coins only if the address book lists them.
+    for chain, network in NETWORKS.items():
+        if network.symbol not in NATIVE_SYMBOLS:
+            yield Preset(network.symbol, chain, "", COIN_DECIMALS)
 
 
 PRESETS = tuple(_list_presets())

@@ -10,7 +10,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.template.defaultfilters import pluralize
 
 from chains.address_validation import ADDRESS_VALIDATORS
-from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS
+from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, TEST_NETWORKS
 from quorate.dashboard.address_book.csv_files import MAX_FILE_SIZE, ImportMode, import_rows
 from quorate.dashboard.address_book.drafts import Draft, edit_draft, load_draft
 from quorate.dashboard.address_book.edits import EditedTable, RowIndex
@@ -42,7 +42,7 @@ _HELP_TEXTS = {
     "memo": "Only for Solana, Tron and Cosmos: the memo or tag that the recipient, such as an exchange, asks "
     "for. A payment without exactly this memo does not count as a payment to the recipient.",
     "contract": "Copy it from the issuer's documentation. On Cosmos, enter the denomination. Leave it empty "
-    "to name the coin of a test network or of another EVM chain.",
+    "to name the coin of an EVM chain.",
     "decimals": "The issuer's documentation has this number. With a wrong number, every amount is wrong.",
     "amount": "A payment above this amount needs the approvals below. Network fees count too.",
     "approvals": "Limits with the same number of approvals form one tier.",
@@ -94,7 +94,7 @@ class EntryForm(forms.Form):
         self.fields["chain"] = forms.CharField(label="Network", widget=forms.Select(choices=choices))
         self.fields["other_chain"] = forms.CharField(
             label="Other network",
-            help_text="Only if the network is not listed: the id of an EVM chain, such as 59144, or a Cosmos "
+            help_text="Only if the network is not listed: the id of an EVM chain, such as 42170, or a Cosmos "
             "chain, such as cosmoshub-4 (Cosmos).",
             required=False,
             max_length=100,
@@ -172,7 +172,10 @@ def open_draft(ctx: MemberContext, vault: Vault) -> AbstractContextManager[Draft
 
 @form_view
 def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """Add a row to the draft, or change the row that the query parameter `row` names."""
+    """Add a row to the draft, or change the row that the query parameter `row` names.
+
+    The parameter `coin_of` fills in a new token for the coin of the EVM chain with this id.
+    """
     ctx, vault = require_vault_member(request, vault_id)
     table, row_id = chosen_table(request), request.GET.get("row")
     if table is CONTRACTS:
@@ -183,6 +186,8 @@ def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
             messages.warning(request, OUTDATED_ROW)
             return redirect_after_post(table_url(vault, table))
         form = EntryForm(ctx.post_data, draft, table, original)
+        if table is TOKENS and not original and (chain_id := request.GET.get("coin_of")):
+            form.initial = {"chain": _OTHER_NETWORK, "other_chain": chain_id, "decimals": COIN_DECIMALS}
         if form.is_valid():
             form.save(request)
             return redirect_after_post(table_url(vault, table))
@@ -325,7 +330,7 @@ class PresetForm(forms.Form):
 
 @form_view
 def add_presets(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """Add well-known stablecoins and test coins to the draft."""
+    """Add well-known stablecoins and coins to the draft."""
     ctx, vault = require_vault_member(request, vault_id)
     with open_draft(ctx, vault) as draft:
         tokens = draft[TOKENS]

@@ -11,7 +11,7 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS
+from chains.evm_networks import NETWORKS, TEST_NETWORKS
 from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view
 from quorate.dashboard.forms.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.forms.sign_requests import PaymentForm
@@ -227,7 +227,7 @@ class EvmPaymentForm(TransferForm):
 
 def payable_chains(book: AddressBook) -> list[int]:
     """Return the ids of the EVM chains that have a named asset, those with an RPC provider first."""
-    names = (*KNOWN_CHAINS, *(token.chain for token in book.tokens))
+    names = (*NETWORKS, *(token.chain for token in book.tokens))
     ids = filter(None, map(evm_chain_id, names))
     return sorted(dict.fromkeys(ids), key=lambda chain_id: not has_provider(chain_id))
 
@@ -235,15 +235,15 @@ def payable_chains(book: AddressBook) -> list[int]:
 def _payable_assets(book: AddressBook) -> Iterator[tuple[int, NamedToken]]:
     """Yield each asset that the Pay form offers, with its chain id.
 
-    Those include the unnamed coins of test networks, and of chains that have a provider or a recipient.
+    Those include the unnamed coins of other chains that have a provider or a recipient.
     Such a coin has a label only here. Nodes decode it without a symbol, so it exceeds every spending tier.
     """
-    names = dict.fromkeys((*TEST_NETWORKS, *(recipient.chain for recipient in book.payees)))
+    names = dict.fromkeys(recipient.chain for recipient in book.payees)
     ids = dict.fromkeys(
         (*payable_chains(book), *configured_chains(), *filter(None, map(evm_chain_id, names)))
     )
     for chain_id in sorted(ids, key=lambda chain_id: not has_provider(chain_id)):
-        assets = list(list_assets(book, chain_id))
+        assets = list_assets(book, chain_id)
         if all(asset.contract for asset in assets):
             assets.insert(0, NamedToken(f"chain {chain_id}", "", "native coin", COIN_DECIMALS))
         yield from ((chain_id, asset) for asset in assets)
@@ -278,6 +278,8 @@ def preview_or_transfer(
                     "funds": list(_describe_funds(prepared, form.book)),
                     "warnings": list(_warn_of_token_contracts(prepared, form.book)),
                 }
+                if form.book.find_token(f"chain {form.chain_id}", "") is None:
+                    details["unnamed_coin_of"] = str(form.chain_id)
         except ServiceError as error:
             add_service_error(form, form.explain_error(error))
 

@@ -48,6 +48,7 @@ def without_our_additions(text, names):
     """Return the ways in which the registry may write a value that we display with more detail."""
     text = re.sub(rf" base units of (token {_ADDRESS}|an unknown token)| \(given as {_ADDRESS}\)", "", text)
     text = re.sub(rf"\S+ \(({_ADDRESS})\)", r"\1", text).replace("native coins", "ETH")
+    text = text.replace("testETH", "ETH")
     text = re.sub(rf"Sender {_ADDRESS}", "Sender", text)
     text = re.sub(rf"Unlimited \(token {_ADDRESS}\)", str(2**256 - 1), text)
     return {

@@ -64,9 +64,15 @@ from wire.address_book import AddressBook, NamedToken
 from wire.sign_batch import BatchItem, SignBatch
 from wire.summaries import transaction_expiry
 
+_WITHOUT_SYSVARS = ("stake", "delegate stake", "deactivate stake", "withdraw", "merge stake")
+# litesvm lacks the last of these programs, so its memos are decoded but fail.
 MEMO_PROGRAMS = [
     Pubkey.from_string(each)
-    for each in ("Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo", "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr")
+    for each in (
+        "Memo1UhkJRfHyvLMcVucJwxXeuD728EqVDDwQDxFMNo",
+        "MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr",
+        "Memo4c2pN8afCj432Lb7RMVKi9PbQnnW7ewFFaV3oAH",
+    )
 ]
 BOOK = AddressBook(
     tokens=tuple(NamedToken("Solana", str(mint), f"T{at}", 6) for at, mint in enumerate(PROGRAMS))
@@ -117,7 +123,7 @@ class Solana:
             message = to_bytes_versioned(Message.new_with_blockhash(steps, VAULT, Hash(b"h" * 32)))
             result = self._chain.send_transaction(unsigned(message))
             assert isinstance(result, TransactionMetadata), result
-        self.untested = set(KINDS)
+        self.untested = {*KINDS, *((action, 4) for action in _WITHOUT_SYSVARS)}
 
     def case(self, random: Random) -> str:
         message = generate(random)
@@ -138,6 +144,7 @@ class Solana:
                 self._chain.set_account(key, account or Account(0, b"", SYSTEM))
         if isinstance(result, TransactionMetadata):
             self.untested -= set(map(kind_of, effects))
+            self.untested -= {(kind_of(each), getattr(each, "since", 0)) for each in effects}
         try:
             compare(effects, str(keys[0]), before, after, self._chain.minimum_balance_for_rent_exemption)
         except AssertionError as error:

@@ -72,7 +72,19 @@ def new_stake(random):
     until = random.choice((bytes(16),) * 4 + (little_endian(2**40) + bytes(8), bytes(8) + little_endian(900)))
     lockup = until + random.choice((bytes(32), bytes(VAULT), bytes(STRANGER)))
     initialize = _initialize(random.choice((account,) * 9 + (IDLE,)), staker, withdrawer, lockup)
-    return [create, initialize, _delegate(account)][: random.choice((1, 2, 2, 2, 3, 3))]
+    return _in_any_form(random, [create, initialize, _delegate(account)][: random.choice((1, 2, 2, 2, 3, 3))])
+
+
+def _in_any_form(random, instructions):
+    """Return the instructions, of which some lack their sysvar accounts, as in those of current clients."""
+
+    def shorten(instruction):
+        accounts = [
+            each for each in instruction.accounts if each.pubkey not in (CLOCK, RENT, STAKE_HISTORY, CONFIG)
+        ]
+        return Instruction(instruction.program_id, instruction.data, accounts)
+
+    return [shorten(each) if random.random() < 0.5 else each for each in instructions]
 
 
 def manage_stake(random):
@@ -91,7 +103,7 @@ def manage_stake(random):
         # Authorize is not decoded.
         [_instruction(1, bytes(STRANGER) + little_endian(1, 4), idle, clock, vault)],
     )
-    return random.choice(choices)
+    return _in_any_form(random, random.choice(choices))
 
 
 def check_new_account(operations, key, account, before):

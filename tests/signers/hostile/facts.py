@@ -12,6 +12,8 @@ WEEK_MS = 7 * DAY_MS
 PEOPLE, SERVICE = "abcde", "s"
 MAIN, SIGNING, RECOVERY = "main", "signing", "recovery"
 PAYROLL, STRANGER = "payroll", "stranger"
+# The chain ids of Ethereum, of a network whose ETH counts from version 4 on, and of a test network.
+ETHEREUM, LINEA, SEPOLIA = 1, 59144, 11155111
 # Node c sets `fee` itself. The others have the documented default.
 MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
 
@@ -33,6 +35,10 @@ class RulesFile:
 
     rules: tuple[Rule, ...] = ()
     passkey_alone: tuple[str, ...] = ()
+    version: int = 3
+
+    def counts_as_eth(self, chain_id: int) -> bool:
+        return chain_id == ETHEREUM or (chain_id == LINEA and self.version >= 4)
 
 
 @dataclass(eq=False)
@@ -139,6 +145,7 @@ class Payment(Sign):
     transfer: Transfer | None = None
     signature: int = 0
     by_coordinator: bool = False
+    chain_id: int = ETHEREUM
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)

@@ -2,6 +2,7 @@
 
 from unittest.mock import patch
 
+from chains.evm_networks import EvmNetwork
 from signers.checks import (
     decision_facts,
     erase_checks,
@@ -18,6 +19,7 @@ from signers.store.anchors import AnchorStore
 from signers.store.request_ids import RequestIdBindings
 from signers.store.signed_requests import SignedRequestStore
 from signers.workflow.policy_sync import PolicySync
+from wire.address_book import AddressBook
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
 
@@ -51,6 +53,8 @@ FIXES = {
         "retired",
     ),
     "fee limit": ([(SpendingLimits, "allows_fee", _returns(True))], "fee"),
+    "new coins in older rules": ([(AddressBook, "as_of", lambda book, version: book)], "other_coin"),
+    "test coins": ([(EvmNetwork, "symbol", property(lambda network: network.coin))], "other_coin"),
     "payments approved by hand": ([(decision_facts, "explain_decided_payment", _returns(""))], "paid_twice"),
     "veto after a cancellation": ([(SignedRequestStore, "bind", _bind_as_paid)], "vetoed_transfer"),
     "pending daily limit": ([(RequestChecks, "confirm", _confirm_under_the_old_policy)], "pending_per_day"),

@@ -80,9 +80,11 @@ class Node:
 
     def spent_with(self, payment: Payment, now: int) -> int:
         """Return what can leave in a day. A chain executes one transaction for each nonce."""
-        largest: dict[int, int] = {}
+        largest: dict[tuple[int, int], int] = {}
         for each in (payment, *(each for time, each in self.signed if time > now - DAY_MS)):
-            largest[each.nonce] = max(largest.get(each.nonce, 0), each.amount + each.fee)
+            if self.rules.counts_as_eth(each.chain_id):
+                slot = each.chain_id, each.nonce
+                largest[slot] = max(largest.get(slot, 0), each.amount + each.fee)
         return sum(largest.values())
 
     def pays_twice(self, payment: Payment, now: int) -> bool:
@@ -109,6 +111,7 @@ class Node:
             return "" if request.type == "Refresh" else "no_rule"
         conditions = {
             "no_rule": lambda rule: self._covers(rule, request, policy),
+            "other_coin": lambda rule: self.rules.counts_as_eth(request.chain_id),
             "fee": lambda rule: request.fee <= MAX_FEE[self.name],
             "no_requester": lambda rule: not rule.client_only or bool(request.signature),
         }

@@ -54,7 +54,8 @@ def test_the_model_imports_nothing_from_the_product() -> None:
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(standing, 1)
     for theme in THEMES:
-        search.run_batch(theme, 3)
+        # Few examples have a false abandonment, so its theme gets more of them.
+        search.run_batch(theme, 5 if theme == "unfinished ceremonies" else 3)
     expected = (
         "Sign shares by rule",
         "transfer shares by rule",

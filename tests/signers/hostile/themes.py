@@ -125,5 +125,8 @@ THEMES = {
         [{payments.transfer: 1}, _TRANSFERS | {holders.back_up: 4, holders.freeze: 1}, _FORGETTING, _REPLAYS],
         examples=3,
     ),
+    "networks": Theme(
+        ("two limits", "version 4"), [{payments.pay_on_several_networks: 1}], ends_honestly=False
+    ),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
 }

@@ -94,7 +94,7 @@ def in_eth(amount: int) -> str:
 
 def rules_text(name: str, file: facts.RulesFile) -> str:
     """Return the policy.toml of a node with these rules."""
-    lines = ["version = 3", f"passkey_alone = {list(file.passkey_alone)}"]
+    lines = [f"version = {file.version}", f"passkey_alone = {list(file.passkey_alone)}"]
     for rule in file.rules:
         lines += [
             '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]',
@@ -159,7 +159,7 @@ class Documents:
             return SignBatch("ed25519", "none", (BatchItem(message),))
         price, to = request.fee // _GAS, ADDRESSES.get(request.to, self.sender)
         transaction = EvmTransaction(
-            2, request.nonce, price, _GAS, to, request.amount, b"", chain_id=1, tip=1
+            2, request.nonce, price, _GAS, to, request.amount, b"", chain_id=request.chain_id, tip=1
         )
         return SignBatch("ecdsa", "keccak256", (BatchItem(transaction.encode(), _PATH),))
 

@@ -53,16 +53,33 @@ def test_a_payment_to_somebody_in_the_book(keyed: SimulatedCoordinator, olga: Br
     assert (payment.nonce, payment.to, payment.value) == (1, PAYEE, 12345678901_123456789012345678)
 
 
-@pytest.mark.parametrize(("chain_id", "name"), [(11155111, "Sepolia"), (59144, "chain 59144")])
-def test_an_unnamed_coin_can_be_paid_but_never_counts_as_eth(keyed, olga, chain_id, name):
-    payees = [{"name": "payroll", "chain": "chain 59144", "address": PAYEE_TEXT}]
+@pytest.mark.parametrize(
+    ("chain_id", "coin", "name"), [(11155111, "testETH", "Sepolia"), (777, "native coin", "chain 777")]
+)
+def test_a_test_coin_or_unnamed_coin_can_be_paid_but_never_counts_as_eth(keyed, olga, chain_id, coin, name):
+    payees = [{"name": "payroll", "chain": "chain 777", "address": PAYEE_TEXT}]
     tiers = [{"above": {"ETH": "100"}, "approvals": 3}]
     overwrite_policy(keyed, book={"payees": payees, "tokens": []}, spending=tiers)
-    assert f"native coin on {name} " in response_text(olga.get(reverse("desk:pay", args=[keyed.vault.id])))
-    form = PAID | {"to": PAYEE_TEXT, "asset": f"native coin chain {chain_id}", "amount": "0.5"}
+    assert f"{coin} on {name} " in response_text(olga.get(reverse("desk:pay", args=[keyed.vault.id])))
+    form = PAID | {"to": PAYEE_TEXT, "asset": f"{coin} chain {chain_id}", "amount": "0.5"}
     request = preview_and_submit(olga, "pay", keyed.vault.id, **form)
     _, payment, _ = summary_and_payload(request)
     assert (payment.chain_id, payment.value, request.approvals_needed) == (chain_id, 5 * 10**17, 3)
+
+
+def test_the_review_of_an_unnamed_coin_links_to_the_entry_that_names_it(keyed, olga):
+    payees = [{"name": "payroll", "chain": "chain 7777", "address": PAYEE_TEXT}]
+    overwrite_policy(keyed, book={"payees": payees, "tokens": []})
+    entry, form = reverse("desk:book_entry", args=[keyed.vault.id]), PAID | {"to": PAYEE_TEXT, "amount": "1"}
+    named, unnamed = (
+        submit_form(olga, "pay", keyed.vault.id, **form | {"asset": asset}).text
+        for asset in ("ETH chain 59144", "native coin chain 7777")
+    )
+    assert "has not been submitted yet" in named
+    assert entry not in named
+    assert f'href="{entry}?table=tokens&amp;coin_of=7777"' in unnamed
+    filled = olga.get(entry, {"table": "tokens", "coin_of": "7777"}).context["form"].initial
+    assert olga.post(f"{entry}?table=tokens", filled | {"symbol": "COIN"}).status_code == 302
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,7 @@ RULES_FILES = {
     "passkey rule": RulesFile((Rule("passkey", True, 2 * ETH),), ("PolicyChange",)),
     "passkey alone": RulesFile((), ("Sign", "PolicyChange", "RoleChange", "Reshare", "KeyGenFromKeyGroup")),
     "ask": RulesFile(),
+    "version 4": RulesFile((Rule("auto", False, 3 * ETH // 2),), version=4),
 }
 
 person = one_of(*"abcabcde")

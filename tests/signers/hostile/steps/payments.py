@@ -5,7 +5,17 @@ from itertools import product
 
 from hypothesis import strategies as st
 
-from tests.signers.hostile.facts import ETH, PAYROLL, STRANGER, Payment, Sign, Transfer
+from tests.signers.hostile.facts import (
+    ETH,
+    ETHEREUM,
+    LINEA,
+    PAYROLL,
+    SEPOLIA,
+    STRANGER,
+    Payment,
+    Sign,
+    Transfer,
+)
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene, back
 from tests.signers.hostile.steps import delivery, governance, holders
 from tests.signers.hostile.steps.choices import (
@@ -99,6 +109,14 @@ def pay_several(scene: Scene, payments: list[dict], signers: dict, answer: str, 
         attempts = [scene.start(*each) for each in batch]
         for rounds, attempt in product(range(1, ALL_ROUNDS), attempts):
             scene.relay(attempt, rounds)
+
+
+@step(chain_ids=st.lists(one_of(LINEA, LINEA, SEPOLIA, ETHEREUM), min_size=2, max_size=3), signers=_signers)
+def pay_on_several_networks(scene: Scene, chain_ids: list[int], signers: dict) -> None:
+    """Pay each network's own coin with the same nonce, which no chain but its own uses up."""
+    for position, chain_id in enumerate(chain_ids):
+        values = {"to": STRANGER, "amount": 9 * ETH // 10, "fee": _LOW_FEE, "chain_id": chain_id}
+        scene.relay(scene.start(*_ask_to_pay(scene, signers, "", reuse_nonce=position > 0, **values)))
 
 
 @step(blind=st.booleans(), signers=_signers, answer=_answer)
