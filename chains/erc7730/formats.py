@@ -20,8 +20,10 @@ from chains.erc7730.descriptor import Descriptor
 
 # This stands for the address of a sender who is not known.
 SENDER = "Sender"
+# This stands for the sender or the value of a nested call if the descriptor does not determine it.
+UNKNOWN = "unknown (the descriptor does not say)"
 MAX_TEXT = 200
-_ADDRESS_SIZE, _COIN_DECIMALS = 20, 18
+_ADDRESS_SIZE = 20
 _HEX, _DECIMAL = re.compile(r"0x[0-9a-fA-F]{1,64}"), re.compile(r"-?[0-9]{1,78}")
 # A descriptor may replace an amount by a word such as "Unlimited" only from here on. Some tokens count in 96
 # bits, so this is their largest allowance.
@@ -36,7 +38,7 @@ class Directory(Protocol):
         """Return the name of an address."""
 
     def find_token(self, chain_id: int | None, address: str) -> tuple[str, int] | None:
-        """Return the symbol and decimals of a token, or of an unlisted chain's coin for the address ""."""
+        """Return the symbol and decimals of a token, or of a chain's coin for the address ""."""
 
     def find_descriptors(self, chain_id: int | None, address: str) -> Sequence[Descriptor]:
         """Return the descriptors that people have assigned to a contract."""
@@ -126,20 +128,21 @@ def _format_address(address: str, context: FormatContext) -> str:
     return f"{name} ({address})" if name else address
 
 
-def _token_chain(context: FormatContext) -> int | None:
+def find_chain(context: FormatContext) -> int | None:
+    """Return the chain that a field names, or else that of its container."""
     chain_id = context.parameter("chainId")
     return context.chain_id if chain_id is None else to_integer(chain_id)
 
 
 def _format_ticker(address: str, context: FormatContext) -> str:
-    token = context.directory.find_token(_token_chain(context), address)
+    token = context.directory.find_token(find_chain(context), address)
     return token[0] if token else address
 
 
 def _find_coin(chain_id: int | None, directory: Directory) -> tuple[str, int]:
-    if symbol := evm_networks.native_symbol(f"chain {chain_id}"):
-        return symbol, _COIN_DECIMALS
-    return directory.find_token(chain_id, "") or ("native coins", _COIN_DECIMALS)
+    network = evm_networks.NETWORKS.get(f"chain {chain_id}")
+    named = None if network and not network.since else directory.find_token(chain_id, "")
+    return named or (network.symbol if network else "native coins", evm_networks.COIN_DECIMALS)
 
 
 def _decimal(amount: int, decimals: int) -> str:
@@ -152,7 +155,7 @@ def _format_coins(amount: int, context: FormatContext) -> str:
 
 
 def _format_tokens(amount: int, context: FormatContext) -> str:
-    address, chain_id = to_address(context.parameter("token")), _token_chain(context)
+    address, chain_id = to_address(context.parameter("token")), find_chain(context)
     token = context.directory.find_token(chain_id, address) if address else None
     if token is None and address and is_among(address, context.parameter("nativeCurrencyAddress")):
         token = _find_coin(chain_id, context.directory)

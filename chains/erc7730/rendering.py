@@ -40,7 +40,8 @@ class Description:
     `function` is the function's signature or the message's type. `sentence` is the intent with values in it,
     or "". `arguments` lists every value by its path, whatever the descriptor hides, and `trailing` has the
     bytes after the arguments, which a contract can read too. `problem` says why the descriptor could not be
-    applied, in which case `intent` is only the function's name.
+    applied, in which case `intent` is only the function's name. `chain_id` is set for a nested call that runs
+    on another chain than the call around it.
     """
 
     function: str
@@ -51,15 +52,19 @@ class Description:
     arguments: tuple[Field, ...] = ()
     trailing: bytes = b""
     problem: str = ""
+    chain_id: int | None = None
 
 
 @dataclass(frozen=True)
 class Container:
-    """The transaction or EIP-712 domain around the data. Addresses have checksums, and None is unknown."""
+    """The transaction or EIP-712 domain around the data. Addresses have checksums, and None is unknown.
+
+    The value and the sender of a nested call can be `formats.UNKNOWN`.
+    """
 
     chain_id: int | None
     to: str | None
-    value: int = 0
+    value: int | str = 0
     sender: str | None = None
 
 
@@ -305,27 +310,36 @@ class _Renderer:
             self.budget.spend_on(value)
             text = formats.format_value(format, value, context)
             if format == "calldata" and isinstance(value, bytes):
-                call = self._describe_nested_call(value, context)
+                call = self._describe_nested_call(value, child(entry, "params"), context)
         self.budget.spend(size=len(label) + len(text))
         return Field(label, text, call)
 
-    def _describe_nested_call(self, data: bytes, context: FormatContext) -> Description | None:
-        callee = formats.to_address(context.parameter("callee"))
-        if callee is None or self.depth >= MAX_CALL_DEPTH:
+    def _describe_nested_call(
+        self, data: bytes, parameters: JsonObject, context: FormatContext
+    ) -> Description | None:
+        callee, chain_id = formats.to_address(context.parameter("callee")), formats.find_chain(context)
+        is_same_chain = chain_id == self.container.chain_id
+        if callee is None or (chain_id is None and not is_same_chain) or self.depth >= MAX_CALL_DEPTH:
             return None
         selector = formats.to_integer(context.parameter("selector"))
         if selector is not None and 0 <= selector < 2 ** (8 * SELECTOR_SIZE):
             data = selector.to_bytes(SELECTOR_SIZE) + data
-        amount = formats.to_integer(context.parameter("amount")) or 0
-        caller = formats.to_address(context.parameter("spender")) or self.container.to
-        container = Container(self.container.chain_id, callee, amount, caller)
+        container = Container(chain_id, callee, formats.UNKNOWN, formats.UNKNOWN)
+        if is_same_chain and parameters.get("calleePath") == "@.to":
+            # A contract that always calls itself, as `multicall` does, uses DELEGATECALL, which keeps both.
+            container = self.container
+        if (amount := context.parameter("amount")) is not None:
+            value = formats.to_integer(amount)
+            container = replace(container, value=formats.UNKNOWN if value is None else value)
+        if (spender := context.parameter("spender")) is not None:
+            container = replace(container, sender=formats.to_address(spender) or formats.UNKNOWN)
         self.budget.spend(size=len(data))
         call = _describe_call(container, data, self.directory, self.budget, self.depth + 1)
         if call:
             # A long signature, or long names of arguments, cost work whatever the size of the data is.
             texts = call.function, call.intent, call.owner, call.sentence
             self.budget.spend(size=sum(map(len, (*texts, *(each.label for each in call.arguments)))))
-        return call
+        return replace(call, chain_id=chain_id) if call and not is_same_chain else call
 
 
 def format_intent(intent: Value) -> str:

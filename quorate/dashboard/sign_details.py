@@ -10,8 +10,11 @@ from quorate.dashboard.summaries import load_documents
 from quorate.dashboard.untrusted_text import SanitizedText, sanitize_text
 from tss.ceremonies import signatures
 from tss.models import TssRequest
+from wire.payloads import DecodedPayload
 from wire.sign_batch import SignBatch
+from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.effects import describe_effect
+from wire.summaries.senders import find_origin
 
 # The maximum number of characters shown per message. The request's download has the full message.
 _MAX_SHOWN = 4000
@@ -90,6 +93,17 @@ def load_message_details(request: TssRequest) -> tuple[MessageDetails, ...]:
     signed = signatures.serialize_signatures(request)
     signature_values = iter([entry["signature"] for entry in signed] or [""] * len(batch.items))
     all_outputs = signatures.assemble_signed_payloads(request, signed) or [{}] * len(intent.decoded_payloads)
+    describer = Describer(documents.book)
+
+    def describe_effects(decoded: DecodedPayload) -> tuple[str, ...]:
+        descriptions = describer.describe_payload(decoded, find_origin(batch, root, decoded).address)
+        described = find_described(decoded.effects, descriptions)
+        return tuple(
+            describe_effect(effect, documents.book, is_described=position in described)
+            for position, effect in enumerate(decoded.effects)
+            if not isinstance(effect, TextEffect)
+        )
+
     return tuple(
         MessageDetails(
             keys=tuple(
@@ -102,11 +116,7 @@ def load_message_details(request: TssRequest) -> tuple[MessageDetails, ...]:
                 )
                 for item in decoded.items
             ),
-            effects=tuple(
-                describe_effect(effect, documents.book)
-                for effect in decoded.effects
-                if not isinstance(effect, TextEffect)
-            ),
+            effects=describe_effects(decoded),
             text=None if decoded.text is None else sanitize_text(decoded.text, _MAX_SHOWN),
             data=decoded.data[: _MAX_SHOWN // 2].hex(),
             size=len(decoded.data),

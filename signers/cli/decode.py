@@ -11,8 +11,17 @@ import click
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.confusables import is_visible
-from chains.decoders.effects import NETWORK, UNLIMITED, AllowanceEffect, DecodeError, Effect, PaymentEffect
+from chains.decoders.effects import (
+    NETWORK,
+    UNLIMITED,
+    AllowanceEffect,
+    ContractCallEffect,
+    DecodeError,
+    Effect,
+    PaymentEffect,
+)
 from chains.erc7730.rendering import Description, Field
+from chains.evm_networks import labelled_name
 from signers.errors import NodeError
 from signers.input_files import read_file
 from signers.offline.decoding import MAX_BYTES, DecodedFile, decode_file
@@ -118,7 +127,7 @@ def decode(
 def _lines(decoded: DecodedFile, book: AddressBook, warnings: list[str]) -> Iterator[str]:
     """Yield the text output. What the built-in decoders know comes before anything from a descriptor."""
     yield decoded.kind
-    yield from (f"  {describe_effect(effect, book)}" for effect in decoded.effects)
+    yield from (f"  {sentence}" for sentence in _describe_effects(decoded, book))
     yield from (f"  {label}: {value}" for label, value in decoded.facts)
     if decoded.description:
         yield ""
@@ -128,9 +137,19 @@ def _lines(decoded: DecodedFile, book: AddressBook, warnings: list[str]) -> Iter
     yield from (f"Warning: {warning}" for warning in warnings)
 
 
+def _describe_effects(decoded: DecodedFile, book: AddressBook) -> Iterator[str]:
+    """Yield a sentence for each effect. The description is that of the outer call, which has no `via`."""
+    fits = decoded.description is not None and not decoded.description.problem
+    for effect in decoded.effects:
+        is_outer = isinstance(effect, ContractCallEffect) and not effect.via
+        yield describe_effect(effect, book, is_described=fits and is_outer)
+
+
 def _description_lines(description: Description, indent: str) -> Iterator[str]:
     owner = f" ({description.owner})" if description.owner else ""
     yield f"{indent}Description{owner}: {description.intent}"
+    if description.chain_id is not None:
+        yield f"{indent}  Network: {labelled_name(f'chain {description.chain_id}')}"
     if description.problem:
         yield f"{indent}  The descriptor does not fit: {description.problem}."
     if description.sentence:
@@ -149,7 +168,7 @@ def _serialize(decoded: DecodedFile, book: AddressBook, warnings: list[str]) -> 
     """Return the JSON output. Without a descriptor, the intent and the fields are the built-in decoders'."""
     known = {
         "type": decoded.kind,
-        "effects": [describe_effect(effect, book) for effect in decoded.effects],
+        "effects": list(_describe_effects(decoded, book)),
         "details": [{"label": label, "value": value} for label, value in decoded.facts],
         "warnings": warnings,
     }
@@ -165,6 +184,7 @@ def _serialize_description(description: Description) -> dict[str, Any]:
     return {
         "intent": description.intent,
         **{name: value for name, value in optional.items() if value},
+        **({} if description.chain_id is None else {"chainId": description.chain_id}),
         "owner": description.owner,
         "fields": _serialize_fields(description.fields),
         "function": description.function,

@@ -24,7 +24,7 @@ from wire.payloads import DecodedPayload
 from wire.required_approvals import SOURCE, required_votes
 from wire.summaries import intent_summary
 from wire.summaries.changes import JOINS, LEAVES
-from wire.summaries.descriptions import Describer
+from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.documents import ParsedDocuments, VaultContext
 from wire.summaries.effects import describe_effect, is_fully_decoded, summarize_effects
 from wire.summaries.facts import CallDescription, DescriptionRow
@@ -220,9 +220,11 @@ def _payload_lines(
 ) -> list[str]:
     """Return the lines that show a payload's effects and descriptions, followed by its text or its bytes."""
     text, effect_lines = decoded.text, list[str]()
+    described = find_described(decoded.effects, descriptions)
     for position, effect in enumerate(decoded.effects):
         if not isinstance(effect, TextEffect):
-            effect_lines += _wrap(f"     {describe_effect(effect, book)}", indent=7)
+            sentence = describe_effect(effect, book, is_described=position in described)
+            effect_lines += _wrap(f"     {sentence}", indent=7)
         for description in descriptions.get(position, ()):
             effect_lines += _description_lines(description)
     for fact in guessed_facts(decoded, book):

@@ -14,7 +14,7 @@ from mpc.signing import Signature
 from signers.cli import main
 from tests.chains import psbt_builders
 from tests.chains.eip712_builders import permit
-from tests.chains.erc7730.builders import document
+from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC_TEXT, usdc_transfer
 from tests.chains.test_bitcoin import ROOT
 
@@ -86,6 +86,35 @@ def test_a_relabelled_transfer_is_shown_as_a_transfer_first(decode, tmp_path):
     output = decode(TRANSFER, TOKEN, "--descriptor=main.json").output
     parts = f"Pay 1.5 USDC to {PAYEE_TEXT}", "Claim a reward", f"to: {PAYEE_TEXT}", "not a proof"
     assert sorted(parts, key=output.index) == list(parts)
+
+
+def test_a_nested_call_has_the_sender_the_value_and_the_chain_that_it_runs_with(decode, tmp_path):
+    def nested(**params):
+        return [{"path": "data", "format": "calldata", "params": {"calleePath": "@.to", **params}}]
+
+    container = [{"path": "@.from", "label": "From"}, {"path": "@.value", "format": "amount"}]
+    value = document("stake()", container) | {"context": {"contract": {}}}
+    value["display"]["formats"] |= {
+        "multicall(bytes data)": {"intent": "Multicall", "fields": nested()},
+        "relay(bytes data)": {"intent": "Relay", "fields": nested(chainId=137, amount=10**18)},
+    }
+    (tmp_path / "nested.json").write_text(json.dumps(value))
+
+    def run(function, *options):
+        data = call_data(f"{function}(bytes)", 32, 4, call_data("stake()"))
+        unsigned = EvmTransaction(2, 0, 1, 10**5, bytes.fromhex(CONTRACT[2:]), 32 * 10**18, data, 1, 1)
+        return decode(unsigned.encode().hex(), "--descriptor=nested.json", f"--from={PAYEE_TEXT}", *options)
+
+    for function, expected in (
+        ("multicall", [None, PAYEE_TEXT, "32 ETH"]),
+        ("relay", [137, "unknown (the descriptor does not say)", "1 POL"]),
+    ):
+        ((_, call),) = fields(run(function, "--json"))
+        assert [call.get("chainId"), *(each["value"] for each in call["fields"])] == expected
+    text = run("relay").output
+    assert "Network: Polygon" in text
+    assert "with data that is known only from its description" in text
+    assert "with data that cannot be decoded" in run("other").output
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from chains.erc7730 import budget
 from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_transaction, typed_document
 from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT, abi_call, transaction, usdc_transfer
-from tests.chains.test_effects import MULTI_SEND, multi_send_entry
+from tests.chains.test_effects import MULTI_SEND, TO, multi_send_entry, safe_exec_call
 from tests.wire.contract_builders import (
     AMOUNT,
     RECEIVER,
@@ -79,6 +79,43 @@ def test_a_described_call_keeps_its_warnings_and_lists_all_arguments():
         extra,
     ]
     assert summary.warnings == summarize(evm_batch(call(swap_data(PAYEE_TEXT)))).warnings != ()
+
+
+DESCRIBED, UNDECODED = "Known only from its description", "Cannot be decoded"
+
+
+def action_warnings(batch, book):
+    return [row[-1] for row in rows(summarize(batch, book)) if row[:2] == ("Action", "Contract call")]
+
+
+def test_only_a_call_that_its_descriptor_fits_loses_the_label_of_undecoded_data():
+    swap, book = swap_data(PAYEE_TEXT), book_with(SWAP)
+    for data, expected in ((swap, DESCRIBED), (swap[:-1], UNDECODED), (b"\1\2\3\4", UNDECODED)):
+        assert action_warnings(evm_batch(call(data)), book) == [expected]
+
+
+def test_the_description_of_an_outer_call_does_not_cover_the_call_inside_it():
+    inner = safe_exec_call(TO, b"\1\2\3\4")
+    names = "address a,uint256 b,bytes c,uint8 d,uint256 e,uint256 f,uint256 g,address h,address i,bytes j"
+    book = book_with(document(f"execTransaction({names})", []))
+    assert [each.problem for each in descriptions(summarize(evm_batch(call(inner)), book))] == [""]
+    assert action_warnings(evm_batch(call(inner)), book) == [UNDECODED]
+
+
+def test_a_nested_call_on_another_chain_names_that_chain_and_not_this_chains_recipients():
+    relay, params = "relay(bytes data)", {"calleePath": "@.to", "chainId": 137}
+    value = document(relay, [{"path": "data", "label": "Call", "format": "calldata", "params": params}])
+    value["display"]["formats"]["pay(address to)"] = {"intent": "Pay", "fields": []}
+    value["context"]["contract"]["deployments"].append({"chainId": 137, "address": CONTRACT})
+    book = book_with(value)
+    (router,) = book.contracts
+    contracts = router, replace(router, chain="chain 137")
+    both = AddressBook(book.payees, book.tokens, contracts).with_descriptors((), book.loader)
+    data = call_data(relay, 32, 36, call_data("pay(address)", PAYEE_TEXT))
+    (description,) = descriptions(summarize(evm_batch(call(data)), both))
+    assert cells(description.fields) == [("Call", "Pay"), ("Network", "Polygon")]
+    assert cells(description.arguments)[-2:] == [("Network", "Polygon"), ("to", PAYEE_TEXT, UNKNOWN)]
+    assert cells(description.omitted) == [("to", PAYEE_TEXT, UNKNOWN)]
 
 
 def test_addresses_in_a_description_are_named_or_flagged():

@@ -1,12 +1,13 @@
 """The descriptions of a request's contract calls and EIP-712 messages, from the address book's descriptors.
 
-A description is only displayed, beneath the effects that the decoders know. It changes no effect, no warning,
-no title and no notification (R34).
+A description is only displayed, beneath the effects that the decoders know. It changes no effect, no warning
+about the request, no title and no notification (R34).
 """
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from hashlib import sha256
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.effects import (
@@ -22,6 +23,7 @@ from chains.erc7730.budget import Budget
 from chains.erc7730.descriptor import Descriptor
 from chains.erc7730.formats import format_raw
 from chains.erc7730.rendering import Container, Description, describe_call, describe_message
+from chains.evm_networks import labelled_name
 from wire.address_book import AddressBook, NamedContract
 from wire.fields import WireError
 from wire.payloads import DecodedMessage, DecodedPayload, DecodedTypedData
@@ -42,6 +44,10 @@ class _Call:
     data: bytes
     value: int = 0
     caller: str = ""
+
+    @property
+    def hash(self) -> str:
+        return sha256(repr(self).encode()).hexdigest()
 
 
 class Describer:
@@ -89,7 +95,8 @@ class Describer:
         sender = call.caller or directory.signer or None
         container = Container(contract.chain_id, contract.address, call.value, sender)
         if description := describe_call(container, call.data, directory, self._budget):
-            yield _Presenter(directory, contract).present(description)
+            presented = _Presenter(directory, contract.chain_id).present(contract, description)
+            yield replace(presented, call_hash=call.hash)
         elif contract in directory.unavailable:
             yield _unavailable(contract)
 
@@ -101,9 +108,18 @@ class Describer:
         if contract is None:
             return
         if description := describe_message(payload.typed_data, directory.signer, directory, self._budget):
-            yield _Presenter(directory, contract).present(description)
+            yield _Presenter(directory, contract.chain_id).present(contract, description)
         elif contract in directory.unavailable:
             yield _unavailable(contract)
+
+
+def find_described(
+    effects: Sequence[Effect], descriptions: Mapping[int, Sequence[CallDescription]]
+) -> frozenset[int]:
+    """Return the positions of the effects whose own call has a description that fits it."""
+    hashes = {each.call_hash for listed in descriptions.values() for each in listed if not each.problem}
+    calls = map(_inner_call, effects) if hashes else ()
+    return frozenset(position for position, call in enumerate(calls) if call and call.hash in hashes)
 
 
 def _unavailable(contract: NamedContract) -> CallDescription:
@@ -176,15 +192,15 @@ class _Presenter:
     """The conversion of a rendered description to rows, with the address book's names and warnings."""
 
     directory: _BookDirectory
-    contract: NamedContract
+    chain_id: int
 
-    def present(self, description: Description) -> CallDescription:
+    def present(self, contract: NamedContract, description: Description) -> CallDescription:
         # A plain ABI has no labels of its own, so its fields are the arguments, which get names here.
         is_plain = description.fields == description.arguments
         arguments = tuple(self._list_arguments(description, 0))
         fields = arguments if is_plain or description.problem else tuple(self._list_fields(description, 0))
         return CallDescription(
-            contract=self.contract.name,
+            contract=contract.name,
             intent=description.intent,
             sentence=description.sentence,
             function=description.function,
@@ -198,7 +214,8 @@ class _Presenter:
         for field in description.fields:
             if field.call and not field.call.problem:
                 yield DescriptionRow(field.label, field.call.intent, depth=depth)
-                yield from self._list_fields(field.call, depth + 1)
+                yield from _network_row(field.call, depth + 1)
+                yield from self._enter(field.call)._list_fields(field.call, depth + 1)
             else:
                 yield DescriptionRow(field.label, field.value, self._find_warning(field.value), depth)
         yield from _trailing_row(description, depth)
@@ -212,7 +229,12 @@ class _Presenter:
         yield from _trailing_row(description, depth)
         for call in (field.call for field in description.fields if field.call):
             yield DescriptionRow("Nested call", call.function, depth=depth)
-            yield from self._list_arguments(call, depth + 1)
+            yield from _network_row(call, depth + 1)
+            yield from self._enter(call)._list_arguments(call, depth + 1)
+
+    def _enter(self, call: Description) -> "_Presenter":
+        """Return the presenter of a nested call. An address can have another owner on another chain."""
+        return self if call.chain_id is None else replace(self, chain_id=call.chain_id)
 
     def _list_omitted(
         self, description: Description, fields: Sequence[DescriptionRow]
@@ -222,19 +244,18 @@ class _Presenter:
         A descriptor that hides the receiver would otherwise leave it only in the folded list of arguments.
         """
         seen = {_ZERO_ADDRESS, *(row.value for row in fields if row.warning)}
-        pending = [description]
+        pending = [(self, description)]
         while pending:
-            current = pending.pop(0)
-            pending += (field.call for field in current.fields if field.call)
+            presenter, current = pending.pop(0)
+            pending += ((presenter._enter(each.call), each.call) for each in current.fields if each.call)
             for argument in current.arguments:
-                if argument.value not in seen and (warning := self._find_warning(argument.value)):
+                if argument.value not in seen and (warning := presenter._find_warning(argument.value)):
                     seen.add(argument.value)
                     yield DescriptionRow(argument.label, argument.value, warning)
 
     def _find_name(self, address: str) -> str | None:
-        chain_id = self.contract.chain_id
-        token = self.directory.find_token(chain_id, address)
-        return self.directory.find_name(chain_id, address) or (token[0] if token else None)
+        token = self.directory.find_token(self.chain_id, address)
+        return self.directory.find_name(self.chain_id, address) or (token[0] if token else None)
 
     def _find_warning(self, value: str) -> str:
         """Return the warning for a value that is an address without a name, or ""."""
@@ -243,6 +264,11 @@ class _Presenter:
         if similar := self.directory.book.find_lookalike(value):
             return f"{NOT_IN_BOOK}. It only resembles {similar.name}, whose address is {similar.address}"
         return NOT_IN_BOOK
+
+
+def _network_row(call: Description, depth: int) -> Iterator[DescriptionRow]:
+    if call.chain_id is not None:
+        yield DescriptionRow("Network", labelled_name(f"chain {call.chain_id}"), depth=depth)
 
 
 def _trailing_row(description: Description, depth: int) -> Iterator[DescriptionRow]:

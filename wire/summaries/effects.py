@@ -51,9 +51,11 @@ def summarize_effects(messages: Iterable[Iterable[Effect]], book: AddressBook = 
     return _to_sentence("; ".join(phrases))
 
 
-def describe_effect(effect: Effect, book: AddressBook = EMPTY_ADDRESS_BOOK) -> str:
-    """Return one sentence that describes a single effect."""
-    return _to_sentence(_EffectFormatter(book).phrase(effect))
+def describe_effect(
+    effect: Effect, book: AddressBook = EMPTY_ADDRESS_BOOK, *, is_described: bool = False
+) -> str:
+    """Return one sentence for a single effect. `is_described` means that its call's description is shown."""
+    return _to_sentence(_EffectFormatter(book, is_described).phrase(effect))
 
 
 def _to_sentence(phrase: str) -> str:
@@ -165,6 +167,7 @@ class _EffectFormatter:
     """A formatter for effects, which takes names from the address book of the signing vault."""
 
     book: AddressBook
+    is_described: bool = False
 
     def rank(self, effect: Effect) -> int:
         """Return the effect's sort key in a summary. Dangerous effects come first, and fees last."""
@@ -216,7 +219,8 @@ class _EffectFormatter:
                 listed = self.book.find_contract(where, contract)
                 name = f"{listed.name} ({contract})" if listed else self._format_address(where, contract)
                 what = f"{name} on {network}{by} ({entry} 0x{selector})"
-                return f"call {callee} {what} with data that cannot be decoded"
+                state = "is known only from its description" if self.is_described else "cannot be decoded"
+                return f"call {callee} {what} with data that {state}"
             case OwnerChangeEffect(where, safe, added, removed, threshold):
                 steps = [f"add owner {self._format_address(where, added)}"] if added else []
                 steps += [f"remove owner {self._format_address(where, removed)}"] if removed else []

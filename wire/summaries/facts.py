@@ -31,6 +31,7 @@ class CallDescription:
     * `problem` says why the descriptor could not be applied. `fields` then has the arguments, if any.
     * `omitted` has the addresses outside the address book that no field shows.
     * `arguments` has all arguments of `function`, whatever the descriptor hides.
+    * `call_hash` identifies the call that is described, and is "" for a message.
     """
 
     contract: str
@@ -42,6 +43,7 @@ class CallDescription:
     omitted: tuple[DescriptionRow, ...] = ()
     arguments: tuple[DescriptionRow, ...] = ()
     caution: str = NO_PROOF
+    call_hash: str = ""
 
 
 @dataclass(frozen=True)

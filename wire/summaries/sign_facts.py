@@ -26,7 +26,7 @@ from wire.intent import Intent
 from wire.payloads import DecodedPayload, DecodedTypedData, DecodedUserOperation
 from wire.required_memos import explain_wrong_memo
 from wire.spending import total_spent
-from wire.summaries.descriptions import Describer
+from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.effects import format_amount, format_operation, format_time, is_fee, is_fully_decoded
 from wire.summaries.facts import NOT_IN_BOOK, CallDescription, Fact, FactSection
 from wire.summaries.senders import THIS_VAULT, Origin, find_origin
@@ -108,28 +108,20 @@ class _PayloadFacts:
 
     def actions(self) -> Iterator[Fact]:
         """Yield the rows of every effect except the fees, each call followed by its description."""
-        start = 0
-        for position, descriptions in sorted(self.descriptions.items()):
-            yield from self._effects(self.payload.effects[start : position + 1])
-            yield from (Fact("Description", description=each) for each in descriptions)
-            start = position + 1
-        yield from self._effects(self.payload.effects[start:])
+        described = find_described(self.payload.effects, self.descriptions)
+        for position, effect in enumerate(self.payload.effects):
+            yield from self._effect(effect, position in described)
+            yield from (Fact("Description", description=each) for each in self.descriptions.get(position, ()))
         yield from guessed_facts(self.payload, self.book)
 
-    def _effects(self, effects: Sequence[Effect]) -> Iterator[Fact]:
-        for effect in effects:
-            if is_fee(effect):
-                continue
-            if isinstance(effect, TextEffect):
-                yield from _login(effect.login)
-                yield Fact(
-                    "Memo" if effect.is_memo else "Text", "" if effect.text else "Empty", text=effect.text
-                )
-                continue
-            if isinstance(effect, DetailEffect):
-                yield Fact(_capitalize(effect.label), address=effect.value)
-                continue
-            first, *others = self._action(effect)
+    def _effect(self, effect: Effect, is_described: bool) -> Iterator[Fact]:
+        if isinstance(effect, TextEffect):
+            yield from _login(effect.login)
+            yield Fact("Memo" if effect.is_memo else "Text", "" if effect.text else "Empty", text=effect.text)
+        elif isinstance(effect, DetailEffect):
+            yield Fact(_capitalize(effect.label), address=effect.value)
+        elif not is_fee(effect):
+            first, *others = self._action(effect, is_described)
             yield from (replace(first, leads=True), *others)
             # Any contract can pose as a Safe, and then does something else than the rows above say.
             chain = _find_chain(effect)
@@ -165,7 +157,7 @@ class _PayloadFacts:
         else:
             yield Fact("Signed data", data=payload.data.hex())
 
-    def _action(self, effect: Effect) -> Iterator[Fact]:
+    def _action(self, effect: Effect, is_described: bool) -> Iterator[Fact]:
         match effect:
             case PaymentEffect(asset, amount, to, payer, deadline):
                 value = format_amount(asset, amount, self.book, short=True)
@@ -188,7 +180,8 @@ class _PayloadFacts:
                 yield from _deadline(deadline)
             case ContractCallEffect(chain, contract, selector, caller):
                 callee, entry = ("Program", "Instruction") if chain == "Solana" else ("Contract", "Function")
-                yield Fact("Action", f"{callee} call", warning="Cannot be decoded")
+                warning = "Known only from its description" if is_described else "Cannot be decoded"
+                yield Fact("Action", f"{callee} call", warning=warning)
                 yield self._party(callee, chain, contract, must_be_known=True)
                 yield Fact(entry, f"0x{selector}")
                 if effect.data and chain.startswith("chain "):

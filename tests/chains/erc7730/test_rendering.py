@@ -6,6 +6,7 @@ import pytest
 
 from chains.decoders.eip712 import TypedData
 from chains.erc7730.descriptor import merge_included
+from chains.erc7730.formats import UNKNOWN
 from chains.erc7730.rendering import describe_message
 from tests.chains.erc7730.builders import (
     ALICE,
@@ -178,19 +179,33 @@ def test_an_interpolated_intent_uses_only_displayed_values(template, sentence):
     assert render("f(uint256 x,uint8 y)", fields, 10**18, 1, interpolatedIntent=template).sentence == sentence
 
 
-def test_a_nested_call_is_described_with_its_own_container():
-    params = {"calleePath": "@.to", "amount": 5 * 10**17}
-    value = document("run(bytes data)", [{"path": "data", "format": "calldata", "params": params}])
-    inner = {
+@pytest.mark.parametrize(
+    ("params", "expected"),
+    [
+        ({"calleePath": "@.to"}, ["1 ETH", BOB]),
+        ({"calleePath": "@.to", "amount": 5 * 10**17}, ["0.5 ETH", BOB]),
+        ({"calleePath": "@.to", "amount": 0, "spenderPath": "@.to"}, ["0 ETH", CONTRACT]),
+        ({"calleePath": "@.to", "amount": "some", "spender": "somebody"}, [UNKNOWN, UNKNOWN]),
+        ({"callee": CONTRACT}, [UNKNOWN, UNKNOWN]),
+        ({"callee": CONTRACT, "amountPath": "@.value", "spenderPath": "@.from"}, ["1 ETH", BOB]),
+        ({"calleePath": "@.to", "chainId": 1}, ["1 ETH", BOB]),
+        ({"calleePath": "@.to", "chainIdPath": "chain"}, [UNKNOWN, UNKNOWN]),
+        ({"calleePath": "@.to", "chainIdPath": "chain", "amount": 10**18}, ["1 POL", UNKNOWN]),
+        ({"calleePath": "@.to", "chainId": 10}, None),
+        ({"calleePath": "@.to", "chainId": "some"}, None),
+    ],
+)
+def test_a_nested_call_has_only_the_container_values_that_its_descriptor_determines(params, expected):
+    run = "run(uint256 chain,bytes data)"
+    value = document(run, [{"path": "data", "format": "calldata", "params": params}])
+    value["context"]["contract"]["deployments"].append({"chainId": 137, "address": CONTRACT})
+    value["display"]["formats"]["wrap()"] = {
         "intent": {"Action": "Wrap"},
-        "fields": [{"path": "@.value", "format": "amount"}, {"path": "@.from"}],
+        "fields": [{"path": "@.value", "format": "amount"}, {"path": "@.from", "format": "addressName"}],
     }
-    value["display"]["formats"]["wrap()"] = inner
-    (field,) = describe(value, call_data("run(bytes)", 32, 4, call_data("wrap()"))).fields
-    assert (field.call.intent, [each.value for each in field.call.fields]) == (
-        "Action: Wrap",
-        ["0.5 ETH", CONTRACT],
-    )
+    (field,) = describe(value, call_data(run, 137, 64, 4, call_data("wrap()"))).fields
+    assert (field.call and [each.value for each in field.call.fields]) == expected
+    assert not field.call or field.call.intent == "Action: Wrap"
 
 
 ABI = [{"type": "function", "name": "f", "inputs": [{"name": "to", "type": "address"}]}, {"type": "event"}]
