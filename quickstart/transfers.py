@@ -15,7 +15,7 @@ _FUNDS, _PAID, _REFUSED = 100, "1.25", "2.5"
 _CHAIN, _DECIMALS = f"chain {CHAIN_ID}", 18
 # This is an example address from EIP-55.
 RECIPIENT = NamedRecipient("supplier", _CHAIN, "0x8617E340B3D01FA5F11F306F4090FD50E238070D")
-# The coin of a test chain has a symbol only if the address book names it.
+# Without this entry the local chain's coin is testETH, which the demo's limits in ETH would not count.
 ADDRESS_BOOK = AddressBook(
     (*payments.ADDRESS_BOOK.payees, RECIPIENT),
     (*payments.ADDRESS_BOOK.tokens, NamedToken(_CHAIN, "", "ETH", _DECIMALS)),
