@@ -66,7 +66,7 @@ def test_a_settlement_is_marked_and_frees_nothing(pipeline, ada, transfer, outco
     audited = PendingEvent.objects.get(act="transfer.settled")
     assert (audited.actor, NOTE in str(audited.detail)) == (label, True)
     assert url(transfer) not in page(ada, transfer)
-    assert settle(ada, transfer, "paid").status_code == 400
+    assert "whose outcome is unknown can be settled" in settle(ada, transfer, "paid").text
     pipeline.chain.token_accepts = True
     pipeline.track()
     assert pipeline.state(transfer) == state
