@@ -45,7 +45,6 @@ from typing import Annotated, Any, Self
 from chains.amounts import Amounts
 from chains.decoders.effects import LATEST_VERSION, UnknownEffect
 from mpc.signing import SIGN_ECDSA_1
-from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
 from signers.checks.signing_conditions import SigningConditions
@@ -54,6 +53,7 @@ from signers.checks.toml_file import TomlTable, id_list, parse_toml_document, re
 from signers.errors import NodeError, RefusalError
 from signers.outbound_http import is_loopback
 from wire.allowed_calls import AllowedCall
+from wire.fee_limits import DEFAULT_FEES
 from wire.fields import FieldReader, WireError
 from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
 from wire.record import Codec, integer, text

@@ -22,13 +22,13 @@ from chains.decoders.effects import (
 from chains.decoders.memos import is_memo
 from chains.decoders.smart_accounts import USE_PAYMASTER
 from signers.checks.call_rules import apply_rule_calls
-from signers.checks.fee_limits import maximum_fee
 from signers.checks.gap_fillers import NonceHistory, has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester
 from signers.store.spending import SignedPayment
 from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
 from wire.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
 from wire.conflict_keys import payload_conflict_keys
+from wire.fee_limits import maximum_fee
 from wire.intent import Intent
 from wire.operations import explain_unlisted, operation_spending
 from wire.payloads import DecodedPayload, DecodedUserOperation

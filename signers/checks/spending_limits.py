@@ -19,12 +19,12 @@ from chains.decoders.effects import (
     TextEffect,
 )
 from signers.checks.call_rules import RuleCall, explain_login_refusal, parse_logins
-from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.requesters import api_keys_codec
 from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.toml_file import TomlTable, table_list, text_list
 from signers.store.spending import DAY_MS, SignedPayment
 from wire.address_book import AddressBook
+from wire.fee_limits import DEFAULT_FEES
 from wire.fields import FieldReader, WireError
 from wire.record import Codec
 from wire.spending import amounts_codec, total_spent

@@ -10,7 +10,6 @@ import click
 from mpc.certificate import Certificate
 from signers import __version__
 from signers.checks.call_rules import list_call_warnings
-from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.intent_checks import load_vault_policy
 from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_policy
 from signers.cli.context import CliContext, pass_context
@@ -20,6 +19,7 @@ from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore, clock
 from signers.workflow.node import create_node
 from wire.address_book import AddressBook
+from wire.fee_limits import DEFAULT_FEES
 from wire.intent import SIGN
 from wire.quorum_overlap import overlap_warning
 

@@ -7,7 +7,6 @@ import pytest
 from chains import evm_networks
 from chains.amounts import format_decimal
 from chains.decoders import rlp
-from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.rule_input import RuleInput
 from signers.store.requests import CODE
 from signers.workflow.request_status import waits_for_holder
@@ -19,6 +18,7 @@ from tests.signers.test_signing import sync_until_ended
 from tests.signers.test_spending_limits import ETH, GWEI, HOUR, MIDNIGHT, make_batch, rules, verdict
 from tests.wire.builders import intent
 from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.fee_limits import DEFAULT_FEES
 
 PAYROLL = {"to": ["payroll"]}
 

@@ -7,7 +7,6 @@ import pytest
 
 from chains.decoders.effects import NETWORK, UNLIMITED, Asset, PaymentEffect
 from chains.decoders.evm_contracts import native_coin
-from signers.checks.fee_limits import DEFAULT_FEES
 from signers.checks.gap_fillers import NonceHistory
 from signers.checks.local_policy import LocalRule, load_policy, parse_policy
 from signers.checks.requesters import VerifiedRequester
@@ -38,6 +37,7 @@ from tests.signers.test_fee_limits import with_fee
 from tests.signers.test_spending_limits import ETH, HOUR, MIDNIGHT, URL, rules
 from tests.wire.builders import intent
 from wire.address_book import AddressBook, NamedContract, NamedRecipient
+from wire.fee_limits import DEFAULT_FEES
 from wire.fields import FieldReader
 
 CLIENT, OTHER = "ab" * 32, "cd" * 32
