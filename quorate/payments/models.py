@@ -247,7 +247,12 @@ class Attempt(models.Model):
     signed = models.TextField(blank=True)
     transaction_hash = models.CharField(max_length=66, blank=True, db_index=True)
     # This is the most that the transaction can take from the account in wei: its value and its maximum fee.
+    # On the OP Stack it includes a reserve for the L1 fee.
     max_cost = Uint256Field()
+    # A speed-up may raise a gas limit that the caller did not name. Release 0.3.0 left this null.
+    gas_named = models.BooleanField(null=True, blank=True)
+    # This lists the sentences that the caller and the approvers should read. It is null if there are none.
+    warnings = models.JSONField(null=True, blank=True)
     # These are the number of broadcasts so far, the time of the next one, and the provider's last refusal.
     sends = models.PositiveIntegerField(default=0)
     send_at = models.DateTimeField(null=True, blank=True)
