@@ -1,10 +1,11 @@
 """Serialization of transfers and balances, for API responses and webhook payloads."""
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from quorate.payments import responses
 from quorate.payments.balances import AccountBalances
-from quorate.payments.models import Attempt, Transfer, TransferState
+from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from tss.representation import milliseconds
 from wire.transfer_request import COIN_DECIMALS, format_amount
 
@@ -36,6 +37,7 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "fills_gap": transfer.fills_gap,
         "waits_for": find_delay(transfer),
         "provider_error": (transfer.account.provider_error or None) if transfer.is_open else None,
+        "warnings": find_newest(attempts).warnings or [],
         "transaction_hash": transfer.transaction_hash or None,
         "replaced_by_hash": transfer.included_hash if is_other else None,
         "block_number": transfer.block_number,
@@ -47,6 +49,11 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "updated_timestamp": milliseconds(transfer.updated_at),
         "mined_timestamp": _optional_time(transfer.mined_at),
     }
+
+
+def find_newest(attempts: Sequence[Attempt]) -> Attempt:
+    """Return the newest attempt that is or may be signed, or else the newest of all."""
+    return ([each for each in attempts if each.state != AttemptState.VOID] or attempts)[-1]
 
 
 def find_delay(transfer: Transfer) -> responses.TransferDelay | None:

@@ -71,6 +71,10 @@ Transfer = TypedDict(
         "fills_gap": bool,
         "waits_for": TransferDelay | None,
         "provider_error": Annotated[str | None, doc("Why the coordinator cannot follow the chain right now")],
+        "warnings": Annotated[
+            list[str],
+            doc("About the newest transaction, such as a fee above the nodes' default limit"),
+        ],
         "transaction_hash": str | None,
         "replaced_by_hash": Annotated[str | None, doc("The other transaction that used the nonce")],
         "block_number": Annotated[int | None, doc("The block that used the nonce")],
