@@ -6,7 +6,7 @@ from pathlib import Path
 
 from chains.addresses import evm_checksum_address
 from tests.live.chains.ethereum import AnvilChain
-from tests.live.differential.anvil import PRESETS, deploy_source
+from tests.live.differential.anvil import deploy_six_decimal_token, deploy_source
 from tests.live.stack import Stack
 
 HOLDERS = ["alice", "bob", "carol"]
@@ -48,7 +48,7 @@ class Treasury:
     @classmethod
     def create(cls, stack: Stack, chain: AnvilChain, accounts: int) -> "Treasury":
         tokens = {
-            TOKEN: chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", b"Token", TOKEN.encode()),
+            TOKEN: deploy_six_decimal_token(chain, b"Token", TOKEN.encode()),
             FEE_TOKEN: deploy_source(chain, Path(__file__).with_name("FeeToken.sol")),
         }
         entries = [

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from mpc.message_hash import hash_message
 from quorate.setup import environment_file
 from tests.live.chains.ethereum import AnvilChain
-from tests.live.differential.anvil import PRESETS, anvil
+from tests.live.differential.anvil import anvil, deploy_six_decimal_token
 from tests.live.setup import documented_commands
 from tests.live.setup.conftest import Machine, new_machine
 from tests.services.smtp import SmtpServer, provide_smtp
@@ -48,7 +48,7 @@ class Installation:
 def new_installation(folder):
     """Run `quorate setup` without holders, and start the coordinator behind its proxy."""
     with provide_smtp() as smtp, anvil(folder / "anvil.log") as chain, new_machine(folder) as machine:
-        token = chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", b"USD Coin", b"USDC")
+        token = deploy_six_decimal_token(chain, b"USD Coin", b"USDC")
         chain.ask("anvil_setCode", USDC, chain.ask("eth_getCode", f"0x{token.hex()}", "latest"))
         command = documented_commands.adapted_command("quorate setup", machine)
         printed = machine.run(command.replace("--holders alice,bob,carol", ""))

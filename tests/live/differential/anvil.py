@@ -14,6 +14,8 @@ from tests.live.differential.oracle import ENVIRONMENT
 
 PACKAGES = ENVIRONMENT / "javascript" / "node_modules"
 PRESETS = PACKAGES / "@openzeppelin/contracts/build/contracts"
+# This is the body of decimals() in OpenZeppelin's compiled token, and the same instructions for 6 decimals.
+_RETURN_18_DECIMALS, _RETURN_6_DECIMALS = "60405160128152", "60405160068152"
 
 
 def run_node(script, *arguments):
@@ -30,11 +32,20 @@ def deploy_source(chain, source):
         return chain.deploy(artifact.name)
 
 
+def deploy_six_decimal_token(chain, name, symbol):
+    """Deploy OpenZeppelin's mintable token with 6 decimals instead of its 18, and return its address."""
+    token = chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", name, symbol)
+    code = chain.ask("eth_getCode", f"0x{token.hex()}", "latest")
+    chain.ask("anvil_setCode", f"0x{token.hex()}", code.replace(_RETURN_18_DECIMALS, _RETURN_6_DECIMALS))
+    assert chain.read(token, "decimals()") == 6
+    return token
+
+
 @contextmanager
-def anvil(log):
+def anvil(log, *options):
     """Run anvil on loopback, with its output in the file `log`."""
     (program,) = PACKAGES.glob("@foundry-rs/anvil-*/bin/anvil")
-    command = [program, "--host", "127.0.0.1", "--port", "0", "--chain-id", "1"]
+    command = [program, "--host", "127.0.0.1", "--port", "0", "--chain-id", "1", *options]
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
         try:
             while not (found := re.search(r"Listening on (\S+)\n", log.read_text())):

@@ -15,6 +15,11 @@ from wire.fingerprint import comparison_words, grouped_code
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 NAMES = ["alice", "bob", "carol"]
+_SET_BOOK = """
+from vaults import actors, models, services
+vault = models.Vault.objects.get(pk="{id}")
+services.set_first_policy(actor=actors.Actor.system("test"), vault=vault, changes=dict(book={book}))
+"""
 _PATIENCE_MS = 60_000
 
 
@@ -114,7 +119,8 @@ def test_r34_a_payment_is_approved_from_its_sentence_alone(
 ) -> None:
     """Amy reads it in the inbox, on the request's page and on her own node, and looks at nothing else."""
     vault_id = stack.vault("Payments")
-    stack.api.put(f"/vaults/{vault_id}/policy", {"book": BOOK.to_json()})
+    # The API would check USDC against the chain, which this stack does not run.
+    stack.python("manage.py", "shell", "--command", _SET_BOOK.format(id=vault_id, book=BOOK.to_json()))
     key_gen = stack.key_gen(vault_id, stack.group(vault_id, NAMES, 2))
     for name in NAMES:
         stack.nodes[name].run_command("approve", key_gen, "--yes")

@@ -210,8 +210,12 @@ class FakeChain:
         return hex(100 * ETHER - sum(each.value + 21_000 * self._price(each) for each in own))
 
     def eth_call(self, call, block):
+        if "to" not in call:  # This is the coordinator's test for Osaka, which this chain does not run.
+            return f"0x{0:064x}"
         if call["to"].lower() != TOKEN.lower():
             return "0x"
+        if call["data"] == "0x313ce567":  # decimals()
+            return f"0x{6:064x}"
         if "from" in call:
             return f"0x{self.token_accepts:064x}"
         own = [each.fields for each in self.mined(block) if each.sender[2:] == call["data"][-40:]]
