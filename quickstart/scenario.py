@@ -6,7 +6,7 @@ Each step is recorded when it starts and when it succeeds, so an interrupted dem
 import shutil
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -27,7 +27,7 @@ LOST, SPARE = "bob", "dave"
 MESSAGE, SIGNING_PATH = "Quorate signs", "m/0/7"
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 _OPEN = ("AwaitingApproval", "Approved", "Running")
-_WRONG_STATE = 2029
+_WRONG_STATE, _PROVIDER_UNAVAILABLE = 2029, 90001
 _TIMEOUT_S = 120
 
 
@@ -204,7 +204,8 @@ class DemoScenario:
         data = self._record.data
         book = self._api.get(f"/vaults/{data['vault_id']}/policy")["policy"].get("book")
         # A vault from an older demo has no address book, which the rule needs for the recipient's name.
-        if "paid" in data or book is None:
+        # `_make_vault` may have left out the token.
+        if "paid" in data or book is None or not book["tokens"]:
             return
         example = payments.ExamplePayments(self._api, self._record, self._output)
         if self._chain and transfers.RECIPIENT.to_json() in book["payees"]:
@@ -272,7 +273,15 @@ class DemoScenario:
         self._output.show(f"Creating the vault {name}")
         self._output.detail(f"  Its id is {vault['vault_id']}.")
         book = transfers.ADDRESS_BOOK if self._chain else payments.ADDRESS_BOOK
-        self._api.put(f"/vaults/{vault['vault_id']}/policy", {"book": book.to_json()})
+        path = f"/vaults/{vault['vault_id']}/policy"
+        try:
+            self._api.put(path, {"book": book.to_json()})
+        except ApiError as error:
+            # The user's provider for Ethereum may be down, or a local chain that has no USDC.
+            if error.code != _PROVIDER_UNAVAILABLE and not error.field.endswith(".decimals"):
+                raise
+            self._output.show(f"  The demo leaves out USDC and its example payments. {error}")
+            self._api.put(path, {"book": replace(book, tokens=()).to_json()})
         self._record.update(vault_id=vault["vault_id"], vaults=number)
 
     def _make_group(self, key: str, kind: str, names: tuple[str, ...]) -> None:

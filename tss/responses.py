@@ -113,6 +113,9 @@ class TSSRequest(TypedDict):
         str, Meta(extra_json_schema={"format": "uri"}), doc("The request's page in the web console")
     ]
     notes: NotRequired[Annotated[list[str], doc("Only for a Sign request that is created or fetched by id")]]
+    warnings: NotRequired[
+        Annotated[list[str], doc("Only for a new PolicyChange: tokens whose decimals cannot be checked")]
+    ]
     signatures: NotRequired[Annotated[list[Signature], doc("Only for a Sign request fetched by id")]]
     signed: NotRequired[Annotated[list[Signed], doc("Only for a Sign request fetched by id")]]
 

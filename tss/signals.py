@@ -8,6 +8,9 @@ from tss.models import RequestType, TssRequest
 # This is sent with the argument `request` after the commit in which a Sign request ended. A crash can lose
 # it, so receivers may use it only as a wake-up.
 sign_request_ended = Signal()
+# This is sent outside any transaction, before tokens enter a policy or a request to change one. The argument
+# `tokens` maps field names to `NamedToken`s. A receiver returns a list of warnings, or raises ServiceError.
+tokens_proposed = Signal()
 
 
 def send_on_commit_if_sign(request: TssRequest) -> None:

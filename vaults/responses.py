@@ -166,6 +166,9 @@ class Policy(TypedDict):
     canonical: Annotated[
         str, doc("The canonical text of the policy, which nodes hash. It may have only the hash of `book`")
     ]
+    warnings: NotRequired[
+        Annotated[list[str], doc("Only when the policy is set: tokens whose decimals cannot be checked")]
+    ]
 
 
 class ApiKey(TypedDict):

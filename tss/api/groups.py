@@ -3,9 +3,10 @@
 from tss import responses
 from tss.nodes import backup_status
 from tss.services import guarded_group_changes
+from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import representation, selectors
 from vaults.api import schemas
-from vaults.api.base import ApiRequest, ApiView
+from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import BOOLEAN, NODE_ID, ApiOperation, body_object, choice
 from vaults.api.views import require_group, require_vault
 from vaults.errors import invalid
@@ -94,22 +95,27 @@ class VaultBackupsView(ApiView):
         return backup_status.serialize_backup_status(require_vault(request, ids["vault_id"]))
 
 
-class VaultPolicyView(ApiView):
+class VaultPolicyView(PreparingApiView[list[str]]):
     """A vault's policy, which can be set directly only until it has a key. Not part of Cobo's API."""
 
     @ApiOperation("mpc_vault.read", "Get the current vault policy", "Vaults")
     def handle_get(self, request: ApiRequest, **ids: str) -> Policy:
         return representation.policy(require_vault(request, ids["vault_id"]))
 
+    def prepare(self, request: ApiRequest, **ids: str) -> list[str]:
+        return check_proposed_tokens(require_vault(request, ids["vault_id"]), request.body().fields())
+
     @ApiOperation(
         "mpc_vault.update",
         "Set the vault policy before the vault has a key",
         "Vaults",
         body=schemas.POLICY_CHANGES,
+        uses_provider=True,
     )
     def handle_put(self, request: ApiRequest, **ids: str) -> Policy:
         vault = require_vault(request, ids["vault_id"])
-        changes = request.body().fields()
-        return representation.policy(
+        warnings, changes = self.prepared(), request.body().fields()
+        policy = representation.policy(
             guarded_group_changes.set_first_policy(actor=request.actor, vault=vault, changes=changes)
         )
+        return {**policy, "warnings": warnings} if warnings else policy

@@ -18,7 +18,8 @@ from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports import explanation, timeline, verification_documents
 from tss.representation import serialize_request
 from tss.requests.lifecycle import end_wakeup_key
-from vaults.api.base import ApiRequest, ApiView
+from tss.services.proposed_tokens import check_proposed_tokens
+from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.body import RequestBody
 from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
 from vaults.api.pagination import paginate_without_total
@@ -49,7 +50,7 @@ class _ReshareHolder(Record):
     signer: bool = False
 
 
-class VaultRequestListView(ApiView):
+class VaultRequestListView(PreparingApiView[list[str]]):
     def preload_queries(self, request: ApiRequest, **ids: str) -> Sequence[BoundQuery]:
         return vault_queries(request.organisation, ids["vault_id"])
 
@@ -63,6 +64,13 @@ class VaultRequestListView(ApiView):
             rows, request, shape=serialize_request, order=filters.parse_order(request)
         )
 
+    def prepare(self, request: ApiRequest, **ids: str) -> list[str]:
+        body = request.body()
+        if body.fields().get("type") != RequestType.POLICY_CHANGE:
+            return []
+        vault = require_vault(request, ids["vault_id"])
+        return check_proposed_tokens(vault, body.optional_dict("policy"), "policy.")
+
     @ApiOperation(
         "mpc_key_group.create",
         "Create a request of any type",
@@ -70,11 +78,12 @@ class VaultRequestListView(ApiView):
         (EXPECTED_GROUP_PARAMETER,),
         body=ref("NewRequest"),
         waits_until=_UNTIL_ENDED,
+        uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         vault = require_vault(request, ids["vault_id"])
         filters.parse_uuids(request, EXPECTED_GROUP_PARAMETER.name)
-        body = request.body()
+        warnings, body = self.prepared(), request.body()
         holders = body.records("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
         key_import = body.optional_record("import", KeyImportBody)
         external_id = _parse_external_id(body)
@@ -102,8 +111,12 @@ class VaultRequestListView(ApiView):
         )
         tss_request = services.create_request(params, savepoint=False)
         request.listen(end_wakeup_key(tss_request.pk))
-        _wait_until_ended(request, tss_request.pk)
-        return _serialize_with_notes(tss_request)
+        _wait_until_ended(request, tss_request.pk, warnings)
+        return _with_warnings(_serialize_with_notes(tss_request), warnings)
+
+
+def _with_warnings(result: responses.TSSRequest, warnings: Sequence[str]) -> responses.TSSRequest:
+    return {**result, "warnings": list(warnings)} if warnings else result
 
 
 def _parse_batch(body: RequestBody) -> SignBatch | None:
@@ -178,11 +191,14 @@ def _load_request(request: ApiRequest, request_id: str) -> tuple[responses.TSSRe
     return {**_serialize_with_notes(tss_request), "signatures": stored, "signed": signed}, ended
 
 
-def _wait_until_ended(request: ApiRequest, request_id: str) -> None:
+def _wait_until_ended(request: ApiRequest, request_id: str, warnings: Sequence[str] = ()) -> None:
     """Delay the response until the TSS request has ended, if the client sent `Prefer: wait`."""
-    request.wait_until_final(
-        _READ_SCOPE, lambda: _load_request(request, request_id), _request_queries(request, request_id)
-    )
+
+    def poll() -> tuple[responses.TSSRequest, bool]:
+        result, ended = _load_request(request, request_id)
+        return _with_warnings(result, warnings), ended
+
+    request.wait_until_final(_READ_SCOPE, poll, _request_queries(request, request_id))
 
 
 def _serialize_with_notes(tss_request: TssRequest) -> responses.TSSRequest:

@@ -1,5 +1,6 @@
 """Resubmission of a request that ended without any effect."""
 
+from contextlib import suppress
 from typing import Any
 
 from tss.builders import RequestParams
@@ -7,6 +8,7 @@ from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, State, TssRequest
 from tss.services.creation import create_request
+from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import wrong_state
@@ -64,6 +66,15 @@ def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:
         return create_request(_rebuild_params(actor, request))
     except (CanonicalError, WireError):
         raise wrong_state("The request's stored documents are corrupt. Create a new request.") from None
+
+
+def check_resubmitted_tokens(request: TssRequest) -> list[str]:
+    """Run `check_proposed_tokens` for a request that is about to be resubmitted."""
+    # `resubmit_request` reports corrupt documents.
+    with suppress(CanonicalError, WireError):
+        if request.new_policy and can_resubmit(request):
+            return check_proposed_tokens(request.vault, _diff_policy(request))
+    return []
 
 
 def _check_lists_unchanged(request: TssRequest) -> None:

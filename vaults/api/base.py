@@ -175,9 +175,9 @@ class ApiView(OperationsMixin, APIView):
 
 
 class PreparingApiView(ApiView, Generic[T]):
-    """An endpoint whose POST needs the network, which must not be used inside the request's transaction.
+    """An endpoint whose POST or PUT needs the network, which must not be used inside its transaction.
 
-    `prepare` runs first and changes nothing. `handle_post` gets its result, or its error, from `prepared`.
+    `prepare` runs first and changes nothing. The handler gets its result, or its error, from `prepared`.
     The error is thereby stored for replays like any other, and a replay always gets its stored response.
     """
 
@@ -199,3 +199,5 @@ class PreparingApiView(ApiView, Generic[T]):
         except Exception as error:  # noqa: BLE001 - `prepared` raises it
             self._prepared = error
         return super().post(request, **ids)
+
+    put = post

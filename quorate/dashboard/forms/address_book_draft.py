@@ -24,6 +24,7 @@ from quorate.dashboard.forms.base import MemberContext, add_service_error, form_
 from quorate.dashboard.forms.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.forms.vaults import require_vault_member
 from tss.models import TssRequest
+from tss.services.proposed_tokens import check_proposed_tokens
 from vaults.errors import ServiceError
 from vaults.models import Vault
 
@@ -66,6 +67,15 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
         messages.warning(request, "This draft was already submitted, so no second request was created.")
         return redirect_after_post(reverse("admin:request", args=[draft.record.request_id]))
     form, context = DraftForm(ctx.post_data, draft), _page_context(request, vault, draft)
+    if not context["has_key"]:
+        del form.fields["description"]
+    warnings: list[str] = []
+    if form.is_valid() and request.POST.get("act") != "change":
+        try:
+            # The form's version ensures that the draft which is submitted below is this draft.
+            warnings = check_proposed_tokens(vault, draft.policy_changes())
+        except ServiceError as error:
+            add_service_error(form, error)
     if context["has_key"]:
 
         def create(values: dict[str, Any]) -> TssRequest:
@@ -73,12 +83,15 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
                 vault, ctx.member, version=values["version"], description=values["description"]
             )
 
-        return preview_or_submit(ctx, form, create, (_TEMPLATE, "preview"), spares_signed=True, **context)
-    del form.fields["description"]
+        return preview_or_submit(
+            ctx, form, create, (_TEMPLATE, "preview"), spares_signed=True, warnings=warnings, **context
+        )
     if form.is_valid():
         try:
             drafts.apply_draft(vault, ctx.member, version=form.cleaned_data["version"])
             messages.success(request, "The changes are saved. They apply when the vault gets its key.")
+            for warning in warnings:
+                messages.warning(request, warning)
             return redirect_after_post(tables_url)
         except ServiceError as error:
             add_service_error(form, error)

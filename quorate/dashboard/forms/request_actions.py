@@ -23,6 +23,7 @@ from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.views import get_request_or_404
 from tss import services
 from tss.models import RequestType, TssRequest
+from tss.services.resubmit import check_resubmitted_tokens
 from vaults.errors import ServiceError
 
 CREATE_REQUEST_SCOPE = "mpc_key_group.create"
@@ -144,7 +145,10 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
         form = forms.Form(ctx.post_data)
         if form.is_valid():
             try:
+                warnings = check_resubmitted_tokens(row) if name == "again" else []
                 changed = service(actor=ctx.actor, request=row)
+                for warning in warnings:
+                    messages.warning(request, warning)
                 return redirect_after_post(reverse("admin:request", args=[changed.id]))
             except ServiceError as error:
                 add_service_error(form, error)
