@@ -10,7 +10,7 @@ from quorate.dashboard.payment_status import Status, signed_attempt_status, tran
 from quorate.payments import accounts, queue
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.preparation import describe_payment
-from quorate.payments.representation import find_delay
+from quorate.payments.representation import find_delay, find_newest
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, State, TssRequest
 from vaults.models import Vault
@@ -30,6 +30,7 @@ class TransferLine:
     fee: str
     max_fee: str
     delay: str
+    warnings: list[str]
 
 
 @dataclass(frozen=True)
@@ -46,6 +47,10 @@ class RequestTransfers:
     unsigned_ahead: int
     behind: int
     is_moving: bool
+
+    @property
+    def warnings(self) -> list[str]:
+        return list(dict.fromkeys(warning for line in self.lines for warning in line.warnings))
 
 
 def first_senders(vault: Vault) -> list[accounts.Sender]:
@@ -120,9 +125,7 @@ def _describe(
     chain_id = transfer.account.chain_id
     coin, chain = coin_symbol(book, chain_id), f"chain {chain_id}"
     recipient, delay = book.find_recipient(chain, transfer.recipient), find_delay(transfer)
-    if attempt is None:
-        attempts = list(transfer.attempts.all())
-        attempt = ([each for each in attempts if each.state != AttemptState.VOID] or attempts)[-1]
+    attempt = attempt or find_newest(list(transfer.attempts.all()))
     max_fee = attempt.max_cost - (0 if attempt.cancels else transfer.value)
     return TransferLine(
         transfer,
@@ -133,6 +136,7 @@ def _describe(
         fee="" if transfer.fee_paid is None else f"{format_decimal(transfer.fee_paid, COIN_DECIMALS)} {coin}",
         max_fee=f"{format_decimal(max_fee, COIN_DECIMALS)} {coin}",
         delay=f"It waits for nonce {delay['nonce']}. {delay['reason']}" if delay else "",
+        warnings=(attempt.warnings or []) if is_unmined(transfer) else [],
     )
 
 

@@ -18,8 +18,11 @@ _GAS_PRICE_PERCENT = 125
 _HISTORY_BLOCKS = 10
 PLAIN_GAS = 21_000
 # State can change before approval. The largest common change is a token balance that has become zero, whose
-# storage slot then costs 17,100 gas more (EIP-2929).
-_MIN_GAS_HEADROOM, _GAS_HEADROOM_PERCENT = 25_000, 20
+# storage slot then costs 97,920 gas more under EIP-8037. The rest is for a fork between estimate and block.
+_MIN_GAS_HEADROOM, _GAS_HEADROOM_PERCENT = 110_000, 20
+# This is the gas limit without a provider. Under EIP-8037 a payment needs 204,600 gas for a new account, and
+# about 150,000 for a plain token of which the recipient has none.
+OFFLINE_GAS = 250_000
 
 
 @dataclass(frozen=True)
@@ -92,13 +95,13 @@ def add_gas_headroom(estimate: int) -> int:
 
 
 def intrinsic_gas(call: EvmCall) -> int:
-    """Return the gas below which no chain accepts a transaction (Yellow Paper, section 6.2; EIP-2028)."""
+    """Return the least gas of a transaction before EIP-2780 (Yellow Paper, section 6.2; EIP-2028)."""
     zeros = call.data.count(0)
     return PLAIN_GAS + (0 if call.to else 32_000) + 4 * zeros + 16 * (len(call.data) - zeros)
 
 
 def max_cost(transaction: EvmTransaction) -> int:
-    """Return the most wei that a transaction can take from its account."""
+    """Return the most wei that a transaction can take from its account, apart from an L1 fee."""
     return transaction.value + transaction.gas * transaction.gas_price
 
 

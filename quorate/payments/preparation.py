@@ -4,18 +4,21 @@ Everything here runs outside a database transaction, because a provider may take
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, cast
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import MAX_ITEMS
-from quorate.payments import accounts, fees, queue
+from quorate.payments import accounts, fees, gas_cap, queue
 from quorate.payments.accounts import Sender
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RowError
-from quorate.payments.provider import RpcProvider, has_provider, parse_quantity
+from quorate.payments.l1_fee import read_l1_reserve
+from quorate.payments.node_fee_limit import NodeFeeLimit
+from quorate.payments.provider import Block, RpcProvider, has_provider, parse_quantity
+from quorate.payments.token_decimals import NoContract, check_paid_token
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
@@ -25,13 +28,14 @@ from wire.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice, decode_toke
 MAX_ROWS = MAX_ITEMS
 _BALANCE_OF = hash_message("keccak256", b"balanceOf(address)")[:4]
 _ERROR_STRING = hash_message("keccak256", b"Error(string)")[:4]
-# Without a provider, these gas limits suffice for paying a contract wallet and for a typical token. The tip
-# is then only a guess, so callers should name it.
-_OFFLINE_COIN_GAS, _OFFLINE_TOKEN_GAS, _OFFLINE_TIP = 50_000, 150_000, 10**9
+# Without a provider, the tip is only a guess, so callers should name it.
+_OFFLINE_TIP = 10**9
 _MAX_REASON = 200
 _FALSE = f"0x{bytes(32).hex()}"
 # This is the JSON-RPC error code of a call that failed (EIP-1474).
 _EXECUTION_ERROR = 3
+# Each entry is an address with its storage keys (EIP-2930).
+_AccessList = Sequence[tuple[bytes, Sequence[bytes]]]
 
 
 @dataclass(frozen=True)
@@ -65,6 +69,7 @@ class PreparedRow:
     order: TransferOrder
     transaction: EvmTransaction
     payment: Payment
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -84,6 +89,7 @@ class PreparedTransfers:
     """Transfers of one account that are ready for `services.create_transfers`.
 
     `chain` is None if the chain has no RPC provider. The transfers are then signed, but not broadcast.
+    `l1_reserve` is the wei that each of them needs on the OP Stack, in addition to its value and its gas.
     """
 
     vault: Vault
@@ -91,6 +97,7 @@ class PreparedTransfers:
     sender: Sender
     rows: tuple[PreparedRow, ...]
     chain: ChainView | None
+    l1_reserve: int = 0
 
 
 def prepare_transfers(
@@ -107,8 +114,10 @@ def prepare_transfers(
         )
     book = policies.current_policy(vault).book
     payments = [describe_payment(order.call, book, chain_id) for order in orders]
+    fee_limit = NodeFeeLimit.of(book, chain_id)
     if not has_provider(chain_id):
-        rows = map(PreparedRow, orders, (_complete_offline(order, chain_id) for order in orders), payments)
+        offline = [_complete_offline(order, chain_id) for order in orders]
+        rows = map(PreparedRow, orders, offline, payments, (tuple(fee_limit.warn(each)) for each in offline))
         return PreparedTransfers(vault, chain_id, sender, tuple(rows), None)
 
     provider = RpcProvider(chain_id)
@@ -125,27 +134,55 @@ def prepare_transfers(
         next_nonce = queue.next_free_nonce(account, pending_count)
 
     prepared = []
+    token_warnings: dict[str, list[str]] = {}
     for position, (order, payment) in enumerate(zip(orders, payments, strict=True)):
         nonce = next_nonce if order.nonce is None else order.nonce
         with row_errors(position, len(orders)):
             if nonce < first_unused:
                 raise nonce_too_low(nonce, next_nonce)
             transaction = _build_transaction(order, chain_id, nonce, market)
+            if order.fees.gas is not None:
+                _check_named_gas(provider, head, sender, transaction)
             # A call may depend on a transaction that is not mined yet, as a deposit depends on its approval.
             # It cannot be simulated then, so the caller's gas limit is taken on trust.
             is_behind = order.may_depend_on_queue and nonce > first_unused
-            if head.gas_limit and transaction.gas > head.gas_limit:
-                raise invalid("gas", f"must be at most {head.gas_limit}, the gas limit of a block")
-            if not (is_behind and order.fees.gas):
-                token = payment.asset.contract
-                if token and token not in balances:
-                    balances[token] = read_balance(provider, sender.address, token, head.number)
-                gas = _simulate(provider, sender, order, transaction, is_behind=is_behind)
-                transaction = replace(transaction, gas=order.fees.gas or fees.add_gas_headroom(gas))
-        prepared.append(PreparedRow(order, transaction, payment))
-    return PreparedTransfers(
-        vault, chain_id, sender, tuple(prepared), ChainView(mined_count, pending_count, balances)
-    )
+            is_simulated, token = not (is_behind and order.fees.gas), payment.asset.contract
+            if token and is_simulated and token not in balances:
+                balances[token] = read_balance(provider, sender.address, token, head.number)
+            if token and token not in token_warnings:
+                # An earlier transaction of the queue may deploy the token.
+                with nullcontext() if is_simulated else suppress(NoContract):
+                    token_warnings[token] = check_paid_token(provider, payment.asset)
+            if is_simulated:
+                estimate = _simulate(provider, sender, order, transaction, is_behind=is_behind)
+                gas = order.fees.gas or choose_gas(provider, head, sender.address, estimate)
+                transaction = replace(transaction, gas=gas)
+        if order.fees.max_fee_per_gas is None:
+            transaction = fee_limit.fit(transaction, market)
+        warnings = (*token_warnings.get(token, ()), *fee_limit.warn(transaction))
+        prepared.append(PreparedRow(order, transaction, payment, warnings))
+    l1_reserve = read_l1_reserve(provider, [row.transaction for row in prepared])
+    chain = ChainView(mined_count, pending_count, balances)
+    return PreparedTransfers(vault, chain_id, sender, tuple(prepared), chain, l1_reserve)
+
+
+def choose_gas(provider: RpcProvider, head: Block, sender: str, estimate: int) -> int:
+    """Return the gas limit for an estimate. Raises ServiceError 2029 if no transaction can have that much."""
+    gas = gas_cap.limit_gas(provider, head, sender, fees.add_gas_headroom(estimate))
+    if gas < estimate:
+        raise wrong_state(
+            f"The transaction needs {estimate} gas, which is more than {gas_cap.describe_limit(gas)}."
+            " Split it into smaller transactions."
+        )
+    return gas
+
+
+def estimate_gas(provider: RpcProvider, sender: str, transaction: EvmTransaction) -> int:
+    """Return the gas that the transaction needs now, whatever its gas limit and fees.
+
+    Raises `ProviderRefusal` if it would fail.
+    """
+    return provider.simulate(parse_quantity, "eth_estimateGas", _call_parameters(sender, transaction))
 
 
 def describe_payment(call: EvmCall, book: AddressBook, chain_id: int) -> Payment:
@@ -200,17 +237,34 @@ def row_errors(position: int, row_count: int) -> Iterator[None]:
         raise RowError(position, error) from None
 
 
+def _check_named_gas(provider: RpcProvider, head: Block, sender: Sender, transaction: EvmTransaction) -> None:
+    """Raise ServiceError 2006 for a named gas limit with which the chain would refuse the transaction."""
+    gas = transaction.gas
+    minimum = fees.intrinsic_gas(EvmCall(transaction.to, transaction.value, transaction.data))
+    if gas < minimum:
+        # Under EIP-2780 some transactions need less.
+        with suppress(ProviderRefusal):
+            minimum = min(minimum, estimate_gas(provider, sender.address, transaction))
+    _check_min_gas(gas, minimum)
+    if (limit := gas_cap.limit_gas(provider, head, sender.address, gas)) < gas:
+        raise invalid("gas", f"must be at most {gas_cap.describe_limit(limit)}")
+
+
+def _check_min_gas(gas: int, minimum: int) -> None:
+    if gas < minimum:
+        raise invalid("gas", f"must be at least {minimum} for this transaction")
+
+
 def _build_transaction(
     order: TransferOrder, chain_id: int, nonce: int, market: fees.MarketFees
 ) -> EvmTransaction:
     """Return the order's transaction. Its gas limit is 0 unless the caller named one."""
-    gas, minimum = order.fees.gas, fees.intrinsic_gas(order.call)
-    if gas is not None and gas < minimum:
-        raise invalid("gas", f"must be at least {minimum} for this transaction")
     type, max_fee, tip = fees.choose_prices(order.fees, order.type, market)
     if type == fees.LEGACY and order.access_list:
         type = fees.ACCESS_LIST
-    return EvmTransaction(type, nonce, max_fee, gas or 0, *order.call, chain_id, tip, order.access_list)
+    return EvmTransaction(
+        type, nonce, max_fee, order.fees.gas or 0, *order.call, chain_id, tip, order.access_list
+    )
 
 
 def _complete_offline(order: TransferOrder, chain_id: int) -> EvmTransaction:
@@ -220,9 +274,9 @@ def _complete_offline(order: TransferOrder, chain_id: int) -> EvmTransaction:
         message = f"{name} is required, because the coordinator has no RPC provider for chain {chain_id}."
         raise ServiceError(ErrorCode.MISSING, message, name)
     transaction = _build_transaction(order, chain_id, order.nonce, fees.MarketFees(0, _OFFLINE_TIP))
-    return replace(
-        transaction, gas=order.fees.gas or (_OFFLINE_TOKEN_GAS if order.call.data else _OFFLINE_COIN_GAS)
-    )
+    if order.fees.gas is not None:
+        _check_min_gas(order.fees.gas, fees.intrinsic_gas(order.call))
+    return replace(transaction, gas=order.fees.gas or fees.OFFLINE_GAS)
 
 
 def _simulate(
@@ -258,13 +312,7 @@ def _estimate_parameters(sender: Sender, order: TransferOrder, transaction: EvmT
 
     The nonce is left out, because providers refuse to simulate any nonce but the next.
     """
-    parameters: dict[str, Any] = {
-        "from": sender.address,
-        "value": hex(transaction.value),
-        "data": f"0x{transaction.data.hex()}",
-    }
-    if transaction.to:
-        parameters["to"] = f"0x{transaction.to.hex()}"
+    parameters = _call_parameters(sender.address, transaction)
     if order.fees.gas:
         parameters["gas"] = hex(order.fees.gas)
     if (order.fees.max_fee_per_gas, order.fees.max_priority_fee_per_gas) != (None, None):
@@ -275,10 +323,22 @@ def _estimate_parameters(sender: Sender, order: TransferOrder, transaction: EvmT
             }
         else:
             parameters["gasPrice"] = hex(transaction.gas_price)
-    if order.access_list:
+    return parameters
+
+
+def _call_parameters(sender: str, transaction: EvmTransaction) -> dict[str, Any]:
+    """Return the transaction object for a simulation, without a nonce, a gas limit and fees."""
+    parameters: dict[str, Any] = {
+        "from": sender,
+        "value": hex(transaction.value),
+        "data": f"0x{transaction.data.hex()}",
+    }
+    if transaction.to:
+        parameters["to"] = f"0x{transaction.to.hex()}"
+    if access_list := cast(_AccessList, transaction.access_list):
         parameters["accessList"] = [
             {"address": f"0x{address.hex()}", "storageKeys": [f"0x{key.hex()}" for key in keys]}
-            for address, keys in order.access_list
+            for address, keys in access_list
         ]
     return parameters
 

@@ -3,59 +3,119 @@
 Each is a new transaction for an existing nonce, which the holders or their rules approve like any other.
 """
 
+import json
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from django.db.models import F
 
 from chains.amounts import format_decimal
 from chains.decoders.ethereum import EvmTransaction
-from quorate.payments import accounts, fees, lifecycle, queue, services
+from quorate.payments import accounts, fees, gas_cap, lifecycle, queue, services
+from quorate.payments.errors import ProviderRefusal
+from quorate.payments.l1_fee import read_l1_reserve
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
-from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepare_transfers, read_balance
-from quorate.payments.provider import RpcProvider, has_provider, parse_quantity
+from quorate.payments.node_fee_limit import NodeFeeLimit
+from quorate.payments.preparation import (
+    PreparedTransfers,
+    TransferOrder,
+    choose_gas,
+    estimate_gas,
+    prepare_transfers,
+    read_balance,
+)
+from quorate.payments.provider import Block, RpcProvider, has_provider
+from quorate.payments.representation import find_newest
 from quorate.payments.wakeups import wake_account
 from tss.models import TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
+from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE, build_cancellation, raise_fees
-from wire.signed_request import SignedHttpRequest
+from wire.signed_request import SignedHttpRequest, SignedRequestChain
 from wire.transfer_request import COIN_DECIMALS, EvmCall
 
 
 @dataclass(frozen=True)
 class PreparedReplacement:
-    """A replacement with the current fees, which are None without an RPC provider. `rise` is in percent."""
+    """A replacement with the chain's current state, which is left open without an RPC provider.
+
+    `rise` is the fee increase in percent if the caller named one. `gas` is the new gas limit, if any.
+    `balance` and `l1_reserve` are in wei.
+    """
 
     transfer: Transfer
     cancels: bool
-    rise: int
-    market: fees.MarketFees | None
-    # This is the gas that an empty transaction needs on this chain, if it was estimated.
-    cancellation_gas: int | None = None
-    # This is the account's balance in wei, if it was read.
+    rise: int | None
+    market: fees.MarketFees | None = None
+    gas: int | None = None
     balance: int | None = None
+    l1_reserve: int = 0
+    warnings: Sequence[str] = ()
 
 
 def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None = None) -> PreparedReplacement:
-    """Read the current fees for `replace_transfer`. Call this outside a transaction. Raises ServiceError."""
+    """Read the fees and the gas for `replace_transfer`, outside a transaction. Raises ServiceError."""
     if rise is not None and not MIN_RISE <= rise <= MAX_RISE:
         raise invalid("rise", f"must be {MIN_RISE} to {MAX_RISE} percent")
     _check_replaceable(transfer)
-    market, gas, balance, chain_id = None, None, None, transfer.account.chain_id
+    chain_id, address = transfer.account.chain_id, transfer.account.address
     # A request that has not started can be cancelled while the provider is down.
-    if has_provider(chain_id) and not (cancels and _find_cancellable_request(transfer)):
-        provider = RpcProvider(chain_id)
-        head = provider.latest_block()
-        market = fees.read_market_fees(provider, head)
-        balance = read_balance(provider, transfer.account.address, queue.COIN, head.number)
-        if cancels:
-            # The original's gas limit may be the very reason why providers refuse it.
-            empty = {"from": transfer.account.address, "to": transfer.account.address, "data": "0x"}
-            gas = fees.add_gas_headroom(provider.simulate(parse_quantity, "eth_estimateGas", empty))
-    return PreparedReplacement(transfer, cancels, rise or DEFAULT_RISE, market, gas, balance)
+    if not has_provider(chain_id) or (cancels and _find_cancellable_request(transfer)):
+        return PreparedReplacement(transfer, cancels, rise)
+    provider = RpcProvider(chain_id)
+    head = provider.latest_block()
+    market = fees.read_market_fees(provider, head)
+    balance = read_balance(provider, address, queue.COIN, head.number)
+    newest = find_newest(list(Attempt.objects.filter(transfer=transfer, cancels=False)))
+    unsigned, warnings = newest.transaction, list[str]()
+    if cancels:
+        # The original's gas limit may be the very reason why providers refuse it.
+        unsigned = build_cancellation(unsigned, bytes.fromhex(address[2:]))
+        gas = choose_gas(provider, head, address, estimate_gas(provider, address, unsigned))
+    else:
+        gas, warnings = estimate_again(provider, head, newest)
+    l1_reserve = read_l1_reserve(provider, [replace(unsigned, gas=gas)])
+    return PreparedReplacement(transfer, cancels, rise, market, gas, balance, l1_reserve, warnings)
+
+
+def estimate_again(provider: RpcProvider, head: Block, attempt: Attempt) -> tuple[int, list[str]]:
+    """Return the gas limit for a speed-up of the attempt, and warnings. Raises `ProviderUnavailable`.
+
+    A gas limit that the caller named stays, because nodes compare it with the caller's signed request.
+    """
+    address, gas = attempt.transfer.account.address, attempt.transaction.gas
+    try:
+        estimate = estimate_gas(provider, address, attempt.transaction)
+    except ProviderRefusal as refusal:
+        # The transaction may depend on an earlier one that is not mined yet, so this is no reason to refuse.
+        problem = refusal.message.rstrip(".")
+        return gas, [f"The gas limit stays {gas}, because the transaction would fail now: {problem}."]
+    if (named := is_gas_named(attempt)) is False:
+        gas = gas_cap.limit_gas(provider, head, address, max(gas, fees.add_gas_headroom(estimate)))
+        reason = "the chain allows no more"
+    else:
+        reason = "the caller named it" if named else "the caller may have named it"
+    if estimate <= gas:
+        return gas, []
+    return gas, [
+        f"The transaction now needs {estimate} gas, but its gas limit is {gas}, because {reason}. It will"
+        " probably be refused or run out of gas. Cancel the transfer, and create a new one."
+    ]
+
+
+def is_gas_named(attempt: Attempt) -> bool | None:
+    """Return whether the caller named the attempt's gas limit, or None if that is not known."""
+    if attempt.gas_named is not None:
+        return attempt.gas_named
+    # Release 0.3.0 did not record this, but it stored the HTTP request of a transfer from the REST API.
+    if not (signed := attempt.transfer.attempts.earliest("id").request.signed_request):
+        return None
+    body = SignedRequestChain.parse(signed.encode()).calls[0].message.split(b"|", 4)[-1]
+    return json.loads(body).get("gas") is not None
 
 
 def replace_transfer(
@@ -86,34 +146,51 @@ def replace_transfer(
             raise wrong_state(_explain_pending(pending, is_first=pending is attempts[0]))
         if not attempts or (attempts[-1].cancels and not prepared.cancels):
             raise wrong_state("The transfer is being cancelled, so it cannot be sped up.")
-        newest = attempts[-1].transaction
-        if prepared.cancels:
-            newest = build_cancellation(newest, bytes.fromhex(transfer.account.address[2:]))
-            newest = replace(newest, gas=prepared.cancellation_gas or newest.gas)
-        replacement = raise_fees(newest, prepared.rise)
-        if prepared.market is not None:
-            replacement = fees.at_least_market(replacement, prepared.market)
+        fee_limit = NodeFeeLimit.of(policies.current_policy(transfer.vault).book, transfer.account.chain_id)
+        replacement = _build_replacement(prepared, attempts[-1], fee_limit)
         if prepared.balance is not None:
-            check_replacement_funds(transfer, replacement, prepared.balance)
+            check_replacement_funds(transfer, replacement, prepared.balance, prepared.l1_reserve)
+        warnings = (*prepared.warnings, *fee_limit.warn(replacement))
+        details = services.AttemptDetails(prepared.l1_reserve, attempts[-1].gas_named, warnings)
         return request_attempt(
-            transfer, replacement, actor=actor, description=description, signed_call=signed_call
+            transfer, replacement, details, actor=actor, description=description, signed_call=signed_call
         )
 
 
-def check_replacement_funds(transfer: Transfer, replacement: EvmTransaction, balance: int) -> None:
-    """Raise ServiceError 2029 unless `balance`, in wei, covers the replacement's value and maximum fee."""
+def _build_replacement(
+    prepared: PreparedReplacement, newest: Attempt, fee_limit: NodeFeeLimit
+) -> EvmTransaction:
+    """Return the transaction that outbids `newest`, within the nodes' default fee limit if possible."""
+    old = newest.transaction
+    if prepared.cancels:
+        old = build_cancellation(old, bytes.fromhex(prepared.transfer.account.address[2:]))
+    # A JSON-RPC client may have named a gas limit since the estimate.
+    if prepared.gas and (prepared.cancels or not newest.gas_named):
+        old = replace(old, gas=prepared.gas)
+    raised = raise_fees(old, prepared.rise or DEFAULT_RISE)
+    if prepared.market is None:
+        return raised
+    min_price = raise_fees(old, prepared.rise or MIN_RISE).gas_price
+    return fee_limit.fit(fees.at_least_market(raised, prepared.market), prepared.market, min_price)
+
+
+def check_replacement_funds(
+    transfer: Transfer, replacement: EvmTransaction, balance: int, l1_reserve: int
+) -> None:
+    """Raise ServiceError 2029 unless `balance`, in wei, covers the replacement's value and all its fees."""
     # Later transfers are not counted, because they cannot be mined before this one.
-    if (cost := fees.max_cost(replacement)) > balance:
+    if (cost := fees.max_cost(replacement) + l1_reserve) > balance:
         has, needs = (format_decimal(wei, COIN_DECIMALS) for wei in (balance, cost))
         raise wrong_state(
             f"insufficient funds: {transfer.account.address} has {has} of the chain's coin, and the"
-            f" replacement needs {needs} including its maximum fee."
+            f" replacement needs {needs} including its maximum fee{services.describe_l1(l1_reserve)}."
         )
 
 
 def request_attempt(
     transfer: Transfer,
     unsigned: EvmTransaction,
+    details: services.AttemptDetails,
     *,
     actor: Actor,
     description: str,
@@ -133,7 +210,7 @@ def request_attempt(
         replaces=replaced,
     )
     attempt = services.add_attempt(
-        transfer, request, unsigned, withheld=not has_provider(transfer.account.chain_id)
+        transfer, request, unsigned, details=details, withheld=not has_provider(transfer.account.chain_id)
     )
     action = "cancellation" if attempt.cancels else "speed-up"
     actor.record_audit_event(

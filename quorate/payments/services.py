@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from django.db import IntegrityError, connection, transaction
@@ -37,10 +37,24 @@ from vaults.models import Vault
 from vaults.services import lock_vault_shared
 from wire.sign_batch import EVM, SignBatch, SignPayload
 from wire.signed_request import SignedHttpRequest
-from wire.transfer_request import EvmCall
+from wire.transfer_request import COIN_DECIMALS, EvmCall
 
 # A nonce further ahead than this is more likely a mistake than part of a script that is being submitted.
 MAX_NONCE_GAP = 256
+
+
+@dataclass(frozen=True)
+class AttemptDetails:
+    """What the coordinator knows about a transaction beyond its fields. See `Attempt` for their meaning."""
+
+    l1_reserve: int
+    gas_named: bool | None
+    warnings: Sequence[str] = ()
+
+    @classmethod
+    def following(cls, earlier: Attempt) -> "AttemptDetails":
+        """Return the details of a transaction that replaces `earlier` and was not checked again."""
+        return cls(earlier.max_cost - fees.max_cost(earlier.transaction), earlier.gas_named)
 
 
 @contextmanager
@@ -93,7 +107,7 @@ def create_transfers(
             queued = queue.QueueSnapshot(account, prepared.chain.mined_count if prepared.chain else 0)
             rows = _assign_nonces(account, prepared, queued)
             if prepared.chain is not None:
-                _check_funds(account, prepared.chain, rows, queued)
+                _check_funds(account, prepared.chain, rows, queued, prepared.l1_reserve)
             request = create_sign_request(
                 account,
                 [row.transaction for row in rows],
@@ -105,8 +119,9 @@ def create_transfers(
             )
             transfers = [_insert_transfer(account, row, fills_gap=fills_gap) for row in rows]
             for position, (transfer, row) in enumerate(zip(transfers, rows, strict=True)):
+                details = AttemptDetails(prepared.l1_reserve, row.order.fees.gas is not None, row.warnings)
                 attempt = add_attempt(
-                    transfer, request, row.transaction, position, withheld=prepared.chain is None
+                    transfer, request, row.transaction, position, details, withheld=prepared.chain is None
                 )
                 lifecycle.announce(transfer, [attempt], "created", actor)
             wake_account(account)
@@ -153,9 +168,19 @@ def build_batch(sender: Sender, transactions: Sequence[EvmTransaction]) -> SignB
 
 
 def add_attempt(
-    transfer: Transfer, request: TssRequest, unsigned: EvmTransaction, position: int = 0, *, withheld: bool
+    transfer: Transfer,
+    request: TssRequest,
+    unsigned: EvmTransaction,
+    position: int = 0,
+    details: AttemptDetails | None = None,
+    *,
+    withheld: bool,
 ) -> Attempt:
-    """Record that `request` signs this transaction for the transfer. Any other call cancels the transfer."""
+    """Record that `request` signs this transaction for the transfer. Any other call cancels the transfer.
+
+    Without `details`, those of the transfer's previous transaction apply.
+    """
+    details = details or AttemptDetails.following(Attempt.objects.filter(transfer=transfer).latest("id"))
     return Attempt.objects.create(
         transfer=transfer,
         request=request,
@@ -163,7 +188,9 @@ def add_attempt(
         cancels=EvmCall(unsigned.to, unsigned.value, unsigned.data) != transfer.call,
         withheld=withheld,
         unsigned=unsigned.encode().hex(),
-        max_cost=fees.max_cost(unsigned),
+        max_cost=fees.max_cost(unsigned) + details.l1_reserve,
+        gas_named=details.gas_named,
+        warnings=list(details.warnings) or None,
     )
 
 
@@ -247,7 +274,11 @@ def _withdraw_gap_fillers(account: Account, nonces: Sequence[int]) -> None:
 
 
 def _check_funds(
-    account: Account, chain: ChainView, rows: Sequence[PreparedRow], queued: queue.QueueSnapshot
+    account: Account,
+    chain: ChainView,
+    rows: Sequence[PreparedRow],
+    queued: queue.QueueSnapshot,
+    l1_reserve: int,
 ) -> None:
     """Raise ServiceError 2029 unless the balances cover the rows and everything that is already queued."""
     replaced = rows[0].transaction.nonce if len(rows) == 1 else None
@@ -255,7 +286,7 @@ def _check_funds(
     needed, book = Counter[str](), policies.current_policy(account.vault).book
     assets = {queue.COIN: describe_payment(EvmCall(b"", 0, b""), book, account.chain_id).asset}
     for row in rows:
-        needed[queue.COIN] += fees.max_cost(row.transaction)
+        needed[queue.COIN] += fees.max_cost(row.transaction) + l1_reserve
         if token := row.payment.asset.contract:
             needed[token] += row.payment.amount
             assets[token] = row.payment.asset
@@ -267,12 +298,17 @@ def _check_funds(
                 for amount in (balance, reserved[contract], needed[contract])
             )
             queue_note = f", of which queued transfers reserve {reserve}" if reserved[contract] else ""
-            fee_note = "" if contract else " including the maximum fee"
+            fee_note = "" if contract else f" including the maximum fee{describe_l1(l1_reserve * len(rows))}"
             raise wrong_state(
                 f"insufficient funds: {account.address} has {has}{queue_note}, and this needs"
                 f" {needs}{fee_note}.",
                 "amount",
             )
+
+
+def describe_l1(reserve: int) -> str:
+    """Return the clause about the L1 fee for an error about insufficient funds, or "" without such a fee."""
+    return f" and a reserve of {format_decimal(reserve, COIN_DECIMALS)} for the L1 fee" if reserve else ""
 
 
 def _insert_transfer(account: Account, row: PreparedRow, *, fills_gap: bool) -> Transfer:

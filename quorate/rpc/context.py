@@ -1,7 +1,7 @@
 """The context of an RPC request, and what all kinds of requests share: deduplication hashes and messages."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -92,7 +92,7 @@ def resume_if_failed(context: RpcContext, request: TssRequest) -> bool:
     return True
 
 
-def pending_request_error(request: TssRequest) -> RpcError:
+def pending_request_error(request: TssRequest, warnings: Sequence[str] = ()) -> RpcError:
     """Return the error that tells a client that its Sign request is still open, and what to do next."""
     if request.state == State.AWAITING_APPROVAL:
         batch = parse_intent(request.intent).sign
@@ -102,7 +102,7 @@ def pending_request_error(request: TssRequest) -> RpcError:
             if transaction_expiry.BLOCKHASH_EXPIRY_WARNING in notes
             else f"Wait until the holders or their rules have approved it, {RETRY_HINT}"
         )
-        parts = [f"Awaiting approval: request {request.id}.", *notes, advice, request_url(request)]
+        parts = [f"Awaiting approval: request {request.id}.", *notes, *warnings, advice, request_url(request)]
         return RpcError(PENDING, " ".join(parts))
     why = (
         f"could not sign it ({request.state_reason})"

@@ -77,7 +77,7 @@ class PendingPayment(PendingResult):
                 PENDING, f"Transfer {transfer.pk} is signed. {problem.rstrip('.')}. Wait, {RETRY_HINT}"
             )
         if attempt.request.state in OPEN_STATES or attempt.request.retryable:
-            raise pending_request_error(attempt.request)
+            raise pending_request_error(attempt.request, attempt.warnings or ())
         # The worker has not yet recorded how the request ended.
         raise unsigned_request_error(attempt.request)
 
@@ -113,10 +113,19 @@ class PendingPayment(PendingResult):
     def _speed_up(self, transfer: Transfer, faster: EvmTransaction) -> None:
         """Check the faster transaction like a new one, and request its signature. Raises `RpcError`."""
         context, tip = self._context, faster.tip if faster.type == fees.DYNAMIC_FEE else None
-        order = replace(self._order, type=faster.type, fees=FeeChoice(faster.gas, faster.gas_price, tip))
+        newest = Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID).latest("id")
+        gas_named = self._order.fees.gas is not None or replacement.is_gas_named(newest)
+        gas, warnings = faster.gas, list[str]()
         try:
-            if chain := prepare_transfers(transfer.vault, context.chain_id, self._sender, [order]).chain:
-                replacement.check_replacement_funds(transfer, faster, chain.balances[queue.COIN])
+            if gas_named is False:
+                provider = RpcProvider(context.chain_id)
+                gas, warnings = replacement.estimate_again(provider, provider.latest_block(), newest)
+            order = replace(self._order, type=faster.type, fees=FeeChoice(gas, faster.gas_price, tip))
+            prepared = prepare_transfers(transfer.vault, context.chain_id, self._sender, [order])
+            unsigned = replace(faster, gas=gas)
+            if prepared.chain:
+                balance = prepared.chain.balances[queue.COIN]
+                replacement.check_replacement_funds(transfer, unsigned, balance, prepared.l1_reserve)
         except ServiceError as error:
             if error.field == "nonce":
                 return  # The nonce was mined just now, so the client gets that outcome.
@@ -127,8 +136,10 @@ class PendingPayment(PendingResult):
         with services.locked_account(transfer.vault, context.chain_id, self._sender):
             transfer.refresh_from_db()
             if self._find_speed_up(transfer) == faster:
+                warnings += prepared.rows[0].warnings
+                details = services.AttemptDetails(prepared.l1_reserve, gas_named, warnings)
                 replacement.request_attempt(
-                    transfer, faster, actor=context.actor, description=context.description
+                    transfer, unsigned, details, actor=context.actor, description=context.description
                 )
 
     def _find_speed_up(self, transfer: Transfer) -> EvmTransaction | None:

@@ -52,7 +52,7 @@ def test_a_token_transfer_is_built_from_the_address_book(pipeline):
     assert expected.items() <= reply.json.items()
     unsigned = Attempt.objects.get().transaction
     assert unsigned.data.hex() == "a9059cbb" + RECIPIENT[2:].lower().rjust(64, "0") + f"{12_500_000:064x}"
-    assert (unsigned.gas, unsigned.gas_price, unsigned.tip) == (90_000, 151 * GWEI, GWEI)
+    assert (unsigned.gas, unsigned.gas_price, unsigned.tip) == (175_000, 151 * GWEI, GWEI)
     # This is the nodes' default fee limit.
     assert unsigned.gas * unsigned.gas_price < 3 * 10**16
 
@@ -199,7 +199,7 @@ def test_balances_show_what_is_queued_and_each_chain_fails_alone(pipeline):
     pipeline.create(asset="USDC", amount="250")
     one, five = pipeline.api.get(f"/vaults/{pipeline.coordinator.vault.pk}/balances").json["data"]
     amounts = [[each[name] for name in ("asset", "balance", "queued", "available")] for each in one["assets"]]
-    assert amounts == [["ETH", "100", "0.00036", "99.99964"], ["USDC", "1000", "250", "750"]]
+    assert amounts == [["ETH", "100", "0.0007", "99.9993"], ["USDC", "1000", "250", "750"]]
     assert (five["assets"], "it serves chain 1" in five["error"]) == ([], True)
 
 

@@ -328,7 +328,7 @@ def test_named_fields_are_honoured_and_the_others_filled_in(pipeline, send):
     access = [{"address": RECIPIENT, "storageKeys": []}]
     cases = [
         ({}, {}),
-        ({"data": "0x", "input": "0xabcd"}, {"data": b"\xab\xcd", "gas": 90_000}),
+        ({"data": "0x", "input": "0xabcd"}, {"data": b"\xab\xcd", "gas": 175_000}),
         ({"gas": "0x0005209", "chainId": 1}, {"gas": 21_001}),
         ({"type": "0x0", "gasPrice": hex(50 * GWEI)}, {"type": 0, "gas_price": 50 * GWEI, "tip": 0}),
         ({"maxFeePerGas": hex(GWEI + 1), "maxPriorityFeePerGas": "0x1"}, {"gas_price": GWEI + 1, "tip": 1}),

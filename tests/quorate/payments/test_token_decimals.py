@@ -1,0 +1,113 @@
+"""A token's decimals are compared with its contract when it is proposed, and before it is paid."""
+
+import httpx2
+import pytest
+from django.db import connection
+
+from quorate.payments.models import Transfer
+from tests.quorate.payments.conftest import BOOK
+from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
+from tests.tss.request_helpers import overwrite_policy
+from tss.models import TssRequest
+
+pytestmark = pytest.mark.paired
+
+(USDC,) = BOOK["tokens"]
+USDT = {
+    "chain": "chain 1",
+    "contract": "0xdAC17F958D2ee523a2206206994597C13D831ec7",
+    "symbol": "USDT",
+    "decimals": 6,
+}
+SIX = f"0x{6:064x}"
+LACKING = ["0x", RpcFailure("execution reverted", 3), RpcFailure("invalid opcode: INVALID")]
+FAILING = [RpcFailure("missing trie node"), RpcFailure("Cannot fulfill request", -32046), "0x06", None]
+
+
+def answer_decimals(pipeline, answer):
+    """Deploy both tokens, and let the provider give this result or error for their decimals()."""
+
+    def intercept(method, parameters):
+        assert not connection.in_atomic_block
+        if method != "eth_call" or parameters[0]["data"] != "0x313ce567":
+            return None
+        if isinstance(answer, RpcFailure):
+            raise answer
+        return httpx2.Response(200, json={"result": answer})
+
+    pipeline.chain.intercept, pipeline.chain.contracts = intercept, {TOKEN.lower(), USDT["contract"].lower()}
+
+
+def propose(pipeline, *tokens):
+    body = {"type": "PolicyChange", "policy": {"book": {"tokens": list(tokens)}}}
+    return pipeline.api.post(f"/vaults/{pipeline.coordinator.vault.id}/requests", body)
+
+
+def test_a_policy_change_with_wrong_decimals_is_refused_by_name(pipeline):
+    answer_decimals(pipeline, SIX)
+    typed = USDT | {"chain": "Ethereum", "contract": USDT["contract"].lower(), "decimals": 18}
+    reply = propose(pipeline, USDC, typed)
+    assert reply.error == (400, 2006, "policy.book.tokens[1].decimals")
+    assert "must be 6 for USDT on Ethereum, not 18" in reply.json["error_message"]
+    assert propose(pipeline, USDC | {"decimals": 0}).error == (400, 2006, "policy.book.tokens[0].decimals")
+    assert propose(pipeline, USDT | {"symbol": ""}).error == (400, 2006, "policy.book.tokens[0].symbol")
+    assert not TssRequest.objects.filter(type="PolicyChange").exists()
+    reply = propose(pipeline, USDC, USDT)
+    assert (reply.status, "warnings" in reply.json) == (201, False)
+
+
+def test_a_first_policy_is_checked_too(pipeline):
+    vault = pipeline.api.post("/wallets/mpc/vaults", {"name": "New", "vault_type": "Org-Controlled"}).json
+    path = f"/vaults/{vault['vault_id']}/policy"
+    answer_decimals(pipeline, SIX + "00" * 64)
+    reply = pipeline.api.put(path, {"book": {"tokens": [USDT | {"decimals": 8}]}})
+    assert reply.error == (400, 2006, "book.tokens[0].decimals")
+    assert "book" not in pipeline.api.get(path).json["policy"]
+    answer_decimals(pipeline, "0x")
+    (warning,) = pipeline.api.put(path, {"book": {"tokens": [USDT]}}).json["warnings"]
+    assert "USDT on Ethereum are not checked" in warning
+
+
+@pytest.mark.parametrize("answer", LACKING, ids=str)
+def test_a_contract_without_the_function_is_accepted_with_a_warning(pipeline, answer):
+    answer_decimals(pipeline, answer)
+    for reply in (pipeline.post(asset="USDC"), propose(pipeline, USDC, USDT)):
+        (warning,) = reply.json["warnings"]
+        assert (reply.status, "has no decimals() function" in warning) == (201, True)
+
+
+def test_any_other_failure_is_an_outage(pipeline):
+    for answer in FAILING:
+        answer_decimals(pipeline, answer)
+        assert (pipeline.post(asset="USDC").status, propose(pipeline, USDT).status) == (503, 503), answer
+    for answer in LACKING:
+        answer_decimals(pipeline, answer)
+        pipeline.chain.contracts.clear()
+        reply = propose(pipeline, USDT)
+        assert (reply.status, "has no contract at" in reply.json["error_message"]) == (503, True), answer
+
+
+def test_a_lagging_node_does_not_hide_the_function(pipeline):
+    answer_decimals(pipeline, SIX)
+    current = pipeline.chain.intercept
+    lagging = httpx2.Response(200, json={"result": "0x"})
+    pipeline.chain.intercept = lambda method, parameters: (
+        lagging if method == "eth_call" and parameters[1] == "latest" else current(method, parameters)
+    )
+    assert propose(pipeline, USDT | {"decimals": 8}).status == 400
+
+
+def test_only_new_tokens_of_chains_with_a_provider_are_asked_for(pipeline):
+    pipeline.chain.intercept = lambda method, parameters: httpx2.Response(502)
+    coin = {"chain": "chain 5", "contract": "", "symbol": "GOR", "decimals": 18}
+    tron = USDT | {"chain": "Tron", "contract": "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t"}
+    (warning,) = propose(pipeline, USDC, coin, tron, USDT | {"chain": "chain 10"}).json["warnings"]
+    assert "USDT on OP Mainnet are not checked. The chain has no RPC provider" in warning
+
+
+def test_a_token_that_the_book_already_lists_wrongly_is_not_paid(pipeline):
+    overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [USDC | {"decimals": 8}]})
+    reply = pipeline.post(asset="USDC", amount="5")
+    assert (reply.error, Transfer.objects.count()) == ((400, 2029, "asset"), 0)
+    assert "lists USDC on Ethereum with 8 decimals" in reply.json["error_message"]
+    assert pipeline.post().status == 201
