@@ -19,7 +19,7 @@ from quorate.runtime import db_clock
 
 _FIRST_PAUSE, _MAX_PAUSE = timedelta(seconds=4), timedelta(minutes=1)
 # These are the words of geth, Erigon, Nethermind, Besu, anvil and Hardhat for a transaction that they have.
-_ALREADY_KNOWN = re.compile(r"already ?(known|imported|exists|in)|known transaction", re.IGNORECASE)
+_ALREADY_KNOWN = re.compile(r"already ?(known|imported|exists|in)|\bknown transaction", re.IGNORECASE)
 # The nonce is in a block that this pass has not seen yet. The next pass finds out with which transaction.
 _NONCE_USED = re.compile(r"nonce.{0,8}too low|old ?nonce|nonce has already been used", re.IGNORECASE)
 # A contract's address is looked for among the addresses that this many earlier nonces would create.

@@ -361,3 +361,17 @@ def test_the_request_of_a_speed_up_is_cancelled_once_the_original_is_mined(pipel
     pipeline.chain.mine()
     pipeline.track()
     assert (pipeline.state(transfer), pipeline.newest_request(transfer).state) == ("Mined", "Cancelled")
+
+
+def test_an_unknown_transaction_type_is_not_taken_for_a_known_transaction(pipeline):
+    def refuse(method, _):
+        if method == "eth_sendRawTransaction":
+            raise RpcFailure("unknown transaction type")
+
+    transfer, pipeline.chain.intercept = pipeline.create(), refuse
+    pipeline.sign(transfer)
+    pipeline.track()
+    assert (pipeline.state(transfer), transfer.state_reason.endswith("transaction type")) == ("Signed", True)
+    pipeline.add_provider(lambda *_: None)
+    pipeline.settle()
+    assert pipeline.state(transfer) == "Confirmed"
