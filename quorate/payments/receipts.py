@@ -73,7 +73,12 @@ def _parse_event(log: Any) -> TransferEvent | None:
 
     Some early tokens do not index the two addresses, which then precede the amount in the data.
     """
-    content = bytes.fromhex("".join(each[2:] for each in (*log["topics"], log.get("data") or "0x")))
+    try:
+        token = log["address"].lower()
+        content = bytes.fromhex("".join(each[2:] for each in (*log["topics"], log.get("data") or "0x")))
+    except (AttributeError, LookupError, TypeError, ValueError):
+        # A missing event is no evidence, so a log that cannot be read need not invalidate the receipt.
+        return None
     words = [content[start : start + _WORD] for start in range(0, len(content), _WORD)]
     # An ERC-721 Transfer event has the same first topic, and a token id as its fourth.
     if log.get("removed") or len(log["topics"]) not in (1, 2, 3) or len(content) != 4 * _WORD:
@@ -81,6 +86,4 @@ def _parse_event(log: Any) -> TransferEvent | None:
     topic, sender, recipient, amount = words
     if topic != _TRANSFER_TOPIC or any(sender[:12] + recipient[:12]):
         return None
-    return TransferEvent(
-        log["address"].lower(), f"0x{sender[12:].hex()}", f"0x{recipient[12:].hex()}", int.from_bytes(amount)
-    )
+    return TransferEvent(token, f"0x{sender[12:].hex()}", f"0x{recipient[12:].hex()}", int.from_bytes(amount))

@@ -212,3 +212,10 @@ def test_an_outcome_that_stays_unknown_is_checked_rarely_and_reported_once(pipel
         None,
         0,
     )
+
+
+def test_a_log_that_cannot_be_read_does_not_hide_the_receipt(pipeline):
+    transfer, paid = pipeline.broadcast(asset="USDC"), transfer_log(TOKEN, pipeline.sender, RECIPIENT, 10**6)
+    change_receipts(pipeline, logs=[None, {}, paid | {"topics": None}, paid | {"data": "0x0"}, paid])
+    pipeline.settle()
+    assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
