@@ -139,9 +139,13 @@ class RpcProvider:
         """Yield the result of each URL that has one, for evidence that only some providers can give."""
         for endpoint in self._ranked():
             with suppress(ProviderUnavailable):
-                yield self._ask(
-                    [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
-                )
+                yield self._read_from(endpoint, parse, method, *parameters)
+
+    def _read_from(self, endpoint: _Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+        """Read from one URL, whose failure is not held against it. Raises `ProviderUnavailable`."""
+        return self._ask(
+            [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
+        )
 
     def simulate(self, parse: Callable[[Any], T], method: str, call: dict[str, Any], *block: str) -> T:
         """Run eth_call or eth_estimateGas. Raises `ProviderRefusal` if the call itself fails.
@@ -255,16 +259,35 @@ class RpcProvider:
             endpoint.is_behind = block.number < head.number
         return head
 
-    def finalized_block(self) -> Block | None:
+    def finalized_block(self, head: Block) -> Block | None:
         """Return the newest final block, or None if every URL answers for `latest` and has no such block."""
-        method = "eth_getBlockByNumber"
-        if block := next(
-            filter(None, self.read_each(_optional(_parse_block), method, "finalized", False)), None
-        ):
-            return block
+        method, ranked = "eth_getBlockByNumber", self._ranked()
+        found: list[tuple[Block, _Endpoint]] = []
+        for endpoint in ranked:
+            with suppress(ProviderUnavailable):
+                found.append((self._read_from(endpoint, _parse_block, method, "finalized", False), endpoint))
+                break
+        if found:
+            block, endpoint = found[0]
+            return (
+                block
+                if endpoint is ranked[0]
+                else self._shared_block(endpoint, min(block.number, head.number))
+            )
         if len(list(self.read_each(_parse_block, method, "latest", False))) < len(self._endpoints):
             raise ProviderUnavailable(self.chain_id, "a URL does not answer, and no other has a final block")
         return None
+
+    def _shared_block(self, other: _Endpoint, number: int) -> Block:
+        """Return a block that both `other` and the URL in use have. Raises `ProviderUnavailable`.
+
+        The URL in use may follow a fork, whose blocks another URL's finality must not make final.
+        """
+        block = self._read_from(other, _parse_block, "eth_getBlockByNumber", hex(number), False)
+        in_use = self.block(number)
+        if in_use is None or in_use.hash != block.hash:
+            raise ProviderUnavailable(self.chain_id, f"its URLs disagree about block {number}")
+        return block
 
     def block(self, block: int | str) -> Block | None:
         """Return the canonical block with this number or tag, or None if the provider does not have it."""

@@ -23,7 +23,7 @@ def in_final_block(provider: RpcProvider, head: Block) -> Q:
         return Q(block_number__lte=head.number + 1 - depth)
     known, _ = ChainFinality.objects.get_or_create(chain_id=provider.chain_id)
     row = ChainFinality.objects.filter(pk=known.pk)
-    if finalized := provider.finalized_block():
+    if finalized := provider.finalized_block(head):
         if not known.has_finalized_block:
             row.update(has_finalized_block=True)
         return Q(block_number__lte=finalized.number)

@@ -6,6 +6,7 @@ from django.conf import settings
 
 from quorate.payments.tracking.finality import MIN_REFUSALS
 from tests.quorate.payments.conftest import read_gauge
+from tests.quorate.payments.fake_chain import FakeBlock, FakeChain
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 
@@ -86,3 +87,18 @@ def test_a_transfer_that_does_not_become_final_gets_a_reason_and_a_metric(pipeli
     pipeline.settle()
     assert (pipeline.state(transfer), transfer.state_reason) == ("Confirmed", "")
     assert read_gauge("quorate_transfers_not_final")["1"] == 0
+
+
+@pytest.mark.parametrize(("is_fork", "state"), [(True, "Mined"), (False, "Confirmed")])
+def test_the_finality_of_another_url_counts_only_on_the_same_chain(pipeline, is_fork, state):
+    transfer, chain = pipeline.broadcast(), pipeline.chain
+    chain.mine()
+    other = FakeChain(blocks=[chain.blocks[0], FakeBlock() if is_fork else chain.blocks[1], FakeBlock()])
+    other.finalize()
+    chain.intercept = refuse_finalized()
+    pipeline.add_provider(
+        lambda method, parameters: httpx2.Response(200, json={"result": getattr(other, method)(*parameters)})
+    )
+    pipeline.track()
+    shown = pipeline.get(transfer)
+    assert (shown["state"], "disagree about block 1" in str(shown["provider_error"])) == (state, is_fork)
