@@ -260,15 +260,21 @@ class RpcProvider:
         return head
 
     def finalized_block(self, head: Block) -> Block | None:
-        """Return the newest final block, or None if every URL answers for `latest` and has no such block."""
+        """Return the newest final block, or None if every URL answers for `latest` and has no such block.
+
+        A URL whose final block is older than TRANSFER_FINAL_S may be stuck, so the next URL is asked too.
+        """
         method, ranked = "eth_getBlockByNumber", self._ranked()
+        oldest = head.time - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
         found: list[tuple[Block, _Endpoint]] = []
         for endpoint in ranked:
             with suppress(ProviderUnavailable):
-                found.append((self._read_from(endpoint, _parse_block, method, "finalized", False), endpoint))
-                break
+                block = self._read_from(endpoint, _parse_block, method, "finalized", False)
+                found.append((block, endpoint))
+                if block.time > oldest:
+                    break
         if found:
-            block, endpoint = found[0]
+            block, endpoint = max(found, key=lambda each: each[0].number)
             return (
                 block
                 if endpoint is ranked[0]

@@ -102,3 +102,13 @@ def test_the_finality_of_another_url_counts_only_on_the_same_chain(pipeline, is_
     pipeline.track()
     shown = pipeline.get(transfer)
     assert (shown["state"], "disagree about block 1" in str(shown["provider_error"])) == (state, is_fork)
+
+
+@pytest.mark.parametrize(("age", "state"), [(60, "Mined"), (7200, "Confirmed")])
+def test_a_url_whose_final_block_is_stuck_is_overtaken_by_another(pipeline, age, state):
+    transfer, chain = pipeline.broadcast(), pipeline.chain
+    chain.blocks[0].time -= age
+    chain.intercept = refuse_finalized({"result": chain.eth_getBlockByNumber("0x0", False)})
+    pipeline.add_provider(lambda *_: None)
+    pipeline.settle()
+    assert pipeline.state(transfer) == state
