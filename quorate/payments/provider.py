@@ -10,7 +10,7 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any, TypeVar
@@ -34,6 +34,9 @@ _MAX_MESSAGE = 300
 _MIN_TRIES = 2
 # A URL is skipped for a while after this many failures in a row, so that callers do not wait for a dead host.
 _FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
+# After a time-out, a URL is not asked for evidence with the same method for this long. Otherwise each
+# transfer without evidence would add its time-outs to every pass, and delay the chain's other transfers.
+_TIMED_OUT_PAUSE_S = 20.0
 _CHAIN_ID_VALID_S = 600.0
 # A URL whose newest block is older than this may have stopped following the chain.
 _MAX_HEAD_AGE = timedelta(minutes=2)
@@ -74,10 +77,15 @@ class _Endpoint:
     is_behind: bool = False
     paused_until: float = 0.0
     verified_until: float = 0.0
+    method_paused_until: dict[str, float] = field(default_factory=dict)
 
 
 class _BadResponse(Exception):
     """One URL gave no usable response. The text never contains the URL, which may have a password in it."""
+
+
+class _TimedOut(_BadResponse):
+    """One URL did not respond in time."""
 
 
 def configured_chains() -> list[int]:
@@ -143,6 +151,8 @@ class RpcProvider:
 
     def _read_from(self, endpoint: _Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         """Read from one URL, whose failure is not held against it. Raises `ProviderUnavailable`."""
+        if endpoint.method_paused_until.get(method, 0.0) > time.monotonic():
+            raise ProviderUnavailable(self.chain_id, "it timed out just now")
         return self._ask(
             [endpoint], method, lambda url: _read(url, parse, method, parameters), is_optional=True
         )
@@ -215,6 +225,8 @@ class RpcProvider:
                 problem = str(error)
                 if not is_optional:
                     self._record_failure(endpoint, method, problem)
+                elif isinstance(error, _TimedOut):
+                    endpoint.method_paused_until[method] = time.monotonic() + _TIMED_OUT_PAUSE_S
             else:
                 endpoint.failures = 0
                 self._used_urls.add(endpoint.url)
@@ -280,6 +292,7 @@ class RpcProvider:
                 if endpoint is ranked[0]
                 else self._shared_block(endpoint, min(block.number, head.number))
             )
+        # A time-out is no refusal. It has paused the method, so that URL does not answer here either.
         if len(list(self.read_each(_parse_block, method, "latest", False))) < len(self._endpoints):
             raise ProviderUnavailable(self.chain_id, "a URL does not answer, and no other has a final block")
         return None
@@ -396,7 +409,9 @@ def _exchange(url: str, body: dict[str, Any]) -> tuple[int, bytes]:
                         -32602, "The RPC provider's response is too large. Request less data."
                     )
                 if time.monotonic() > deadline:
-                    raise _BadResponse("its response was too slow")
+                    raise _TimedOut("its response was too slow")
+    except httpx2.TimeoutException as error:
+        raise _TimedOut(type(error).__name__) from None
     except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         raise _BadResponse(type(error).__name__) from None
     return response.status_code, bytes(content)

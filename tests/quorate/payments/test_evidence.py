@@ -219,3 +219,19 @@ def test_a_log_that_cannot_be_read_does_not_hide_the_receipt(pipeline):
     change_receipts(pipeline, logs=[None, {}, paid | {"topics": None}, paid | {"data": "0x0"}, paid])
     pipeline.settle()
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
+
+
+def test_a_url_that_hangs_is_not_awaited_for_each_unknown_outcome(pipeline):
+    awaited = []
+
+    def hang(method, _):
+        awaited.append(method)
+        raise httpx2.ReadTimeout("timed out")
+
+    for _ in range(2):
+        pipeline.broadcast(asset="USDC")
+    pipeline.chain.token_accepts = False
+    pipeline.add_provider(hang)
+    pipeline.settle()
+    pipeline.track()
+    assert len(awaited) == len(["receipt", *TRACERS])

@@ -112,3 +112,13 @@ def test_a_url_whose_final_block_is_stuck_is_overtaken_by_another(pipeline, age,
     pipeline.add_provider(lambda *_: None)
     pipeline.settle()
     assert pipeline.state(transfer) == state
+
+
+def test_a_time_out_is_no_refusal_of_finality(pipeline):
+    def hang(_, parameters):
+        if parameters[:1] == ["finalized"]:
+            raise httpx2.ReadTimeout("timed out")
+
+    transfer, pipeline.chain.intercept = pipeline.broadcast(), hang
+    age_chain(pipeline)
+    assert pipeline.state(transfer) == "Mined"
