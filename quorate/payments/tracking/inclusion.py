@@ -108,8 +108,6 @@ class BlockTracker:
             if verdict:
                 outcomes.record_verdict(transfer, verdict, is_final=True)
                 concluded += 1
-        if concluded < STEP_SIZE:
-            outcomes.explain_overdue(self._account, self._head, STEP_SIZE)
         return concluded == STEP_SIZE
 
     def _included(self) -> "QuerySet[Transfer]":

@@ -15,8 +15,8 @@ from quorate.payments import queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, AttemptState, TransferState
 from quorate.payments.provider import RpcProvider, has_provider
-from quorate.payments.tracking import broadcast, gaps, signing
-from quorate.payments.tracking.inclusion import BlockTracker
+from quorate.payments.tracking import broadcast, gaps, outcomes, signing
+from quorate.payments.tracking.inclusion import STEP_SIZE, BlockTracker
 from quorate.runtime import db_clock
 from quorate.runtime.keyed_pool import KeyedPool
 from quorate.runtime.leases import Lease, unleased
@@ -106,6 +106,8 @@ def _follow_chain(account: Account, errors: list[ProviderUnavailable]) -> bool:
         has_more |= blocks.find_included(queue.first_unused_nonce(account, mined_count))
     with _collect_outage(errors):
         has_more |= blocks.confirm_final()
+    if not has_more:
+        outcomes.explain_overdue(account, head, STEP_SIZE)
     with _collect_outage(errors):
         _advance_queue(account, provider, mined_count)
     return has_more

@@ -122,3 +122,11 @@ def test_a_time_out_is_no_refusal_of_finality(pipeline):
     transfer, pipeline.chain.intercept = pipeline.broadcast(), hang
     age_chain(pipeline)
     assert pipeline.state(transfer) == "Mined"
+
+
+def test_an_overdue_transfer_gets_its_reason_while_finality_cannot_be_read(pipeline, monkeypatch):
+    transfer, pipeline.chain.intercept = pipeline.broadcast(), refuse_finalized()
+    pipeline.add_provider(lambda *_: httpx2.Response(502))
+    monkeypatch.setitem(settings.QUORATE, "TRANSFER_FINAL_S", -1)
+    age_chain(pipeline, blocks=1, seconds=0)
+    assert "ETHEREUM_CONFIRMATIONS" in pipeline.get(transfer)["state_reason"]
