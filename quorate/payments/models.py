@@ -167,7 +167,7 @@ class Transfer(models.Model):
     fee_paid = Uint256Field(null=True, blank=True)
     # This is the amount in the token's Transfer events, or 0 if a trace shows that the token returned false.
     amount_received = Uint256Field(null=True, blank=True)
-    # This is when a worker last looked for evidence about a transfer whose outcome is unknown.
+    # This is when a worker last looked for evidence about a transfer whose outcome is unknown or due.
     checked_at = models.DateTimeField(null=True, blank=True)
     # This is the audit label of the administrator who has settled such a transfer. Release 0.3.0 writes null.
     settled_by = models.CharField(max_length=64, null=True, blank=True)  # noqa: DJ001

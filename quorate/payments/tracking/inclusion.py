@@ -12,7 +12,8 @@ from functools import cache, partial
 from itertools import groupby
 from typing import Any
 
-from django.db.models import QuerySet
+from django.db.models import F, QuerySet
+from django.utils import timezone
 
 from quorate.payments import balance_cache, lifecycle, queue
 from quorate.payments.errors import ProviderUnavailable
@@ -103,7 +104,12 @@ class BlockTracker:
         if not known.exists():
             return False
         concluded = 0
-        for transfer in known.filter(finality.in_final_block(self._provider, self._head))[:STEP_SIZE]:
+        due = known.filter(finality.in_final_block(self._provider, self._head))
+        # Transfers whose block or receipt the providers have pruned go last, so that they hold up no others.
+        for transfer in due.order_by(F("checked_at").asc(nulls_first=True), "nonce", "created_at")[
+            :STEP_SIZE
+        ]:
+            Transfer.objects.filter(pk=transfer.pk).update(checked_at=timezone.now())
             verdict = self._is_still_included(transfer) and evidence.judge_again(self._provider, transfer)
             if verdict:
                 outcomes.record_verdict(transfer, verdict, is_final=True)

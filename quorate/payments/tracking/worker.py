@@ -103,6 +103,7 @@ def _follow_chain(account: Account, errors: list[ProviderUnavailable]) -> bool:
     blocks, has_more = BlockTracker(account, provider, head), False
     with _collect_outage(errors):
         blocks.detect_reorgs()
+    with _collect_outage(errors):
         has_more |= blocks.find_included(queue.first_unused_nonce(account, mined_count))
     with _collect_outage(errors):
         has_more |= blocks.confirm_final()

@@ -235,3 +235,19 @@ def test_a_url_that_hangs_is_not_awaited_for_each_unknown_outcome(pipeline):
     pipeline.settle()
     pipeline.track()
     assert len(awaited) == len(["receipt", *TRACERS])
+
+
+@pytest.mark.parametrize("pruned", ["receipt", "block"])
+def test_pruned_history_holds_up_no_later_transfer(pipeline, monkeypatch, pruned):
+    def prune(_, parameters):
+        if parameters[:1] == [old.transaction_hash if pruned == "receipt" else "0x1"]:
+            return httpx2.Response(200, json={"error": {"code": 4444, "message": "pruned history"}})
+        return None
+
+    monkeypatch.setattr(inclusion, "STEP_SIZE", 1)
+    old = pipeline.broadcast()
+    mine(pipeline)
+    later, pipeline.chain.intercept = pipeline.broadcast(), prune
+    pipeline.settle()
+    pipeline.track()
+    assert (pipeline.state(old), pipeline.state(later)) == ("Mined", "Confirmed")
