@@ -99,7 +99,7 @@ class BlockTracker:
         if not self._included().exists():
             return False
         self._cancel_useless_requests()
-        outcomes.recheck_unknown(self._account, self._provider)
+        outcomes.recheck_unknown(self._account, self._provider, self._is_still_included)
         known = self._included().exclude(outcome=TransferState.MINED)
         if not known.exists():
             return False

@@ -1,5 +1,6 @@
 """The outcomes of included transfers: checking them again, making them final, and explaining them."""
 
+from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
 
@@ -87,8 +88,13 @@ def record_verdict(transfer: Transfer, verdict: Verdict, *, is_final: bool) -> N
     )
 
 
-def recheck_unknown(account: Account, provider: RpcProvider) -> None:
-    """Look again for evidence about the account's transfers whose outcome is unknown."""
+def recheck_unknown(
+    account: Account, provider: RpcProvider, is_still_included: Callable[[Transfer], bool]
+) -> None:
+    """Look again for evidence about the account's transfers whose outcome is unknown.
+
+    `is_still_included` notices a reorg that was missed because a later transfer is in a canonical block.
+    """
     now = timezone.now()
     limit = now - _RECHECK_INTERVAL
     due = queue.open_transfers(account).filter(
@@ -96,7 +102,7 @@ def recheck_unknown(account: Account, provider: RpcProvider) -> None:
     )
     for transfer in due.order_by(F("checked_at").asc(nulls_first=True))[:_RECHECKS_PER_PASS]:
         Transfer.objects.filter(pk=transfer.pk).update(checked_at=now)
-        if verdict := evidence.judge_again(provider, transfer):
+        if is_still_included(transfer) and (verdict := evidence.judge_again(provider, transfer)):
             record_verdict(transfer, verdict, is_final=False)
 
 

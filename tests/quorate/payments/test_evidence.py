@@ -251,3 +251,16 @@ def test_pruned_history_holds_up_no_later_transfer(pipeline, monkeypatch, pruned
     pipeline.settle()
     pipeline.track()
     assert (pipeline.state(old), pipeline.state(later)) == ("Mined", "Confirmed")
+
+
+def test_a_reorg_of_an_unknown_outcome_is_noticed_behind_a_later_transfer(pipeline):
+    first, chain = pipeline.broadcast(asset="USDC"), pipeline.chain
+    pipeline.broadcast(asset="USDC")
+    chain.token_accepts = False
+    mine(pipeline)
+    # This is what a pass leaves behind if the block is replaced between the receipts of the two transfers.
+    Transfer.objects.filter(pk=first.pk).update(block_hash=f"0x{'1' * 64}")
+    pipeline.track()
+    pipeline.track()
+    assert ("reorged", "Broadcast") in pipeline.events(first)
+    assert pipeline.get(first)["block_hash"] == chain.blocks[1].hash
