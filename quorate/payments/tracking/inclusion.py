@@ -76,7 +76,7 @@ class BlockTracker:
         found = 0
         for nonce, group in groupby(used, key=lambda transfer: transfer.nonce):
             transfers = list(group)
-            inclusion = self._find_own(signed[nonce]) or self._find_foreign(nonce, transfers)
+            inclusion = self._find_inclusion(transfers, signed[nonce])
             block = inclusion and self._canonical_block(inclusion.receipt.block_number)
             if inclusion and block and block.hash == inclusion.receipt.block_hash:
                 self._record_inclusion(transfers, inclusion, block)
@@ -143,6 +143,17 @@ class BlockTracker:
         )
         balance_cache.invalidate(self._account)
         return False
+
+    def _find_inclusion(self, transfers: Sequence[Transfer], signed: Sequence[Attempt]) -> _Inclusion | None:
+        """Return the inclusion of the transaction that has used the nonce of these transfers."""
+        try:
+            own = self._find_own(signed)
+        except ProviderUnavailable:
+            # Some providers respond with an error instead of null for a transaction that is in no block.
+            if inclusion := self._find_foreign(transfers[0].nonce, transfers):
+                return inclusion
+            raise
+        return own or self._find_foreign(transfers[0].nonce, transfers)
 
     def _find_own(self, signed: Sequence[Attempt]) -> _Inclusion | None:
         """Return the inclusion of one of the transactions that the coordinator has signed for a nonce."""

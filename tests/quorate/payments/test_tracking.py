@@ -375,3 +375,16 @@ def test_an_unknown_transaction_type_is_not_taken_for_a_known_transaction(pipeli
     pipeline.add_provider(lambda *_: None)
     pipeline.settle()
     assert pipeline.state(transfer) == "Confirmed"
+
+
+def test_an_error_for_the_receipt_of_a_replaced_transaction_holds_up_nothing(pipeline):
+    def refuse(method, parameters):
+        if method == "eth_getTransactionReceipt" and not chain.eth_getTransactionReceipt(*parameters):
+            raise RpcFailure("transaction indexing is in progress")
+
+    first, second, chain = pipeline.broadcast(), pipeline.broadcast(), pipeline.chain
+    chain.send_foreign(pipeline.sender, 0, EvmCall(bytes(20), 1, b""))
+    chain.mine()
+    chain.intercept = refuse
+    pipeline.settle()
+    assert (pipeline.state(first), pipeline.state(second)) == ("Replaced", "Confirmed")
