@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import cache, partial
 from itertools import groupby
 from typing import Any
@@ -19,7 +20,7 @@ from quorate.payments import balance_cache, lifecycle, queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.provider import Block, RpcProvider, parse_hash, parse_quantity
-from quorate.payments.receipts import Receipt, read_receipt
+from quorate.payments.receipts import Receipt, read_receipt, read_receipts
 from quorate.payments.tracking import broadcast, evidence, finality, outcomes
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
@@ -32,6 +33,12 @@ _UNIDENTIFIED = (
     "The nonce is used, but the RPC provider cannot say by which transaction, so the transfer may have been"
     " paid. If this persists, configure a provider with archive data."
 )
+_NO_RECEIPT = (
+    "The nonce is used, but no RPC provider has the receipt of that transaction, so the transfer may have"
+    " been paid. If this persists, configure a provider that indexes transactions."
+)
+# A provider may need this long after a block until it serves the block's transactions and receipts.
+_INDEXING_TIME = timedelta(minutes=2)
 _NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
     ("block_number", "mined_at", "fee_paid", "amount_received", "checked_at")
 )
@@ -158,7 +165,10 @@ class BlockTracker:
     def _find_own(self, signed: Sequence[Attempt]) -> _Inclusion | None:
         """Return the inclusion of one of the transactions that the coordinator has signed for a nonce."""
         for attempt in signed:
-            if receipt := read_receipt(self._provider, attempt.transaction_hash):
+            receipt = read_receipt(self._provider, attempt.transaction_hash)
+            block = receipt and self._canonical_block(receipt.block_number)
+            # A provider may keep serving the receipt from a block that a reorg has removed.
+            if receipt and (not block or block.hash == receipt.block_hash):
                 unsigned = attempt.transaction
                 return _Inclusion(receipt, EvmCall(unsigned.to, unsigned.value, unsigned.data), attempt)
         return None
@@ -178,16 +188,24 @@ class BlockTracker:
             )
         except ProviderUnavailable:
             # Providers report pruned state in many ways, and the account's other transfers must go on.
-            for transfer in transfers:
-                if transfer.state_reason != _UNIDENTIFIED:
-                    lifecycle.change_transfer(transfer, reason=_UNIDENTIFIED)
+            _explain(transfers, _UNIDENTIFIED)
             return None
-        receipt = transaction and read_receipt(self._provider, transaction[0])
+        block = self._canonical_block(number)
+        receipt = transaction and block and self._read_receipt_in(block, transaction[0])
         if not transaction or not receipt:
+            if block and self._head.time - block.time > _INDEXING_TIME:
+                _explain(transfers, _NO_RECEIPT if transaction else _UNIDENTIFIED)
             return None
         # The provider may have lacked the receipt of our own transaction a moment ago.
         own = Attempt.objects.filter(transfer__account=self._account, transaction_hash=transaction[0]).first()
         return _Inclusion(receipt, transaction[1], own)
+
+    def _read_receipt_in(self, block: Block, transaction_hash: str) -> Receipt | None:
+        """Return the receipt of a transaction in this block, from whichever URL has it."""
+        receipt = read_receipt(self._provider, transaction_hash)
+        if receipt and receipt.block_hash == block.hash:
+            return receipt
+        return next(read_receipts(self._provider, transaction_hash, block.hash), None)
 
     def _find_block_of_nonce(self, nonce: int) -> int:
         """Return the first block after which the account's transaction count exceeds `nonce`."""
@@ -241,6 +259,12 @@ class BlockTracker:
         """Return the id of the transfer that a transaction with an unknown hash has executed, or None."""
         started = self._account.transfers.filter(nonce=nonce, attempts__request__ceremonies__isnull=False)
         return next((each.pk for each in started.order_by("created_at") if each.call == call), None)
+
+
+def _explain(transfers: Sequence[Transfer], reason: str) -> None:
+    for transfer in transfers:
+        if transfer.state_reason != reason:
+            lifecycle.change_transfer(transfer, reason=reason)
 
 
 def _find_transaction(address: str, nonce: int, block: Any) -> tuple[str, EvmCall] | None:

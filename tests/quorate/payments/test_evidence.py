@@ -264,3 +264,30 @@ def test_a_reorg_of_an_unknown_outcome_is_noticed_behind_a_later_transfer(pipeli
     pipeline.track()
     assert ("reorged", "Broadcast") in pipeline.events(first)
     assert pipeline.get(first)["block_hash"] == chain.blocks[1].hash
+
+
+@pytest.mark.parametrize(
+    "change", [{"blockHash": None}, {"blockHash": f"0x{'1' * 64}"}], ids=["none", "stale"]
+)
+def test_a_missing_receipt_gets_a_reason_and_is_taken_from_another_url(pipeline, change):
+    transfer, chain = pipeline.broadcast(), pipeline.chain
+    change_receipts(pipeline, **change)
+    mine(pipeline)
+    assert (pipeline.state(transfer), transfer.state_reason) == ("Broadcast", "")
+    chain.blocks[1].time -= 600
+    mine(pipeline)
+    assert "no RPC provider has the receipt" in pipeline.get(transfer)["state_reason"]
+    pipeline.add_provider(lambda *_: None)
+    pipeline.settle()
+    assert (pipeline.state(transfer), transfer.state_reason) == ("Confirmed", "")
+
+
+def test_a_nonce_that_no_transaction_has_used_gets_a_reason(pipeline):
+    """An EIP-7702 authorisation uses a nonce in the transaction of another account."""
+    transfer = pipeline.broadcast()
+    pipeline.chain.intercept = change_results(pipeline, "eth_getBlockByNumber", transactions=[])
+    pipeline.chain.mine()
+    pipeline.chain.blocks[1].time -= 600
+    pipeline.chain.eth_getTransactionReceipt = lambda _: None
+    mine(pipeline)
+    assert "cannot say by which transaction" in pipeline.get(transfer)["state_reason"]
