@@ -36,7 +36,10 @@ _UNMARKED_FORMULA = re.compile(_INNER_CELL + _BEFORE_FORMULA)
 _FORMULA_MARK = re.compile(f"{_INNER_CELL}'{_BEFORE_FORMULA}")
 _COMMA_SEPARATED_CELL = re.compile(r' *("[^"]*(?:""[^"]*)*"|[^,]*)(?:,|$)')
 # A currency after the number does not tell an amount's last digits from a note, as in 12,500.00 USDC.
-_BARE_NUMBER = re.compile(r"([0-9](?:[0-9. ']*[0-9.])?)(?: ?[$€£]| [A-Z]{3,5})?")
+# After three digits and a fraction, any word may be a token's symbol, as in 12,500.00 wstETH.
+_BARE_NUMBER = re.compile(
+    r"([0-9](?:[0-9. ']*[0-9.])?)(?: ?[$€£]| [A-Z]{3,5})?|([0-9]{3}\.[0-9]+) ?[A-Za-z][\w.]*"
+)
 # The ways in which an amount with commas can start, by decimal separator. If the separator is unknown, a
 # comma before four or more digits is taken for a delimiter, as in an amount that is followed by a numeric id.
 _THOUSANDS = r"[0-9]{1,3}(,[0-9]{2,3})*,[0-9]{3}(\.[0-9]*)?|[0-9]+,[0-9]{3}\.[0-9]+"
@@ -308,7 +311,9 @@ def _read_bare_numbers(row: str, start: int) -> list[str]:
     """Return the unquoted numbers that a comma-separated row has in sequence from the cell `start` on."""
     written = (match[1] for match in islice(_COMMA_SEPARATED_CELL.finditer(row), start, None))
     cells = (unicodedata.normalize("NFKC", remove_invisible(cell)).strip() for cell in written)
-    return [number[1] for number in takewhile(bool, map(_BARE_NUMBER.fullmatch, cells)) if number]
+    return [
+        number[1] or number[2] for number in takewhile(bool, map(_BARE_NUMBER.fullmatch, cells)) if number
+    ]
 
 
 def _check_cell_count(columns: Sequence[str], cells: list[str], joined_amount: str) -> str:
