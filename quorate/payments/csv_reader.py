@@ -36,9 +36,9 @@ _UNMARKED_FORMULA = re.compile(_INNER_CELL + _BEFORE_FORMULA)
 _FORMULA_MARK = re.compile(f"{_INNER_CELL}'{_BEFORE_FORMULA}")
 _COMMA_SEPARATED_CELL = re.compile(r' *("[^"]*(?:""[^"]*)*"|[^,]*)(?:,|$)')
 # A currency after the number does not tell an amount's last digits from a note, as in 12,500.00 USDC.
-# After three digits and a fraction, any word may be a token's symbol, as in 12,500.00 wstETH.
+# After three digits and a fraction, anything may be a unit, as in 12,500.00 wstETH or 12,500.-
 _BARE_NUMBER = re.compile(
-    r"([0-9](?:[0-9. ']*[0-9.])?)(?: ?[$€£]| [A-Z]{3,5})?|([0-9]{3}\.[0-9]+) ?[A-Za-z][\w.]*"
+    r"'?([0-9](?:[0-9. ']*[0-9.])?)(?: ?[$€£]| [A-Z]{3,5})?|([0-9]{3}\.[0-9]*)[^0-9.].*"
 )
 # The ways in which an amount with commas can start, by decimal separator. If the separator is unknown, a
 # comma before four or more digits is taken for a delimiter, as in an amount that is followed by a numeric id.
