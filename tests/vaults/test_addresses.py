@@ -65,6 +65,10 @@ def test_a_vault_without_a_key_has_no_addresses(tenant: Tenant) -> None:
     assert reply.error == (400, 2006, "chain")
 
 
+def test_an_empty_index_does_not_return_address_0(tenant: Tenant, addresses_path: str) -> None:
+    assert tenant.client.get(addresses_path, "chain=eth&from=").error == (400, 2006, "from")
+
+
 @pytest.mark.parametrize("name", ["start", "offset", "index", "From"])
 def test_a_wrong_name_for_the_index_does_not_return_address_0(
     tenant: Tenant, addresses_path: str, name: str

@@ -63,10 +63,12 @@ class ApiRequest:
             raise invalid(name, "must be given only once")
         return values[0] if values else ""
 
-    def query_int(self, name: str, *, low: int = 0, high: int, default: int) -> int:
+    def query_int(
+        self, name: str, *, low: int = 0, high: int, default: int, may_be_empty: bool = True
+    ) -> int:
         """Return a query parameter as a decimal integer from `low` to `high`. Raises ServiceError 2006."""
         text = self.query_value(name)
-        if not text:
+        if not text and (may_be_empty or name not in self._request.query_params):
             return default
         # The length is checked first, because int() rejects numbers with thousands of digits.
         if not (text.isascii() and text.isdigit() and len(text) <= 15 and low <= int(text) <= high):
