@@ -101,7 +101,7 @@ def wakeup_key(transfer: Transfer) -> str:
 
 def record_payment_event(attempt: Attempt, kind: str, reason: str) -> None:
     """Add an event to the request's timeline, and emit the webhook `quorate.payment.<kind>`."""
-    account = attempt.transfer.account
+    account, settled_by = attempt.transfer.account, attempt.transfer.settled_by
 
     def step(request: TssRequest) -> None:
         outbox.emit(
@@ -113,6 +113,7 @@ def record_payment_event(attempt: Attempt, kind: str, reason: str) -> None:
                 "vault_id": str(request.vault_id),
                 "chain_id": account.chain_id,
                 "transaction_hash": attempt.transaction_hash,
+                **({"settled_by": settled_by} if settled_by else {}),
             },
         )
         record_event(request=request, kind=f"payment_{kind}", actor=ACTOR, detail={"reason": reason})

@@ -26,7 +26,7 @@ def collect() -> Iterator[Metric]:
     )
     yield _by_chain(
         "quorate_transfers_unsettled",
-        "Mined token transfers without evidence of whether they paid.",
+        "Mined transfers without evidence of whether they paid.",
         _count_by_chain(selectors.unsettled_transfers()),
     )
     yield _by_chain(

@@ -1,4 +1,4 @@
-"""Settlement by an administrator of a token payment for which the chain gives no evidence."""
+"""Settlement by an administrator of a payment for which the chain gives no evidence."""
 
 from quorate.payments import lifecycle, wakeups
 from quorate.payments.errors import ProviderUnavailable

@@ -1,4 +1,4 @@
-"""The form in which an administrator settles a token payment whose outcome is unknown."""
+"""The form in which an administrator settles a payment whose outcome is unknown."""
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
@@ -23,8 +23,8 @@ class SettlementForm(forms.Form):
     outcome = forms.ChoiceField(
         label="Outcome",
         choices=(
-            ("paid", "Paid: the recipient has received the tokens"),
-            ("unpaid", "Not paid: the transaction moved no tokens"),
+            ("paid", "Paid: the recipient has received the amount"),
+            ("unpaid", "Not paid: the transaction moved nothing"),
         ),
         widget=forms.RadioSelect,
     )

@@ -19,23 +19,28 @@ _TRACER = {"tracer": "callTracer", "tracerConfig": {"onlyTopCall": True}}
 
 @dataclass(frozen=True)
 class Verdict:
-    """The values for a transfer's columns of the same names."""
+    """The values for a transfer's columns of the same names. `is_disputed` says why an outcome is unknown."""
 
     outcome: str
     amount_received: int | None = None
+    is_disputed: bool = False
 
 
 def judge(provider: RpcProvider, transfer: Transfer, receipt: Receipt) -> Verdict:
     """Return what the transaction of this receipt, which makes the transfer's call, has done."""
+    # Earlier evidence about the same block still holds. Providers soon prune the state that a trace needs.
+    earlier = transfer.amount_received if transfer.block_hash == receipt.block_hash else None
+    others = read_receipts(provider, receipt.transaction_hash, receipt.block_hash)
     if not receipt.succeeded:
+        # A wrong failure invites a second payment, so it counts only if nothing contradicts it.
+        if earlier or any(each.succeeded for each in others):
+            return Verdict(TransferState.MINED, earlier, is_disputed=True)
         return Verdict(TransferState.REVERTED)
     if not (transfer.token and transfer.amount):
         return Verdict(TransferState.CONFIRMED)
-    for each in chain([receipt], read_receipts(provider, receipt.transaction_hash, receipt.block_hash)):
+    for each in chain([receipt], others):
         if received := _sum_received(transfer, each):
             return Verdict(TransferState.CONFIRMED, received)
-    # Earlier evidence about the same block still holds. Providers soon prune the state that a trace needs.
-    earlier = transfer.amount_received if transfer.block_hash == receipt.block_hash else None
     if earlier:
         return Verdict(TransferState.CONFIRMED, earlier)
     if earlier == 0 or _returned_false(provider, transfer, receipt.transaction_hash):

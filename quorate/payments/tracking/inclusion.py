@@ -279,6 +279,6 @@ def _find_transaction(address: str, nonce: int, block: Any) -> tuple[str, EvmCal
 def _record_mined(attempt: Attempt, receipt: Receipt, outcome: str) -> None:
     broadcast.record_accepted(attempt)
     # A cancellation can revert too, if the account has delegated to a contract (EIP-7702).
-    outcomes.report_outcome(
-        attempt, outcome if receipt.succeeded else TransferState.REVERTED, receipt.block_number
-    )
+    if attempt.cancels and not receipt.succeeded:
+        outcome = TransferState.REVERTED
+    outcomes.report_outcome(attempt, outcome, receipt.block_number)

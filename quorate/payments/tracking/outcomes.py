@@ -18,14 +18,19 @@ from wire.transfer_request import format_amount
 # A pass asks again about at most this many transfers without evidence. It asks about each in every pass at
 # first, and after the first interval once per interval.
 _RECHECKS_PER_PASS, _RECHECK_INTERVAL = 10, timedelta(minutes=10)
-_UNKNOWN = (
+_NO_EVENT = (
     "The transaction succeeded, but no Transfer event of the token shows the payment, and no trace shows that"
-    " the token refused it. Do not pay again: it may have been paid. Once the block is final, an"
-    " administrator can settle the transfer in the web console."
+    " the token refused it."
+)
+_DISPUTED = "One receipt says that the transaction failed, and another that it succeeded."
+_UNKNOWN = (
+    "Do not pay again: it may have been paid. Once the block is final, an administrator can settle the"
+    " transfer in the web console."
 )
 _OVERDUE = (
     "That is overdue: the RPC providers report no final block with this transaction. If the chain has no"
-    " finality, the operator must set ETHEREUM_CONFIRMATIONS."
+    " finality, the operator must set ETHEREUM_CONFIRMATIONS. If the receipt was pruned, an archive provider"
+    " is needed."
 )
 
 
@@ -34,7 +39,7 @@ def describe(transfer: Transfer, verdict: Verdict, transaction_hash: str) -> str
     received = verdict.amount_received
     match verdict.outcome:
         case TransferState.MINED:
-            return _UNKNOWN
+            return f"{_DISPUTED if verdict.is_disputed else _NO_EVENT} {_UNKNOWN}"
         case TransferState.REVERTED:
             cause = "The transaction failed" if received is None else "The token returned false"
             return f"{cause}. The transfer paid its fee and had no other effect."
@@ -50,15 +55,19 @@ def describe(transfer: Transfer, verdict: Verdict, transaction_hash: str) -> str
 
 def describe_before_finality(transfer: Transfer, verdict: Verdict, transaction_hash: str, block: int) -> str:
     reason = describe(transfer, verdict, transaction_hash)
-    return f"{reason} Block {block} is not final yet." if reason not in ("", _UNKNOWN) else reason
+    is_known = verdict.outcome != TransferState.MINED
+    return f"{reason} Block {block} is not final yet." if reason and is_known else reason
 
 
 def report_outcome(attempt: Attempt, outcome: str, block: int | None) -> None:
     """Emit `quorate.payment.mined` or `failed` for the mined attempt, unless its outcome is unknown."""
-    if outcome == TransferState.REVERTED:
-        lifecycle.record_payment_event(attempt, "failed", f"block {block}, where it reverted")
-    elif outcome != TransferState.MINED:
-        lifecycle.record_payment_event(attempt, "mined", f"block {block}")
+    if outcome != TransferState.MINED:
+        kind, suffix = (
+            ("failed", ", where it reverted") if outcome == TransferState.REVERTED else ("mined", "")
+        )
+        if attempt.transfer.settled_by:
+            suffix = ", as an administrator has settled"
+        lifecycle.record_payment_event(attempt, kind, f"block {block}{suffix}")
 
 
 def report_new_outcome(transfer: Transfer) -> None:

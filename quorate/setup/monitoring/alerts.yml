@@ -134,7 +134,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A mined token transfer has no evidence of whether it paid. An administrator can settle it on its page.
+          summary: A mined transfer has no evidence of whether it paid. An administrator can settle it on its page.
       - alert: QuorateTransferNotFinal
         expr: quorate_transfers_not_final > 0
         for: 5m

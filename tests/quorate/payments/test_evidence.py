@@ -178,6 +178,27 @@ def test_no_state_becomes_final_without_a_fresh_receipt(pipeline):
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
+def test_a_failure_that_another_provider_denies_is_an_unknown_outcome(pipeline):
+    transfer = pipeline.broadcast()
+    change_receipts(pipeline, status="0x0")
+    pipeline.add_provider(lambda *_: None)
+    pipeline.settle()
+    assert (summary(pipeline, transfer), pipeline.payment_events()) == (("Mined", "Mined", None), ["sent"])
+    assert "another that it succeeded" in pipeline.get(transfer)["state_reason"]
+
+
+def test_a_failure_after_the_event_was_seen_is_an_unknown_outcome(pipeline):
+    transfer = pipeline.broadcast(asset="USDC")
+    mine(pipeline)
+    change_receipts(pipeline, status="0x0", logs=[])
+    for _ in range(2):
+        pipeline.settle()
+        assert summary(pipeline, transfer) == ("Mined", "Mined", None)
+    change_receipts(pipeline)
+    pipeline.track()
+    assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
+
+
 def test_a_reorg_discards_the_evidence(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     mine(pipeline)

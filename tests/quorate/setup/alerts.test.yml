@@ -63,7 +63,7 @@ tests:
         exp_alerts:
           - exp_labels: {chain_id: "1", severity: warning}
             exp_annotations:
-              summary: A mined token transfer has no evidence of whether it paid. An administrator can settle it on its page.
+              summary: A mined transfer has no evidence of whether it paid. An administrator can settle it on its page.
       - {alertname: QuorateTransferNotFinal, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateTransferNotFinal
         eval_time: 8m

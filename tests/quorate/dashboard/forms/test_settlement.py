@@ -63,6 +63,7 @@ def test_a_settlement_is_marked_and_frees_nothing(pipeline, ada, transfer, outco
     data = OutboxEvent.objects.filter(type="quorate.transfer.updated").latest("sequence").data
     assert (data["state"], data["settled_by"], data["amount_received"]) == (state, label, None)
     assert pipeline.payment_events() == ["sent", event]
+    assert OutboxEvent.objects.get(type=f"quorate.payment.{event}").data["settled_by"] == label
     audited = PendingEvent.objects.get(act="transfer.settled")
     assert (audited.actor, NOTE in str(audited.detail)) == (label, True)
     assert url(transfer) not in page(ada, transfer)
