@@ -18,7 +18,7 @@ from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RowErr
 from quorate.payments.l1_fee import read_l1_reserve
 from quorate.payments.node_fee_limit import NodeFeeLimit
 from quorate.payments.provider import Block, RpcProvider, has_provider, parse_quantity
-from quorate.payments.token_decimals import NoContract, check_paid_token
+from quorate.payments.token_decimals import NoContract, check_paid_coin, check_paid_token
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
@@ -114,6 +114,11 @@ def prepare_transfers(
         )
     book = policies.current_policy(vault).book
     payments = [describe_payment(order.call, book, chain_id) for order in orders]
+    for position, payment in enumerate(payments):
+        # A gap filler has no amount, and must stay possible.
+        if payment.amount and not payment.asset.contract:
+            with row_errors(position, len(orders)):
+                check_paid_coin(payment.asset)
     fee_limit = NodeFeeLimit.of(book, chain_id)
     if not has_provider(chain_id):
         offline = [_complete_offline(order, chain_id) for order in orders]

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from chains.evm_networks import COIN_DECIMALS
 from quorate.payments.contract_calls import call_for_number, has_code
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.provider import RpcProvider, has_provider
@@ -16,6 +17,7 @@ from wire.typed_input import chain_name, evm_chain_id
 
 # Contracts from before the REVERT instruction (EIP-140) revert with an invalid instruction or jump.
 _OLD_REVERT = re.compile(r"(invalid|bad)[ _]?(fe)?(opcode|instruction|operation|jump)", re.IGNORECASE)
+_COIN_RULE = f"transactions count the coin of an EVM chain with {COIN_DECIMALS} decimals"
 
 
 class NoContract(ProviderUnavailable):
@@ -36,9 +38,15 @@ def check_proposed_tokens(tokens: Mapping[str, NamedToken], **_: Any) -> list[st
     """
     warnings = []
     for field, token in tokens.items():
-        if not (token.contract and (chain_id := evm_chain_id(token.chain))):
+        if not (chain_id := evm_chain_id(token.chain)):
             continue
-        if not has_provider(chain_id):
+        if not token.contract:
+            if token.decimals != COIN_DECIMALS:
+                raise invalid(
+                    f"{field}.decimals",
+                    f"must be {COIN_DECIMALS} for {_name(token)}, not {token.decimals}, because {_COIN_RULE}",
+                )
+        elif not has_provider(chain_id):
             warnings.append(_warn_unchecked(token, "The chain has no RPC provider"))
         elif (actual := _read_decimals(RpcProvider(chain_id), token)) is None:
             warnings.append(_warn_unchecked(token))
@@ -49,6 +57,16 @@ def check_proposed_tokens(tokens: Mapping[str, NamedToken], **_: Any) -> list[st
                 f" {token.contract} reports {actual} decimals",
             )
     return warnings
+
+
+def check_paid_coin(coin: NamedToken) -> None:
+    """Raise ServiceError 2029 if the address book lists a chain's own coin with wrong decimals."""
+    if coin.decimals != COIN_DECIMALS:
+        raise wrong_state(
+            f"The address book lists {_name(coin)} with {coin.decimals} decimals, but {_COIN_RULE}, so the"
+            " amount would be wrong. Correct the coin's decimals in the address book.",
+            "asset",
+        )
 
 
 def check_paid_token(provider: RpcProvider, token: NamedToken) -> list[str]:

@@ -4,6 +4,7 @@ import httpx2
 import pytest
 from django.db import connection
 
+from quorate.payments import replacement
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import BOOK
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
@@ -111,3 +112,22 @@ def test_a_token_that_the_book_already_lists_wrongly_is_not_paid(pipeline):
     assert (reply.error, Transfer.objects.count()) == ((400, 2029, "asset"), 0)
     assert "lists USDC on Ethereum with 8 decimals" in reply.json["error_message"]
     assert pipeline.post().status == 201
+
+
+@pytest.mark.parametrize("chain_id", [5, 777], ids=["with a provider", "without"])
+def test_a_coin_with_other_decimals_than_18_is_neither_proposed_nor_paid(pipeline, chain_id):
+    coin = {"chain": f"chain {chain_id}", "contract": "", "symbol": "GOR", "decimals": 20}
+    assert propose(pipeline, USDC, coin).error == (400, 2006, "policy.book.tokens[1].decimals")
+    overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [coin]})
+    pipeline.chain.chain_id = chain_id
+    reply = pipeline.post(chain_id=chain_id, asset="GOR", amount="0.5", nonce=0, max_fee_per_gas="3000000000")
+    assert (reply.error, Transfer.objects.count()) == ((400, 2029, "asset"), 0)
+    assert f"lists GOR on chain {chain_id} with 20 decimals" in reply.json["error_message"]
+
+
+def test_a_coin_with_wrong_decimals_stops_no_token_payment_and_no_gap_filler(pipeline):
+    coin = {"chain": "chain 5", "contract": "", "symbol": "GOR", "decimals": 20}
+    overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [coin, USDC | {"chain": "chain 5"}]})
+    pipeline.chain.chain_id = 5
+    transfer = pipeline.create(chain_id=5, asset="USDC")
+    assert replacement.prepare_gap_filler(transfer.account, 1).rows
