@@ -44,7 +44,7 @@ class PreparedReplacement:
     """A replacement with the chain's current state, which is left open without an RPC provider.
 
     `rise` is the fee increase in percent if the caller named one. `gas` is the new gas limit, if any.
-    `balance` and `l1_reserve` are in wei.
+    `balance` and `l1_reserve` are in wei. `estimate` is the gas that a speed-up needs now, if that is known.
     """
 
     transfer: Transfer
@@ -55,6 +55,7 @@ class PreparedReplacement:
     balance: int | None = None
     l1_reserve: int = 0
     warnings: Sequence[str] = ()
+    estimate: int | None = None
 
 
 def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None = None) -> PreparedReplacement:
@@ -71,21 +72,22 @@ def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None =
     market = fees.read_market_fees(provider, head)
     balance = read_balance(provider, address, queue.COIN, head.number)
     newest = find_newest(list(Attempt.objects.filter(transfer=transfer, cancels=False)))
-    unsigned, warnings = newest.transaction, list[str]()
+    unsigned, estimate, warnings = newest.transaction, None, list[str]()
     if cancels:
         # The original's gas limit may be the very reason why providers refuse it.
         unsigned = build_cancellation(unsigned, bytes.fromhex(address[2:]))
         gas = choose_gas(provider, head, address, estimate_gas(provider, address, unsigned))
     else:
-        gas, warnings = estimate_again(provider, head, newest)
+        gas, estimate, warnings = estimate_again(provider, head, newest)
     l1_reserve = read_l1_reserve(provider, [replace(unsigned, gas=gas)])
-    return PreparedReplacement(transfer, cancels, rise, market, gas, balance, l1_reserve, warnings)
+    return PreparedReplacement(transfer, cancels, rise, market, gas, balance, l1_reserve, warnings, estimate)
 
 
-def estimate_again(provider: RpcProvider, head: Block, attempt: Attempt) -> tuple[int, list[str]]:
-    """Return the gas limit for a speed-up of the attempt, and warnings. Raises `ProviderUnavailable`.
+def estimate_again(provider: RpcProvider, head: Block, attempt: Attempt) -> tuple[int, int | None, list[str]]:
+    """Return the gas limit for a speed-up of the attempt, the estimate if there is one, and warnings.
 
     A gas limit that the caller named stays, because nodes compare it with the caller's signed request.
+    Raises `ProviderUnavailable`.
     """
     address, gas = attempt.transfer.account.address, attempt.transaction.gas
     try:
@@ -93,18 +95,19 @@ def estimate_again(provider: RpcProvider, head: Block, attempt: Attempt) -> tupl
     except ProviderRefusal as refusal:
         # The transaction may depend on an earlier one that is not mined yet, so this is no reason to refuse.
         problem = refusal.message.rstrip(".")
-        return gas, [f"The gas limit stays {gas}, because the transaction would fail now: {problem}."]
+        return gas, None, [f"The gas limit stays {gas}, because the transaction would fail now: {problem}."]
     if (named := is_gas_named(attempt)) is False:
         gas = gas_cap.limit_gas(provider, head, address, max(gas, fees.add_gas_headroom(estimate)))
         reason = "the chain allows no more"
     else:
         reason = "the caller named it" if named else "the caller may have named it"
     if estimate <= gas:
-        return gas, []
-    return gas, [
+        return gas, estimate, []
+    warning = (
         f"The transaction now needs {estimate} gas, but its gas limit is {gas}, because {reason}. It will"
         " probably be refused or run out of gas. Cancel the transfer, and create a new one."
-    ]
+    )
+    return gas, estimate, [warning]
 
 
 def is_gas_named(attempt: Attempt) -> bool | None:
@@ -147,7 +150,7 @@ def replace_transfer(
         if not attempts or (attempts[-1].cancels and not prepared.cancels):
             raise wrong_state("The transfer is being cancelled, so it cannot be sped up.")
         fee_limit = NodeFeeLimit.of(policies.current_policy(transfer.vault).book, transfer.account.chain_id)
-        replacement = _build_replacement(prepared, attempts[-1], fee_limit)
+        replacement = _choose_replacement(prepared, attempts[-1], fee_limit)
         if prepared.balance is not None:
             check_replacement_funds(transfer, replacement, prepared.balance, prepared.l1_reserve)
         warnings = (*prepared.warnings, *fee_limit.warn(replacement))
@@ -155,6 +158,18 @@ def replace_transfer(
         return request_attempt(
             transfer, replacement, details, actor=actor, description=description, signed_call=signed_call
         )
+
+
+def _choose_replacement(
+    prepared: PreparedReplacement, newest: Attempt, fee_limit: NodeFeeLimit
+) -> EvmTransaction:
+    """Return the replacement, without new gas headroom if that alone exceeds the balance or the fee limit."""
+    roomy = _build_replacement(prepared, newest, fee_limit)
+    if prepared.balance is None or prepared.estimate is None or prepared.estimate > newest.transaction.gas:
+        return roomy
+    kept = _build_replacement(replace(prepared, gas=None), newest, fee_limit)
+    funds = prepared.balance - prepared.l1_reserve
+    return min(roomy, kept, key=lambda each: (fees.max_cost(each) > funds, bool(fee_limit.warn(each))))
 
 
 def _build_replacement(

@@ -119,7 +119,7 @@ class PendingPayment(PendingResult):
         try:
             if gas_named is False:
                 provider = RpcProvider(context.chain_id)
-                gas, warnings = replacement.estimate_again(provider, provider.latest_block(), newest)
+                gas, _, warnings = replacement.estimate_again(provider, provider.latest_block(), newest)
             order = replace(self._order, type=faster.type, fees=FeeChoice(gas, faster.gas_price, tip))
             prepared = prepare_transfers(transfer.vault, context.chain_id, self._sender, [order])
             unsigned = replace(faster, gas=gas)

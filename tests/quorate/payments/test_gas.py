@@ -229,6 +229,31 @@ def test_a_speed_up_raises_a_gas_limit_that_the_caller_left_open_and_never_lower
     assert (pipeline.state(transfer), pipeline.chain.paid_to(RECIPIENT)) == ("Confirmed", ETHER)
 
 
+@pytest.mark.parametrize(
+    ("base_fee", "needed", "gas", "fits"),
+    [
+        (1, TOKEN_TO_EMPTY_BALANCE, 255_204, True),
+        (45, TOKEN_TO_EMPTY_BALANCE, 157_284, True),
+        (45, 157_285, 267_285, False),
+    ],
+)
+def test_a_speed_up_keeps_a_sufficient_gas_limit_to_fit_the_fee_limit(pipeline, base_fee, needed, gas, fits):
+    pipeline.chain.base_fee = base_fee * GWEI
+    need_gas(pipeline, TOKEN_TO_HOLDER)
+    transfer = pipeline.broadcast(asset="USDC")
+    need_gas(pipeline, needed)
+    speed_up(pipeline, transfer)
+    assert (newest(transfer).gas, is_within_default_limit(transfer)) == (gas, fits)
+
+
+def test_a_speed_up_keeps_a_sufficient_gas_limit_to_fit_the_balance(pipeline):
+    need_gas(pipeline, 30_000)
+    transfer = pipeline.broadcast(amount=format_amount(100 * ETHER - 140_000 * 5 * GWEI, 18))
+    need_gas(pipeline, 130_000)
+    speed_up(pipeline, transfer)
+    assert newest(transfer).gas == 140_000
+
+
 def test_a_speed_up_stays_within_the_gas_cap(pipeline):
     transfer = pipeline.broadcast()
     need_gas(pipeline, 15_000_000, osaka=True)
