@@ -187,7 +187,7 @@ def estimate_gas(provider: RpcProvider, sender: str, transaction: EvmTransaction
 
     Raises `ProviderRefusal` if it would fail.
     """
-    return provider.simulate(parse_quantity, "eth_estimateGas", _call_parameters(sender, transaction))
+    return provider.simulate(_parse_estimate, "eth_estimateGas", _call_parameters(sender, transaction))
 
 
 def describe_payment(call: EvmCall, book: AddressBook, chain_id: int) -> Payment:
@@ -295,7 +295,7 @@ def _simulate(
     """Return the gas that the transaction needs. Raises `ProviderRefusal` if it would fail."""
     parameters = _estimate_parameters(sender, order, transaction)
     try:
-        gas = provider.simulate(parse_quantity, "eth_estimateGas", parameters)
+        gas = provider.simulate(_parse_estimate, "eth_estimateGas", parameters)
         # ERC-20 allows a token to refuse a transfer by returning false, without reverting.
         if decode_token_transfer(order.call):
             call = {name: parameters[name] for name in ("from", "to", "data")}
@@ -309,6 +309,13 @@ def _simulate(
         )
         message = f"The transaction would fail: {detail.rstrip('.')}.{advice}"
         raise ProviderRefusal(refusal.rpc_code, message, refusal.data) from None
+    return gas
+
+
+def _parse_estimate(result: Any) -> int:
+    """Parse the result of eth_estimateGas. Raises ValueError for 0, with which no transaction can run."""
+    if not (gas := parse_quantity(result)):
+        raise ValueError
     return gas
 
 

@@ -119,6 +119,15 @@ def test_a_named_gas_limit_below_21000_is_accepted_only_where_it_suffices(pipeli
     assert newest(pipeline.create(gas=15_000)).gas == 15_000
 
 
+def test_an_estimate_of_no_gas_is_an_outage(pipeline):
+    transfer = pipeline.broadcast()
+    need_gas(pipeline, 0)
+    assert (pipeline.post().status, pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status) == (
+        503,
+        503,
+    )
+
+
 def test_no_gas_limit_exceeds_the_cap_of_osaka(pipeline):
     need_gas(pipeline, 21_000, osaka=True)
     reply = pipeline.post(gas=CAP + 1)
