@@ -47,6 +47,10 @@ _HELP_TEXTS = {
     "amount": "A payment above this amount needs the approvals below. Network fees count too.",
     "approvals": "Limits with the same number of approvals form one tier.",
 }
+_COIN_SYMBOL_HELP = (
+    "Limits add up by symbol, across all networks. If this coin has no value, use a symbol such as testETH, "
+    "so that it does not share the limits of a real coin."
+)
 _EXAMPLES = {
     RECIPIENTS: "name,network,address\nAcme Ltd,Ethereum,0x…",
     TOKENS: "symbol,network,contract,decimals\nUSDC,Ethereum,0x…,6",
@@ -188,6 +192,7 @@ def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
         form = EntryForm(ctx.post_data, draft, table, original)
         if table is TOKENS and not original and (chain_id := request.GET.get("coin_of")):
             form.initial = {"chain": _OTHER_NETWORK, "other_chain": chain_id, "decimals": COIN_DECIMALS}
+            form.fields["symbol"].help_text = _COIN_SYMBOL_HELP
         if form.is_valid():
             form.save(request)
             return redirect_after_post(table_url(vault, table))

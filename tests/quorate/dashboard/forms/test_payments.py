@@ -78,7 +78,9 @@ def test_the_review_of_an_unnamed_coin_links_to_the_entry_that_names_it(keyed, o
     assert "has not been submitted yet" in named
     assert entry not in named
     assert f'href="{entry}?table=tokens&amp;coin_of=7777"' in unnamed
-    filled = olga.get(entry, {"table": "tokens", "coin_of": "7777"}).context["form"].initial
+    page = olga.get(entry, {"table": "tokens", "coin_of": "7777"})
+    assert "use a symbol such as testETH" in page.text
+    filled = page.context["form"].initial
     assert olga.post(f"{entry}?table=tokens", filled | {"symbol": "COIN"}).status_code == 302
 
 
