@@ -18,7 +18,7 @@ from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RowErr
 from quorate.payments.l1_fee import read_l1_reserve
 from quorate.payments.node_fee_limit import NodeFeeLimit
 from quorate.payments.provider import Block, RpcProvider, has_provider, parse_quantity
-from quorate.payments.token_decimals import NoContract, check_paid_token
+from quorate.payments.token_decimals import NoContract, check_paid_coin, check_paid_token
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
@@ -114,6 +114,11 @@ def prepare_transfers(
         )
     book = policies.current_policy(vault).book
     payments = [describe_payment(order.call, book, chain_id) for order in orders]
+    for position, payment in enumerate(payments):
+        # A gap filler has no amount, and must stay possible.
+        if payment.amount and not payment.asset.contract:
+            with row_errors(position, len(orders)):
+                check_paid_coin(payment.asset)
     fee_limit = NodeFeeLimit.of(book, chain_id)
     if not has_provider(chain_id):
         offline = [_complete_offline(order, chain_id) for order in orders]
@@ -182,7 +187,7 @@ def estimate_gas(provider: RpcProvider, sender: str, transaction: EvmTransaction
 
     Raises `ProviderRefusal` if it would fail.
     """
-    return provider.simulate(parse_quantity, "eth_estimateGas", _call_parameters(sender, transaction))
+    return provider.simulate(_parse_estimate, "eth_estimateGas", _call_parameters(sender, transaction))
 
 
 def describe_payment(call: EvmCall, book: AddressBook, chain_id: int) -> Payment:
@@ -290,7 +295,7 @@ def _simulate(
     """Return the gas that the transaction needs. Raises `ProviderRefusal` if it would fail."""
     parameters = _estimate_parameters(sender, order, transaction)
     try:
-        gas = provider.simulate(parse_quantity, "eth_estimateGas", parameters)
+        gas = provider.simulate(_parse_estimate, "eth_estimateGas", parameters)
         # ERC-20 allows a token to refuse a transfer by returning false, without reverting.
         if decode_token_transfer(order.call):
             call = {name: parameters[name] for name in ("from", "to", "data")}
@@ -304,6 +309,13 @@ def _simulate(
         )
         message = f"The transaction would fail: {detail.rstrip('.')}.{advice}"
         raise ProviderRefusal(refusal.rpc_code, message, refusal.data) from None
+    return gas
+
+
+def _parse_estimate(result: Any) -> int:
+    """Parse the result of eth_estimateGas. Raises ValueError for 0, with which no transaction can run."""
+    if not (gas := parse_quantity(result)):
+        raise ValueError
     return gas
 
 
