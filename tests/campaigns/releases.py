@@ -25,6 +25,7 @@ from product import VERSION
 from quickstart.processes import ROOT, ProcessSupervisor
 from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
+from wire.software_version import parse_version
 
 RELEASES = {
     "0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107",
@@ -224,7 +225,9 @@ class Installation:
         for app, target in documented_downgrade_steps(before.version):
             self.run_on_site(now, "manage.py", "migrate", app, target)
         applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
-        assert applied == before.migrations(), sorted(applied ^ before.migrations())
+        # Releases from 0.3.0 on run on every later schema.
+        expected = (now if parse_version(before.version) >= parse_version("0.3.0") else before).migrations()
+        assert applied == expected, sorted(applied ^ expected)
 
     def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
         with psycopg.connect(self._environment["DATABASE_URL"]) as connection:

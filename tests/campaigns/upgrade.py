@@ -215,7 +215,7 @@ class Upgrade:
         at.api.post(f"/requests/{request_id}/cancel")
 
     def the_site_goes_back(self) -> None:
-        """all nodes released again, today's migrations taken back: every request is shown, all of it works"""
+        """all nodes released again, the database rolled back: every request is shown, all of it works"""
         at = self._at
         at.start_nodes(self._before, "bob", "carol")
         at.take_migrations_back(self._before, TODAY)
