@@ -165,6 +165,10 @@ class PolicyChange(Request):
         allows_more = old.forbids not in ("", new.forbids)
         return allows_more or new.approvals < old.approvals or new.lists_payroll > old.lists_payroll
 
+    def has_votes(self, policy: Policy | None = None) -> bool:
+        """All holders together can change a policy that asks for more approvals than there are holders."""
+        return super().has_votes(policy) or self.votes.keys() >= set(self.source.members)
+
 
 @dataclass(eq=False)
 class GroupRequest(Request):
