@@ -33,7 +33,7 @@ COMPUTED = {
         f"share_set.{state}" for state in share_set_statement.STATES
     },
     ("tss/restore/rebuild.py", "_UPLOADED_EVENT"): {"shown_as_past"},
-    ("quorate/payments/tracking/inclusion.py", "kind"): {"mined", "failed"},
+    ("quorate/payments/tracking/outcomes.py", "kind"): {"mined", "failed"},
 }
 # This is the default of `change_transfer`.
 DEFAULTS = {"transfer.updated"}
