@@ -4,7 +4,7 @@ A result that decides a write is valid only while the account is locked (`accoun
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import count
 from typing import NamedTuple
 
@@ -103,8 +103,8 @@ class QueueSnapshot:
         taken = {row.nonce for row in self._rows if row.is_live and not row.gives_way}
         return (nonce for nonce in count(first) if nonce not in taken)
 
-    def has_unapproved_filler(self, nonces: Collection[int]) -> bool:
-        return any(row.gives_way and row.nonce in nonces for row in self._rows)
+    def has_unapproved_filler(self) -> bool:
+        return any(row.gives_way for row in self._rows)
 
     def reserved_funds(self, *, except_nonce: int | None = None) -> Counter[str]:
         """Return the most that the transfers can spend, by token contract or `COIN`.

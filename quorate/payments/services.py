@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from django.db import IntegrityError, connection, transaction
+from django.db.models import QuerySet
 
 from chains.addresses import evm_checksum_address
 from chains.amounts import format_decimal
@@ -27,7 +28,7 @@ from quorate.payments.preparation import (
 from quorate.payments.wakeups import wake_account
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE
-from tss.models import RequestType, TssRequest
+from tss.models import RequestType, State, TssRequest
 from tss.requests.lifecycle import batched_request_writes
 from tss.services import cancel_request, create_request
 from vaults import policies
@@ -104,7 +105,7 @@ def create_transfers(
             locked_account(prepared.vault, prepared.chain_id, prepared.sender) as account,
             batched_request_writes(),
         ):
-            queued = queue.QueueSnapshot(account, prepared.chain.mined_count if prepared.chain else 0)
+            queued = _read_queue(account, prepared.chain.mined_count if prepared.chain else 0)
             rows = _assign_nonces(account, prepared, queued)
             if prepared.chain is not None:
                 _check_funds(account, prepared.chain, rows, queued, prepared.l1_reserve)
@@ -226,8 +227,8 @@ def _assign_nonces(
                 _check_named_nonce(account, prepared.chain, row)
             nonce = next(available) if row.order.nonce is None else row.order.nonce
         rows.append(replace(row, transaction=replace(row.transaction, nonce=nonce)))
-    if queued.has_unapproved_filler(nonces := [row.transaction.nonce for row in rows]):
-        _withdraw_gap_fillers(account, nonces)
+    if queued.has_unapproved_filler():
+        _withdraw_gap_fillers(account, [row.transaction.nonce for row in rows])
     return rows
 
 
@@ -256,21 +257,27 @@ def _check_named_nonce(account: Account, chain: ChainView | None, row: PreparedR
             )
 
 
+def _read_queue(account: Account, mined_count: int) -> queue.QueueSnapshot:
+    """Return the queue of a locked account. No gap filler in it can be approved until the commit."""
+    queued = queue.QueueSnapshot(account, mined_count)
+    if not queued.has_unapproved_filler():
+        return queued
+    # The requests are locked in the order of their ids, as everywhere else, to avoid a deadlock.
+    requests = _select_filler_requests(queue.live_attempts(account, mined_count)).order_by("pk")
+    list(requests.select_for_update(no_key=connection.vendor == "postgresql").values_list("pk"))
+    return queue.QueueSnapshot(account, mined_count)
+
+
+def _select_filler_requests(attempts: "QuerySet[Attempt]") -> "QuerySet[TssRequest]":
+    fillers = attempts.filter(transfer__fills_gap=True, state=AttemptState.PENDING)
+    return TssRequest.objects.filter(pk__in=fillers.values("request"))
+
+
 def _withdraw_gap_fillers(account: Account, nonces: Sequence[int]) -> None:
     """Cancel the requests of unapproved gap fillers for these nonces, which could otherwise win them."""
-    fillers = queue.live_attempts(account, min(nonces)).filter(
-        transfer__nonce__in=nonces, transfer__fills_gap=True, state=AttemptState.PENDING
-    )
-    # The requests are locked in the order of their ids, as everywhere else, to avoid a deadlock.
-    requests = TssRequest.objects.filter(pk__in=fillers.values("request")).order_by("pk")
-    for request in requests.select_for_update(no_key=connection.vendor == "postgresql"):
-        try:
-            cancel_request(actor=lifecycle.ACTOR, request=request)
-        except ServiceError:
-            # Its last approval has just arrived. Internal errors are not stored as the response to a request.
-            raise ServiceError(
-                ErrorCode.INTERNAL, "The account's queue has just changed. Try again."
-            ) from None
+    attempts = queue.live_attempts(account, min(nonces)).filter(transfer__nonce__in=nonces)
+    for request in _select_filler_requests(attempts).filter(state=State.AWAITING_APPROVAL).order_by("pk"):
+        cancel_request(actor=lifecycle.ACTOR, request=request)
 
 
 def _check_funds(

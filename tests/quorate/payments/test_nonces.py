@@ -10,6 +10,7 @@ from quorate.payments import queue
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI
+from tss.models import TssRequest
 from wire.transfer_request import EvmCall
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
@@ -120,6 +121,19 @@ def test_a_new_transfer_takes_the_place_of_an_unapproved_filler(pipeline):
     pipeline.sign(new)
     pipeline.settle()
     assert [pipeline.state(each) for each in (filler, new, behind)] == ["Cancelled", "Confirmed", "Confirmed"]
+
+
+def test_a_filler_that_is_approved_while_a_transfer_is_created_keeps_its_nonce(pipeline, monkeypatch):
+    strand(pipeline)
+    request = pipeline.newest_request(Transfer.objects.get(fills_gap=True))
+    original = queue.QueueSnapshot.has_unapproved_filler
+
+    def approve_meanwhile(snapshot, *arguments):
+        TssRequest.objects.filter(pk=request.pk).update(state="Running")
+        return original(snapshot, *arguments)
+
+    monkeypatch.setattr(queue.QueueSnapshot, "has_unapproved_filler", approve_meanwhile)
+    assert pipeline.create().nonce == 2
 
 
 def test_a_rejected_filler_is_not_requested_again(pipeline):
