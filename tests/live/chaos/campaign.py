@@ -41,6 +41,8 @@ def run_campaign(folder: Path, seed: str, transfers: int, accounts: int) -> None
             running_stack(folder, proxied=False, ETHEREUM_NODES=f"1={url}", **_SETTINGS)
         )
         treasury = Treasury.create(stack, chain, accounts)
+        # The set-up asks the provider for decimals, and does not repeat its requests.
+        proxy.is_faulty = True
         payments = plan_payments(seed, transfers, treasury.accounts)
         clients = resources.enter_context(closing(Clients(treasury, miner, proxy, counts)))
         began = time.monotonic()

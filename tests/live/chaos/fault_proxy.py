@@ -58,7 +58,7 @@ class FaultProxy:
         self._outage = []
         # This maps a recipient to the raw transaction that is kept from the miner, once it has arrived.
         self._stalled = {}
-        self.is_faulty = True
+        self.is_faulty = False
 
     @contextmanager
     def serving(self):
