@@ -20,7 +20,7 @@ from benchmarks.checkouts import describe, in_turns, running
 _WORK = """
 import datetime, django, json, sys, time
 django.setup()
-from quorate.audit.sequencer import append_pending
+from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.search.index import index_next_requests
 from tss import compaction, retention

@@ -15,7 +15,7 @@ from typing import Any
 from django.db import connection, transaction
 from django.db.models import DateTimeField, Model
 
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tss.models import (
     Approval,
     Ceremony,

@@ -33,7 +33,8 @@ from benchmarks.checkouts import Checkout, describe, in_turns, running
 _LISTENER = """
 import asyncio, django, importlib, os, sys, time
 django.setup()
-package = "quorate.runtime.pubsub" if os.path.exists("quorate/runtime/pubsub.py") else "runtime.wakeups"
+names = ("foundation.runtime.pubsub", "quorate.runtime.pubsub", "runtime.wakeups")
+package = next(name for name in names if os.path.exists(name.replace(".", "/") + ".py"))
 
 async def listen():
     async with importlib.import_module(package).subscribe("nobody"):

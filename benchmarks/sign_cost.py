@@ -30,7 +30,7 @@ from benchmarks.coordinator import benchmark_stack
 from benchmarks.footprint import count_connections, resident_megabytes
 from benchmarks.sign_throughput import HOLDERS, run
 from tests.live.stack import Stack
-from wire.node_request_signature import sign_request
+from wire.node_api.node_request_signature import sign_request
 
 CALLERS, MORE_CALLERS, NODES, REQUESTS = 8, 80, 1000, 1_000_000
 # The kind of process for each word in a command line.

@@ -20,16 +20,16 @@ from typing import Any
 from mpc.certificate import Certificate, CurveResult, activated_message, prepared_message
 from mpc.curves import SCALAR_SIZE, curve_named
 from mpc.keyshare import KeyShare
-from signers.store.anchors import AnchorStore
-from signers.store.database import NodeDatabase
-from signers.store.held_keys import expected_keys
-from signers.store.policy_status import PolicyStatus, PolicyStatuses
-from signers.store.shares import ShareStore, share_associated_data
+from signers.store.engine.database import NodeDatabase
+from signers.store.tables.anchors import AnchorStore
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.policy_status import PolicyStatus, PolicyStatuses
+from signers.store.tables.shares import ShareStore, share_associated_data
 from signers.workflow.node import SignerNode
-from wire.manifest import Manifest
-from wire.policy_statement import KnownGroup, SignedPolicyStatement
+from wire.holders.manifest import Manifest
+from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import VaultPolicy
 
 _KEY_GEN = "(SELECT id FROM tss_tssrequest WHERE vault_id = %(vault)s AND type = 'KeyGen')"
 _CEREMONY = f"(SELECT session_id FROM tss_ceremony WHERE request_id = {_KEY_GEN})"  # noqa: S608

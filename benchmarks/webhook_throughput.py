@@ -93,7 +93,8 @@ def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: i
     from django.core.management import call_command
     from django.db import transaction
 
-    from quorate.webhooks import outbox, services
+    from foundation.events import outbox
+    from quorate.webhooks import services
     from vaults import services as vaults
     from vaults.actors import Actor
 

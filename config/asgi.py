@@ -32,7 +32,7 @@ from config.middleware.body_limit import BodyLimitMiddleware  # noqa: E402
 from config.middleware.cors import CorsMiddleware  # noqa: E402
 from config.middleware.request_ids import RequestIdMiddleware  # noqa: E402
 from config.middleware.response_signing import ResponseSigningMiddleware  # noqa: E402
-from quorate.runtime import shutdown  # noqa: E402
+from foundation.runtime import shutdown  # noqa: E402
 
 
 class CoordinatorApp:

@@ -4,8 +4,8 @@ For each request Django's handler creates a thread, two tasks and a temporary fi
 threads. That took a third of the processor time of reading a TSS request, and two thirds of a health check.
 
 The short path sends neither `request_started` nor `request_finished`, so no receiver of these signals sees
-such a request. Django does not close its database connection either; `quorate.runtime.thread_pool` does. The
-path calls undocumented methods of ASGIHandler, so requirements/run.in pins Django's minor version.
+such a request. Django does not close its database connection either; `foundation.runtime.thread_pool` does.
+The path calls undocumented methods of ASGIHandler, so requirements/run.in pins Django's minor version.
 """
 
 from io import BytesIO

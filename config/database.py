@@ -6,8 +6,8 @@ from urllib.parse import quote, urlencode
 
 from config.environment import InvalidSetting
 from config.url_parsing import parse_server_url
+from foundation.runtime import db_timeouts
 from product import VERSION
-from quorate.runtime import db_timeouts
 
 # These libpq options apply unless the URL sets them. A host gets 3 seconds to accept a connection, and a
 # connection is dropped when its host has acknowledged nothing for 10 seconds.
@@ -39,8 +39,8 @@ def postgres_settings(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
         # Without this, libpq would accept a standby, where nothing can be committed.
         options.setdefault("target_session_attrs", "read-write")
     # The imports are local because a coordinator on SQLite does not need psycopg.
-    from quorate.db.connection import BatchingConnection
-    from quorate.db.failover import keep_reconnecting
+    from foundation.db.connection import BatchingConnection
+    from foundation.db.failover import keep_reconnecting
 
     # Under ASGI threads are short-lived, so a pool keeps the connections open between requests.
     options["pool"] = {

@@ -12,7 +12,7 @@ from celery.worker import WorkController
 from celery.worker import state as worker_state
 
 from config.celery import app
-from quorate.runtime.celery_heartbeats import HeartbeatScheduler
+from foundation.runtime.celery_heartbeats import HeartbeatScheduler
 
 _STOP_TIMEOUT_S = 10.0
 
@@ -36,7 +36,7 @@ class EmbeddedWorker:
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""
-        from quorate.runtime import task_queue
+        from foundation.runtime import task_queue
         from quorate.webhooks import delivery_worker
         from tss import job_queue
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from django.core.exceptions import PermissionDenied, SuspiciousOperation
 from django.http import Http404
 
-from quorate.audit import log_context
+from foundation.audit import log_context
 
 
 class JsonFormatter(logging.Formatter):

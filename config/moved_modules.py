@@ -1,31 +1,41 @@
-"""Import aliases for the models of the apps that moved below `quorate/`.
+"""Import aliases for the released paths of models whose apps have moved.
 
-Releases up to 0.2.0 offered `webhooks.models` and its siblings. Those names still import, and give the same
-module objects as `quorate.webhooks.models`, so that Django registers each model only once.
+An alias gives the same module object as the real path, so that Django registers each model only once.
 """
 
 import sys
+import warnings
 from collections.abc import Sequence
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
-_MOVED_APPS = ("accounts", "audit", "dashboard", "relay", "rpc", "waas", "webhooks")
+# `foundation` is internal, so these stay the public paths of its models.
+_PUBLIC = {"quorate.audit": "foundation.audit", "quorate.webhooks": "foundation.events"}
+# Releases up to 0.2.0 had these apps at the top level.
+_DEPRECATED = {
+    app: f"quorate.{app}" for app in ("accounts", "audit", "dashboard", "relay", "rpc", "waas", "webhooks")
+}
+_ALIASES = _PUBLIC | _DEPRECATED
 
 
 class _ModelsAliasFinder(MetaPathFinder, Loader):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        app, _, module = fullname.partition(".")
-        if app not in _MOVED_APPS or module not in ("", "models"):
-            return None
-        return ModuleSpec(fullname, self, is_package=not module)
+        app = fullname.removesuffix(".models")
+        return ModuleSpec(fullname, self, is_package=app == fullname) if app in _ALIASES else None
 
     def exec_module(self, module: ModuleType) -> None:
-        if module.__name__.endswith(".models"):
-            sys.modules[module.__name__] = import_module(f"quorate.{module.__name__}")
+        name = module.__name__
+        if name in _ALIASES:
+            return
+        app = name.removesuffix(".models")
+        current = f"{_ALIASES[app]}.models"
+        if app in _DEPRECATED:
+            warnings.warn(f"{name} is deprecated. Use {current}.", DeprecationWarning, stacklevel=2)
+        sys.modules[name] = import_module(current)
 
 
 def install_aliases() -> None:

@@ -10,7 +10,7 @@ from ipaddress import IPv6Address, ip_address
 from urllib.parse import parse_qsl, quote, unquote
 
 from config.environment import InvalidSetting
-from quorate.runtime import redis_sentinel
+from foundation.runtime import redis_sentinel
 
 _HOST = re.compile(r"(?:https?://)?(?P<host>.*?)(?::443)?/?")
 _ORIGIN = re.compile(r"(?:(?P<scheme>https?)://)?(?P<host>.*?)(?::(?P<port>\d{1,5}))?/?")

@@ -11,7 +11,7 @@ import product
 from quickstart import signer_command
 from quickstart.private_files import write_atomically
 from quickstart.processes import python_command
-from wire.intent import REQUEST_TYPES, SIGN
+from wire.intents.intent import REQUEST_TYPES, SIGN
 
 # Only a demo policy may approve all of this automatically, and only on loopback (R11).
 DEMO_POLICY = """\

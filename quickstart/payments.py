@@ -6,7 +6,7 @@ from client import Quorate
 from mpc.message_hash import hash_message
 from quickstart.output import DemoOutput
 from quickstart.state_file import DemoStateFile
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.summaries.effects import summarize_effects
 
 PATH = "m/44/60/0/0/0"

@@ -9,7 +9,7 @@ from quickstart import payments
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.output import DemoOutput
 from quickstart.state_file import DemoStateFile
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 _FUNDS, _PAID, _REFUSED = 100, "1.25", "2.5"
 _CHAIN, _DECIMALS = f"chain {CHAIN_ID}", 18

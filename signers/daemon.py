@@ -14,7 +14,7 @@ from types import FrameType
 from signers import __version__
 from signers.errors import NodeError
 from signers.platforms import processes
-from signers.store.encryption import UnlockSecret
+from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode
 

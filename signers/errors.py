@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 
 from chains.confusables import is_spelling_joiner, is_visible
 from mpc.errors import MPCError
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 
 def sanitize(text: str, limit: int | None = 1 << 15) -> str:
@@ -51,7 +51,7 @@ class SessionAbort(NodeError):
     """An error that ends a running ceremony.
 
     `blamed` is the index of the participant at fault, or 0 if nobody can be blamed. `proof` contains the
-    messages that this participant signed (see `wire.abort`).
+    messages that this participant signed (see `wire.ceremonies.abort`).
     """
 
     def __init__(self, code: str, message: str, blamed: int = 0, proof: tuple[bytes, ...] = ()) -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from signers.errors import NodeError
 from signers.platforms import files
-from wire.canonical_json import Json, parse_json
+from wire.codec.canonical_json import Json, parse_json
 from wire.user_input import UserInputError, read_lines, read_text
 
 _MAX_BYTES = 1 << 16

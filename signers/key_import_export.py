@@ -15,16 +15,16 @@ from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
 from signers.private_key_formats import ParsedPrivateKey
 from signers.rooms.key_store import RoomKeyStore
-from signers.store.held_keys import expected_keys
-from signers.store.waiting_keys import EXPORT, IMPORT, WaitingKey, import_name
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.waiting_keys import EXPORT, IMPORT, WaitingKey, import_name
 from signers.workflow.node import SignerNode
-from wire.canonical_json import CanonicalError, parse_json
-from wire.envelope import Envelope, EnvelopeError
-from wire.fields import FieldReader, WireError
-from wire.intent import CURVES, ExpectedKey, Intent
-from wire.key_import_export import ExportRecipient
-from wire.manifest import MAX_PARTICIPANTS
-from wire.wallet_order import DOMAIN as WALLET
+from wire.ceremonies.envelope import Envelope, EnvelopeError
+from wire.codec.canonical_json import CanonicalError, parse_json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.intents.intent import CURVES, ExpectedKey, Intent
+from wire.intents.key_import_export import ExportRecipient
+from wire.wallets.wallet_order import DOMAIN as WALLET
 
 MAX_PACKAGE_BYTES = 4 << 20
 

@@ -6,8 +6,8 @@ from mpc.protocol import BROADCAST
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
 from signers.errors import SessionAbort, sanitize
-from wire.abort import Abort
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
 
 _MAX_ABORT_MESSAGE = 400
 

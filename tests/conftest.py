@@ -19,14 +19,14 @@ from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
 
 from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFile, WhiteNoiseMiddleware
+from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
-from quorate.runtime import rate_limiter
 from signers.backups import backup_restore as backups
-from signers.store.encryption import KdfCost
+from signers.store.engine.encryption import KdfCost
 from tests import fixture_cache
 from tests.scheduling import Scheduling, sort_key
-from wire import ceremony_context
+from wire.ceremonies import ceremony_context
 
 # No test fails because it is slow: on a busy machine, the first example in a fresh clone takes seconds,
 # because Hypothesis sorts all of Unicode. A fixture may be shared by all examples of a test.

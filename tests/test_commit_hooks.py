@@ -4,7 +4,7 @@ import ast
 
 from product import ROOT
 
-PACKAGES = ("config", "quickstart", "quorate", "tss", "vaults")
+PACKAGES = ("config", "foundation", "quickstart", "quorate", "tss", "vaults")
 
 
 def test_what_runs_after_a_commit_fails_nobody():

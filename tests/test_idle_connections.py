@@ -31,7 +31,7 @@ from quorate.payments.provider import RpcProvider
 from quorate.setup import smoke_test
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
 from signers.rooms.relay_client import HttpRelay
-from signers.store.encryption import UnlockSecret
+from signers.store.engine.encryption import UnlockSecret
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.workflow import notification_transport
 from signers.workflow.node import create_node, open_store

@@ -13,16 +13,17 @@ from types import SimpleNamespace
 import pytest
 from django.urls import reverse
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from quorate.dashboard import selectors as console_selectors
-from quorate.dashboard.forms import audit_log
+from quorate.dashboard.audit import audit_log
 from quorate.rpc import views as rpc_views
 from quorate.rpc.errors import RpcError
 from signers.checks import local_policy
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import NodeError
-from signers.store import backup_records, history
+from signers.store import backup_records
 from signers.store import store as node_store
+from signers.store.tables import history
 from signers.wallets import signer as wallet_signer
 from signers.wallets.sync_messages import WalletCeremonyRequest, WalletSyncResponse
 from signers.workflow import admission, outbox
@@ -39,23 +40,23 @@ from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
 from vaults.services import groups
-from wire import address_book
-from wire.address_book import AddressBook, NamedContract
-from wire.attachments import attachment_hash, is_attachment
-from wire.contract_descriptors import ContractDescriptors
-from wire.fields import WireError
-from wire.node_request_signature import sign_request, verify_request
-from wire.sign_batch import BatchItem, SignBatch
-from wire.signed_request import SignedHttpRequest, SignedRequestChain
-from wire.vault_policy import VaultPolicy
+from wire.codec.fields import WireError
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.node_api.node_request_signature import sign_request, verify_request
+from wire.policy import address_book
+from wire.policy.address_book import AddressBook, NamedContract
+from wire.policy.attachments import attachment_hash, is_attachment
+from wire.policy.contract_descriptors import ContractDescriptors
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
 
 __all__ = ["_world_template", "ann", "coordinator", "tenant", "world"]
 
 TESTS = Path(__file__).resolve().parent
 UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "Days": 24 * 3600 * 1000, "Seconds": 1000}
-OPEN = "wire.open_request_limits:MAX_OPEN_REQUESTS"
-SIGN_RESERVE = f"{OPEN} + wire.open_request_limits:RESERVED_FOR_SIGN"
-OTHER_RESERVE = f"{SIGN_RESERVE} + wire.open_request_limits:RESERVED_FOR_OTHER_TYPES"
+OPEN = "wire.node_api.open_request_limits:MAX_OPEN_REQUESTS"
+SIGN_RESERVE = f"{OPEN} + wire.node_api.open_request_limits:RESERVED_FOR_SIGN"
+OTHER_RESERVE = f"{SIGN_RESERVE} + wire.node_api.open_request_limits:RESERVED_FOR_OTHER_TYPES"
 OPEN_TEST = "tss/test_open_request_limits.py::test_each_request_has_room_up_to_its_limit"
 # The rows of the table in their order: the start of the label, the constant, and the test at the edge. A test
 # without a file is in this module.
@@ -70,34 +71,42 @@ LIMITS = [
         "mpc.session:MAX_PAIRED",
         "mpc/test_session.py::test_pairs_need_secp256k1_and_a_group_of_at_most_32",
     ),
-    ("Groups in a vault", "wire.policy_statement:MAX_GROUPS", "test_groups_in_a_vault"),
+    ("Groups in a vault", "wire.policy.policy_statement:MAX_GROUPS", "test_groups_in_a_vault"),
     (
         "Recipients",
-        "wire.address_book:MAX_RECIPIENTS",
+        "wire.policy.address_book:MAX_RECIPIENTS",
         "wire/test_recipient_names.py::test_an_address_book_has_at_most_5000_recipients",
     ),
-    ("Tokens", "wire.address_book:MAX_TOKENS", "test_lists_of_signed_objects"),
-    ("Contracts", "wire.address_book:MAX_CONTRACTS", "test_lists_of_signed_objects"),
-    ("Size of an address book", "wire.attachments:MAX_ATTACHMENT_BYTES", "test_size_of_an_attachment"),
-    ("Descriptors of", "wire.contract_descriptors:MAX_DOCUMENTS", "test_lists_of_signed_objects"),
-    ("Functions and messages", "wire.contract_descriptors:MAX_FORMATS", "test_lists_of_signed_objects"),
+    ("Tokens", "wire.policy.address_book:MAX_TOKENS", "test_lists_of_signed_objects"),
+    ("Contracts", "wire.policy.address_book:MAX_CONTRACTS", "test_lists_of_signed_objects"),
+    ("Size of an address book", "wire.policy.attachments:MAX_ATTACHMENT_BYTES", "test_size_of_an_attachment"),
+    ("Descriptors of", "wire.policy.contract_descriptors:MAX_DOCUMENTS", "test_lists_of_signed_objects"),
+    (
+        "Functions and messages",
+        "wire.policy.contract_descriptors:MAX_FORMATS",
+        "test_lists_of_signed_objects",
+    ),
     ("Size of a contract's", "chains.erc7730.descriptor:MAX_BYTES", "test_lists_of_signed_objects"),
-    ("Size of all descriptors", "wire.contract_descriptors:MAX_TOTAL_BYTES", "test_size_of_all_descriptors"),
-    ("Spending tiers", "wire.vault_policy:MAX_SPENDING_TIERS", "test_lists_of_signed_objects"),
-    ("Entries in a policy's", "wire.vault_policy:MAX_CALLS", "test_lists_of_signed_objects"),
+    (
+        "Size of all descriptors",
+        "wire.policy.contract_descriptors:MAX_TOTAL_BYTES",
+        "test_size_of_all_descriptors",
+    ),
+    ("Spending tiers", "wire.policy.vault_policy:MAX_SPENDING_TIERS", "test_lists_of_signed_objects"),
+    ("Entries in a policy's", "wire.policy.vault_policy:MAX_CALLS", "test_lists_of_signed_objects"),
     (
         "Watched addresses",
         "chains.bitcoin.change_outputs:MAX_INDEX",
         "chains/test_bitcoin_ownership.py::test_change_goes_only_where_a_wallet_finds_it",
     ),
-    ("Days until", "wire.intent:MAX_LIFETIME_MS", "test_lifetime_of_a_request"),
+    ("Days until", "wire.intents.intent:MAX_LIFETIME_MS", "test_lifetime_of_a_request"),
     (
         "Attempts of a request",
-        "wire.ceremony_context:MAX_ATTEMPTS",
+        "wire.ceremonies.ceremony_context:MAX_ATTEMPTS",
         "signers/test_approval_checks.py::test_r20_the_last_allowed_attempt_starts",
     ),
     ("Messages in a Sign", "mpc.signing:MAX_ITEMS", "test_lists_of_signed_objects"),
-    ("Size of all messages", "wire.sign_batch:MAX_MESSAGE_BYTES", "test_lists_of_signed_objects"),
+    ("Size of all messages", "wire.intents.sign_batch:MAX_MESSAGE_BYTES", "test_lists_of_signed_objects"),
     (
         "Rows in a payout",
         "quorate.payments.preparation:MAX_ROWS",
@@ -113,45 +122,49 @@ LIMITS = [
         "quorate.deposits.rescans:MAX_RESCAN_BLOCKS",
         "quorate/deposits/test_api.py::test_a_rescan_needs_a_followed_chain_and_a_bounded_range",
     ),
-    ("Signed API requests", "wire.signed_request:MAX_HTTP_REQUESTS", "test_lists_of_signed_objects"),
+    ("Signed API requests", "wire.signing.signed_request:MAX_HTTP_REQUESTS", "test_lists_of_signed_objects"),
     ("Open requests, for a Sign in any", OPEN, OPEN_TEST),
     ("Open requests, for a Sign in a vault", SIGN_RESERVE, OPEN_TEST),
-    ("Open requests in a vault's", "wire.open_request_limits:RESERVED_PER_VAULT", OPEN_TEST),
+    ("Open requests in a vault's", "wire.node_api.open_request_limits:RESERVED_PER_VAULT", OPEN_TEST),
     ("Open requests, for a request", OTHER_RESERVE, OPEN_TEST),
     (
         "Open requests, for a Recovery",
-        f"{OTHER_RESERVE} + wire.open_request_limits:RESERVED_FOR_RECOVERY",
+        f"{OTHER_RESERVE} + wire.node_api.open_request_limits:RESERVED_FOR_RECOVERY",
         OPEN_TEST,
     ),
-    ("Size of the open requests", "wire.open_request_limits:MAX_OPEN_BYTES", OPEN_TEST),
+    ("Size of the open requests", "wire.node_api.open_request_limits:MAX_OPEN_BYTES", OPEN_TEST),
     (
         "Concurrent ceremonies that",
-        "signers.store.sessions:MAX_SESSIONS",
+        "signers.store.tables.sessions:MAX_SESSIONS",
         "test_ceremonies_that_create_shares",
     ),
     (
         "Concurrent ceremonies of all",
-        "wire.node_api_limits:MAX_CEREMONIES",
+        "wire.node_api.node_api_limits:MAX_CEREMONIES",
         "tss/test_push_events.py::test_more_signatures_than_a_node_has_room_for_wait_for_their_turn",
     ),
-    ("Groups whose epoch", "wire.node_api_limits:MAX_EPOCHS", "test_a_node_reports_all_its_groups_in_turn"),
     (
-        "Share sets whose backup",
-        "wire.node_api_limits:MAX_BACKED_UP",
+        "Groups whose epoch",
+        "wire.node_api.node_api_limits:MAX_EPOCHS",
         "test_a_node_reports_all_its_groups_in_turn",
     ),
-    ("Cards of other nodes", "wire.node_request_signature:MAX_PEERS", "test_cards_of_other_nodes"),
-    ("Past changes", "signers.store.history:MAX_HISTORY_PER_VAULT", "test_past_changes_of_a_vault"),
+    (
+        "Share sets whose backup",
+        "wire.node_api.node_api_limits:MAX_BACKED_UP",
+        "test_a_node_reports_all_its_groups_in_turn",
+    ),
+    ("Cards of other nodes", "wire.node_api.node_request_signature:MAX_PEERS", "test_cards_of_other_nodes"),
+    ("Past changes", "signers.store.tables.history:MAX_HISTORY_PER_VAULT", "test_past_changes_of_a_vault"),
     ("Entries in a node's", "signers.store.store:MAX_LOG_ROWS", "test_entries_in_the_security_log"),
     ("Size of `policy.toml`", "signers.checks.toml_file:MAX_FILE_BYTES", "test_size_of_the_rules_file"),
     (
         "Size of the attachments",
-        "signers.store.attachments:MAX_UNAPPROVED_BYTES",
+        "signers.store.tables.attachments:MAX_UNAPPROVED_BYTES",
         "tss/test_policy_attachments.py::test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book",
     ),
     (
         "Passkeys on a holder's",
-        "wire.passkey_credential:MAX_CREDENTIALS",
+        "wire.holders.passkey_credential:MAX_CREDENTIALS",
         "signers/test_passkeys.py::test_r7_what_a_card_cannot_be",
     ),
     (
@@ -161,7 +174,7 @@ LIMITS = [
     ),
     (
         "Attempts at a request's",
-        "signers.store.notification_log:MAX_CODE_ATTEMPTS",
+        "signers.store.tables.notification_log:MAX_CODE_ATTEMPTS",
         "signers/test_notifier.py::test_r33_a_code_is_good_for_one_request_and_three_tries",
     ),
     (
@@ -169,7 +182,7 @@ LIMITS = [
         "signers.web.backup_pages:MAX_PASSWORD_ATTEMPTS",
         "signers/test_backup_and_freeze_pages.py::test_r30_the_page_accepts_five_wrong_backup_passwords_an_hour",
     ),
-    ("Seconds between", "wire.node_request_signature:MAX_SKEW_MS", "test_clock_of_a_node"),
+    ("Seconds between", "wire.node_api.node_request_signature:MAX_SKEW_MS", "test_clock_of_a_node"),
     (
         "Concurrent ceremonies of a wallet",
         "signers.wallets.signer:_MAX_CEREMONIES",
@@ -190,7 +203,7 @@ LIMITS = [
     ("Requests in a JSON-RPC", "quorate.rpc.views:_MAX_BATCH", "test_requests_in_a_json_rpc_batch"),
     (
         "Waiting `Prefer",
-        "quorate.runtime.prefer_wait:MAX_WAITING",
+        "foundation.runtime.prefer_wait:MAX_WAITING",
         "tss/test_prefer_wait.py::test_of_too_many_the_oldest_is_answered",
     ),
     ("Networks", "vaults.services.api_keys:_MAX_VALID_IPS", "test_networks_of_an_api_key"),
@@ -218,7 +231,7 @@ LIMITS = [
     ("Pages of the inbox", "quorate.dashboard.views:_MAX_PAGE", "test_pages_of_the_inbox"),
     (
         "Audit events",
-        "quorate.dashboard.forms.audit_log:_MAX_VERIFIED_ROWS",
+        "quorate.dashboard.audit.audit_log:_MAX_VERIFIED_ROWS",
         "test_audit_events_that_the_console_verifies",
     ),
 ]

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from config.settings.base import QUORATE
-from signers.store.schema import STEPS
+from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
-from wire import node_api_limits
+from wire.node_api import node_api_limits
 from wire.software_version import parse_version
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -19,7 +19,7 @@ PROTOCOL, SECURITY, TESTING = (
     (DOCS / f"{name}.md").read_text()
     for name in ("reference/protocol", "reference/security", "development/testing")
 )
-PRODUCT = ("chains", "mpc", "quorate", "signers", "tss", "vaults", "wire")
+PRODUCT = ("chains", "foundation", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, coordinator and relay, and the modules that raise them.
 _REFUSALS = (
     r"(?:RefusalError|SessionAbort|PasskeyError|ItemRefused|EnvelopeError"

@@ -11,7 +11,7 @@ REQUIREMENTS = Path(__file__).resolve().parent.parent / "requirements"
 PRIVATE_API = {
     "django": "the SQL compiler and execute wrappers; the ASGI handler's methods; errors_occurred",
     "djangorestframework": "Request._request, in the API's authentication",
-    "psycopg": "its generators, lock and cursor internals, in quorate.db.connection",
+    "psycopg": "its generators, lock and cursor internals, in foundation.db.connection",
     "celery": "the heap of beat's scheduler",
     "kombu": "the Redis channel's do_restore, basic_ack and basic_reject",
     "whitenoise": "the middleware's files and serve",

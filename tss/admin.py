@@ -5,7 +5,7 @@ The table of requests is in `quorate.dashboard.admin`, because it uses the conso
 
 from django.contrib import admin
 
-from quorate.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import ReadOnlyAdmin
 from tss.models import (
     Approval,
     Ceremony,

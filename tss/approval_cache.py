@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from operator import attrgetter
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.models import Approval, TssRequest, Voter
 
 _APPROVALS = CompiledQuery(lambda requests: Approval.objects.filter(request__id__in=requests).order_by("pk"))

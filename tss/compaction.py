@@ -28,7 +28,7 @@ from tss.models import (
 )
 from tss.models.requests import SHARED_DOCUMENTS, VARYING_IN_INTENT
 from tss.models.shared_texts import TextPacker
-from wire.intent import MAX_LIFETIME_MS
+from wire.intents.intent import MAX_LIFETIME_MS
 
 BATCH_SIZE = 100
 _VARYING_IN_APPROVAL = ("digest", "reason", "signature", "time")

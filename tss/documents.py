@@ -7,21 +7,21 @@ cached. That is safe because the texts never change after a request is created.
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
+from foundation.db import CompiledQuery
 from mpc.certificate import Certificate, Statement
 from mpc.dealing_rules import Source
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
-from quorate.db import CompiledQuery
 from tss.archive import list_participants
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import policies
-from wire import ceremony_context
-from wire.fields import WireError
-from wire.holder_card import HolderCard
-from wire.intent import Intent
-from wire.manifest import Manifest
-from wire.required_approvals import RequiredVote, required_votes
-from wire.vote_checks import holder_cards
+from wire.ceremonies import ceremony_context
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.policy.required_approvals import RequiredVote, required_votes
+from wire.votes.vote_checks import holder_cards
 
 _CERTIFICATE = CompiledQuery(
     lambda certificate_hash: ShareSet.objects.filter(certificate_hash=certificate_hash).values_list(

@@ -1,9 +1,9 @@
 """Internal exceptions of the request workflow. The errors that the API returns are in `vaults.errors`."""
 
 from vaults.errors import ServiceError
-from wire.canonical_json import CanonicalError
-from wire.envelope import EnvelopeError
-from wire.fields import WireError
+from wire.ceremonies.envelope import EnvelopeError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 
 class StaleRowError(Exception):

@@ -1,4 +1,4 @@
-"""Vault freezes (`wire.freeze`): looking them up, delivering them to nodes, and lifting them."""
+"""Vault freezes (`wire.votes.freeze`): looking them up, delivering them to nodes, and lifting them."""
 
 import uuid
 from collections.abc import Collection
@@ -8,15 +8,15 @@ from typing import Any
 from django.db.models import Max, OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
-from quorate.db import BoundQuery, CompiledQuery
-from quorate.webhooks import outbox
+from foundation.db import BoundQuery, CompiledQuery
+from foundation.events import outbox
 from tss.documents import parse_intent
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
 from vaults.errors import wrong_state
 from vaults.models import Group, Holder, Node, Vault
-from wire.freeze import SignedFreeze
-from wire.intent import Intent
+from wire.intents.intent import Intent
+from wire.votes.freeze import SignedFreeze
 
 _VAULT_FREEZES = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")

@@ -16,7 +16,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet, Value
 from django.db.models.functions import Coalesce, Least
 
-from quorate.runtime import db_clock, task_queue
+from foundation.runtime import db_clock, task_queue
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 
 DO_JOB = "tss.tasks.do_job"

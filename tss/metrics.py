@@ -11,7 +11,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Metric
 from redis.exceptions import RedisError
 
-from quorate.runtime import heartbeats
+from foundation.runtime import heartbeats
 from tss import compaction, job_queue
 from tss.ceremonies.presence import online_window
 from tss.models import (
@@ -27,7 +27,7 @@ from tss.models import (
 )
 from tss.nodes import backup_status
 from vaults.selectors import groups_in_use
-from wire.envelope import ROUND_MESSAGE
+from wire.ceremonies.envelope import ROUND_MESSAGE
 
 _HOUR, _DAY = timedelta(hours=1), timedelta(days=1)
 # Only this many of the last hour's ceremonies are measured, so that metrics stay cheap on a busy coordinator.

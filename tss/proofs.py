@@ -13,12 +13,12 @@ from typing import Any
 import msgspec
 from django.db.models import prefetch_related_objects
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_manifest
 from tss.errors import ItemRefused
 from tss.models import RequestType, ShareSet, State, TssRequest
-from wire.intent import Intent
+from wire.intents.intent import Intent
 
 _GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)
 _GOVERNANCE_CHANGES = CompiledQuery(

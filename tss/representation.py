@@ -10,8 +10,8 @@ from django.urls import get_script_prefix, reverse
 from tss.models import Decision, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
 from tss.vote_tally import Tally, get_holder_decisions, tally_votes
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 _ID_PLACEHOLDER = "ID"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

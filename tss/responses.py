@@ -18,8 +18,8 @@ from vaults.responses import (
     doc,
     one_of,
 )
-from wire.client_fields import MAX_EXTERNAL_ID
-from wire.sign_batch import PROTOCOLS
+from wire.codec.client_fields import MAX_EXTERNAL_ID
+from wire.intents.sign_batch import PROTOCOLS
 
 # Cobo's status for each state. It is less precise than the state (docs/reference/rest-api.md).
 COMPATIBLE_STATUS = {

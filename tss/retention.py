@@ -8,9 +8,9 @@ from django.conf import settings
 from django.db.models import Exists, OuterRef
 from django.utils import timezone
 
+from foundation.events.retention import measure_event_backlog, prune_events
+from foundation.runtime import pruning
 from mpc.signing import EXPORT
-from quorate.runtime import pruning
-from quorate.webhooks.retention import measure_event_backlog, prune_events
 from tss.models import Ceremony, CeremonyState, Evidence, Message
 from vaults.models import SignedRequest
 

@@ -6,13 +6,13 @@ from django.db import connection
 from django.db.models import BooleanField, Func, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
-from quorate.db import BoundQuery, CompiledQuery, preload
+from foundation.db import BoundQuery, CompiledQuery, preload
 from tss import approval_cache
 from tss.models import COMPATIBLE_TYPES, ShareSet, State, TssRequest
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
-from wire.intent import RECOVERY, RESHARE, Intent
+from wire.intents.intent import RECOVERY, RESHARE, Intent
 
 _REQUEST = CompiledQuery(
     lambda organisation, request: TssRequest.objects.filter(organisation=organisation, pk=request)

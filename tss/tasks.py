@@ -5,7 +5,7 @@ import threading
 from celery import shared_task
 from django.utils import timezone
 
-from quorate.runtime import heartbeats, task_queue
+from foundation.runtime import heartbeats, task_queue
 from tss import compaction, job_queue, retention, services
 from tss.ceremonies import driver
 from tss.services import scheduled_refresh

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from tss.approval_cache import get_approvals, get_voters
 from tss.documents import find_passkey_holders, get_required_votes
 from tss.models import Decision, SignedBy, TssRequest
-from wire.approval import REJECT, WITHDRAW
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.required_approvals import SOURCE, RequiredVote
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.policy.required_approvals import SOURCE, RequiredVote
+from wire.votes.approval import REJECT, WITHDRAW
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ Emit each event in the transaction of its change, before the audit event. The pa
 states and public data.
 """
 
-from quorate.webhooks import outbox
+from foundation.events import outbox
 from tss.models import Approval, Decision, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from uuid import UUID
 
-from quorate.audit import services as audit
+from foundation.audit import services as audit
 from vaults.models import ApiKey, Member, Node, Organisation
 
 

@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from django.urls import reverse
 from django.utils.html import format_html
 
-from quorate.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import ReadOnlyAdmin
 from vaults import services
 from vaults.actors import Actor
 from vaults.errors import ServiceError

@@ -8,7 +8,7 @@ class VaultsConfig(AppConfig):
     def ready(self) -> None:
         from django.contrib.auth.models import User
 
-        from quorate.audit import display_names
+        from foundation.audit import display_names
         from vaults import models
 
         display_names.MODELS |= {

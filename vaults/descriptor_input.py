@@ -6,8 +6,8 @@ from typing import Any
 
 from chains.decoders.effects import DecodeError
 from chains.erc7730.descriptor import resolve_files
-from wire.contract_descriptors import ContractDescriptors
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.contract_descriptors import ContractDescriptors
 
 # A contract has at most this many files, including those that others include.
 MAX_FILES = 64

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from enum import IntEnum
 
-from wire.client_fields import MissingField
-from wire.fields import WireError
+from wire.codec.client_fields import MissingField
+from wire.codec.fields import WireError
 
 
 class ErrorCode(IntEnum):

@@ -205,7 +205,7 @@ class Vault(models.Model):
     )
     name = models.CharField(max_length=30)
     type = models.CharField(max_length=16, choices=VaultType.choices)
-    policy = models.TextField()  # canonical JSON of wire.vault_policy.VaultPolicy
+    policy = models.TextField()  # canonical JSON of wire.policy.vault_policy.VaultPolicy
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:
@@ -285,7 +285,7 @@ class Group(models.Model):
     participants = models.PositiveSmallIntegerField()
     threshold = models.PositiveSmallIntegerField()
     epoch = models.PositiveIntegerField(default=1)
-    manifest = models.TextField()  # canonical JSON of wire.manifest.Manifest
+    manifest = models.TextField()  # canonical JSON of wire.holders.manifest.Manifest
     manifest_hash = models.CharField(max_length=64)
     # This is set when the group is deleted or superseded. It hides the group from lists but erases no share
     # (R16).

@@ -12,12 +12,12 @@ from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid
 from vaults.models import PolicyAttachment, Vault
 from vaults.policy_input import normalize_rules
-from wire.address_book import MAX_CONTRACTS, AddressBook
-from wire.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, attachment_hash
-from wire.contract_descriptors import ContractDescriptors
-from wire.fields import WireError
-from wire.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
-from wire.vault_policy import VaultPolicy, serialize_book
+from wire.codec.fields import WireError
+from wire.intents.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
+from wire.policy.address_book import MAX_CONTRACTS, AddressBook
+from wire.policy.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, attachment_hash
+from wire.policy.contract_descriptors import ContractDescriptors
+from wire.policy.vault_policy import VaultPolicy, serialize_book
 
 # Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
 _DEFAULT_CREATORS = ("admin", "operator", "robot")

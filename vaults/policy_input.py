@@ -11,8 +11,8 @@ from typing import Any
 from chains.amounts import MAX_DECIMALS
 from chains.evm_networks import NATIVE_SYMBOLS
 from vaults.errors import invalid
-from wire.address_book import AddressBook
-from wire.transfer_request import format_amount
+from wire.policy.address_book import AddressBook
+from wire.signing.transfer_request import format_amount
 from wire.typed_input import normalize_name, parse_address, parse_amount, parse_chain, parse_symbol
 from wire.user_input import UserInputError
 

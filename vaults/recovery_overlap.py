@@ -6,7 +6,7 @@ Such a Recovery group would be lost or compromised together with the Main group.
 from collections.abc import Collection
 
 from vaults.models import Group, GroupStatus, GroupType
-from wire.manifest import Manifest
+from wire.holders.manifest import Manifest
 
 
 def overlap_warning(recovery: Manifest, main: Manifest) -> str:

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault

@@ -16,7 +16,7 @@ from chains.bitcoin.descriptors import build_descriptors
 from mpc.errors import InvalidParameters
 from mpc.signing import MAX_STEPS
 from mpc.xpub import HARDENED, ExtendedPublicKey, parse_path, path_text
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 DEFAULT_COUNT, MAX_COUNT = 20, 100
 _COSMOS_PREFIX_PATTERN = re.compile(r"[a-z][a-z0-9]{0,19}")

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire.canonical_json import parse_json
-from wire.fields import FieldReader, WireError
-from wire.record import Hash, Id, Positive, Signature, Time, text
-from wire.signed_record import SignedRecord
+from wire.codec.canonical_json import parse_json
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Hash, Id, Positive, Signature, Time, text
+from wire.codec.signed_record import SignedRecord
 
 # The maximum number of rows between two checkpoints, whose digests must fit into one response.
 MAX_LINKS = 2000

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire.fingerprint import comparison_words
-from wire.intent import CURVES, ExpectedKey
-from wire.record import Hash, Id, Record, Time, list_of
+from wire.codec.record import Hash, Id, Record, Time, list_of
+from wire.holders.fingerprint import comparison_words
+from wire.intents.intent import CURVES, ExpectedKey
 
 _TAG, _VAULT_TAG = "quorate/anchor/v1", "quorate/vault-words/v1"
 

@@ -16,9 +16,9 @@ from chains.addresses import evm_checksum_address
 from chains.confusables import is_blank, is_spelling_joiner
 from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, display_name
 from chains.ibc_addresses import is_cosmos_recipient
-from wire import transfer_request
-from wire.canonical_json import MAX_SAFE_INTEGER
-from wire.fields import WireError
+from wire.codec.canonical_json import MAX_SAFE_INTEGER
+from wire.codec.fields import WireError
+from wire.signing import transfer_request
 from wire.user_input import UserInputError
 
 _BITCOIN, _BITCOIN_TEST = "Bitcoin", "Bitcoin's test networks"

@@ -1,6 +1,6 @@
 """Replace-by-fee (RBF): speed up or cancel a payment by spending the same coins with a higher fee.
 
-The default and the minimum fee increase, for all chains, are in `wire.fee_bump`.
+The default and the minimum fee increase, for all chains, are in `wire.signing.fee_bump`.
 """
 
 from dataclasses import replace

@@ -8,8 +8,8 @@ fee. Bytes that a chain accepts in a non-canonical form are decoded as the chain
 as unknown.
 
 With `legacy=True`, a decoder returns the effects that release 0.2.0 found, including its mistakes. They count
-the approvals that a node of that release demands (`wire.required_approvals`), and keep rules of that time
-from approving more (`RuleInput.as_of`). They are never displayed, and never allow anything.
+the approvals that a node of that release demands (`wire.policy.required_approvals`), and keep rules of that
+time from approving more (`RuleInput.as_of`). They are never displayed, and never allow anything.
 
 A decoder that learns a new form sets `since` in its effects, so that existing rules do not approve it.
 """

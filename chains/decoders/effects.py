@@ -154,7 +154,7 @@ class OperationEffect(_KnownEffect):
     * `action` is a lower-case verb phrase that the amount can follow, such as "stake". It is never free text.
     * `amount` is None if the signed bytes do not state it. `asset` is None if they do not name it.
     * `parties` lists everybody who gets funds or rights. Each must be the vault or a listed recipient for the
-      operation to fit a rule (`wire.operations`).
+      operation to fit a rule (`wire.policy.operations`).
     * `outgoing` means that the amount leaves the account even if all parties are the account itself.
     * `contract` is a contract that only appears to follow a standard, so the address book must list it.
       `data`, `value` and `signer` are as in `ContractCallEffect`, but no payment reports the value.

@@ -1,7 +1,7 @@
 """Decoder for calls of wrapped coins (WETH9) and of tokenized vaults (ERC-4626).
 
 Any contract can have functions with these selectors, so every effect names its contract, which the address
-book must list (`wire.operations`).
+book must list (`wire.policy.operations`).
 """
 
 from dataclasses import replace

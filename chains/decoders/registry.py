@@ -26,7 +26,7 @@ _PARSERS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _ParsedTransaction
 def decode_effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
     """Return everything that signing `message` would do, as at least one effect.
 
-    `scheme` and `hash` are those of the Sign request (`wire.sign_batch`).
+    `scheme` and `hash` are those of the Sign request (`wire.intents.sign_batch`).
     """
     content = _strip_eip191_prefix(message) if hash == "keccak256" else message
     text = visible_text(content)

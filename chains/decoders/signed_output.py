@@ -16,7 +16,7 @@ def build_signed_output(scheme: str, hash: str, message: bytes, signature: Signa
     """Return a dict with the signed `transaction`, or with the EVM `signature` (r, s, v), in hex.
 
     The dict is empty if the message is not recognized or needs other signatures too. `scheme` and `hash` are
-    those of the Sign request (`wire.sign_batch`).
+    those of the Sign request (`wire.intents.sign_batch`).
     """
     if (scheme, hash) == ("ecdsa", "keccak256") and message.startswith(_EIP191_MARKER):
         return build_wallet_signature(signature)

@@ -20,9 +20,9 @@ from django.urls import ResolverMatch, resolve
 from django.utils.decorators import async_only_middleware
 
 from config.url_parsing import is_ip
-from quorate.runtime import prefer_wait
-from quorate.runtime.concurrency_limit import run_limited
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import prefer_wait
+from foundation.runtime.concurrency_limit import run_limited
+from foundation.runtime.thread_pool import run_in_thread
 from vaults.api.query_names import IGNORED_HEADER, describe_ignored_parameters
 
 _API_PREFIXES = ("/v2/", "/node/", "/relay/", "/api/v0/", "/rpc/", "/v1/transit/")

@@ -12,7 +12,7 @@ from django.http import HttpRequest, JsonResponse
 from django.http.response import HttpResponseBase
 from django.shortcuts import render
 
-from quorate.runtime import rate_limiter
+from foundation.runtime import rate_limiter
 
 _PAGE_PREFIXES = ("/account/", "/admin/")
 

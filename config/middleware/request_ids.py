@@ -3,7 +3,7 @@
 import uuid
 
 from config.middleware.asgi_types import App, Message, Receive, Scope, Send
-from quorate.audit import log_context
+from foundation.audit import log_context
 
 
 class RequestIdMiddleware:

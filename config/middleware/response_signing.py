@@ -24,7 +24,7 @@ from config.middleware.asgi_types import (
     is_under,
     json_messages,
 )
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime.thread_pool import run_in_thread
 from vaults.api.signatures import sign_response
 
 logger = logging.getLogger("quorate.api")

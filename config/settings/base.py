@@ -5,7 +5,7 @@ from typing import Any
 
 import product
 from config.environment import read_choice
-from quorate.runtime.redis_client import socket_options
+from foundation.runtime.redis_client import socket_options
 
 BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
@@ -19,7 +19,8 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "rest_framework",
-    "quorate.audit",
+    "foundation.audit",
+    "foundation.events",
     "quorate.webhooks",
     "vaults",
     "tss",
@@ -135,9 +136,9 @@ CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_BROKER_CHANNEL_ERROR_RETRY = True
 CELERY_TASK_DEFAULT_QUEUE = "coordinator"
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
-CELERY_IMPORTS = ("quorate.runtime.celery_heartbeats", "quorate.runtime.celery_broker_loss")
+CELERY_IMPORTS = ("foundation.runtime.celery_heartbeats", "foundation.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
-CELERY_BEAT_SCHEDULER = "quorate.runtime.celery_heartbeats:HeartbeatScheduler"
+CELERY_BEAT_SCHEDULER = "foundation.runtime.celery_heartbeats:HeartbeatScheduler"
 # Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
 # child would open its own connections.
 CELERY_WORKER_POOL = "threads"

@@ -50,7 +50,7 @@ from config.environment import (
 from config.settings.base import *  # noqa: F403
 from config.settings.base import LOGGING, QUORATE, REDIS_TRANSPORT_OPTIONS, log_format
 from config.url_parsing import is_ip, normalize_redis_url, parse_host, parse_origin
-from quorate.runtime.redis_client import broker_settings
+from foundation.runtime.redis_client import broker_settings
 from wire.software_version import parse_version
 
 _MIN_SECRET_KEY = 50

@@ -17,10 +17,10 @@ from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from config.middleware.response_signing import signing_key_for_client
-from quorate.runtime import pubsub, shutdown
-from quorate.runtime.thread_pool import run_in_thread
-from quorate.webhooks import event_feed
-from quorate.webhooks.models import OutboxEvent
+from foundation.events import event_feed
+from foundation.events.models import OutboxEvent
+from foundation.runtime import pubsub, shutdown
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.webhooks.representation import event_fields
 from vaults.api import authentication, denial_audit, rate_limit
 from vaults.api.async_view import AsyncApiView

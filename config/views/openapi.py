@@ -20,7 +20,7 @@ import quorate.payments.api.schemas
 import quorate.webhooks.api.schemas
 import tss.api.schemas
 import vaults.api.schemas
-from quorate.runtime import prefer_wait
+from foundation.runtime import prefer_wait
 from vaults.api import etags
 from vaults.api.async_view import AsyncApiView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER

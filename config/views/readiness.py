@@ -19,8 +19,8 @@ from django.db import connection, connections, transaction
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
-from quorate.audit import services as audit
-from quorate.runtime import db_clock, heartbeats
+from foundation.audit import services as audit
+from foundation.runtime import db_clock, heartbeats
 from tss import job_queue
 
 logger = logging.getLogger(__name__)

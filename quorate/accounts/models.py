@@ -10,15 +10,15 @@ from django.conf import settings
 from django.db import models
 from django.utils import timezone
 
-from quorate.runtime.models import Leased
+from foundation.runtime.models import Leased
 from vaults.models import Member
 
 
 class Passkey(models.Model):
     """A registered passkey.
 
-    `credential` holds the JSON form of `wire.passkey_credential.PasskeyCredential`, which is also the form
-    that is added to a holder's card.
+    `credential` holds the JSON form of `wire.holders.passkey_credential.PasskeyCredential`, which is also the
+    form that is added to a holder's card.
     """
 
     user = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="passkeys")
@@ -99,7 +99,7 @@ class RecoveryCode(models.Model):
 
 
 class Delivery(models.TextChoices):
-    """The delivery state of an invitation (`quorate.dashboard.invitation_emails`)."""
+    """The delivery state of an invitation (`quorate.dashboard.emails.invitation_emails`)."""
 
     LINK = "link", "The link was shown to an administrator"
     QUEUED = "queued", "The e-mail waits for a worker"

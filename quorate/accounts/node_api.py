@@ -3,8 +3,8 @@
 from quorate.accounts.models import Passkey
 from tss.nodes.handlers import NodeRequest, authenticate_empty
 from tss.nodes.http_views import make_threaded_view
-from wire.canonical_json import Json
-from wire.passkey_credential import PasskeyCredential
+from wire.codec.canonical_json import Json
+from wire.holders.passkey_credential import PasskeyCredential
 
 
 def handle_passkeys(request: NodeRequest) -> dict[str, Json]:

@@ -7,9 +7,9 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
-from quorate.dashboard.node_setup import can_pair, node_page_url
+from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
+from quorate.dashboard.payments.transfer_details import find_gap, is_unmined
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.transfer_details import find_gap, is_unmined
 from quorate.payments.models import AttemptState, Transfer
 from tss.models import RequestType, State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES

@@ -10,13 +10,13 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.html import format_html
 
-from quorate.audit import display_names, sequencer
-from quorate.audit.models import AuditRow
-from quorate.audit.read_only_admin import ReadOnlyAdmin
-from quorate.dashboard import labels
-from quorate.dashboard.audit_events import AuditEvent, describe_events
+from foundation.audit import display_names, sequencer
+from foundation.audit.models import AuditRow
+from foundation.audit.read_only_admin import ReadOnlyAdmin
+from quorate.dashboard.audit.audit_events import AuditEvent, describe_events
+from quorate.dashboard.display import labels
 from quorate.dashboard.models import KeyPlan, Letter, LetterKind, PolicyDraft, SearchProgress, SearchTerm
-from quorate.dashboard.payment_status import prefetch_transfers, request_status
+from quorate.dashboard.payments.payment_status import prefetch_transfers, request_status
 from tss.models import TssRequest
 
 

@@ -42,7 +42,7 @@ def _list_navigation(current_path: str) -> list[tuple[str, str, str]]:
 class QuorateAdminSite(AdminSite):
     """The admin site, open to all members of organisations.
 
-    Access to the model tables is restricted separately, by `quorate.audit.read_only_admin`.
+    Access to the model tables is restricted separately, by `foundation.audit.read_only_admin`.
     """
 
     site_header = "Quorate"
@@ -57,8 +57,12 @@ class QuorateAdminSite(AdminSite):
 
     def get_urls(self) -> list[Any]:
         # Imported late, because models cannot be imported until all apps are loaded.
-        from quorate.dashboard import deposit_page, setup_page, transfer_pages, vault_pages, views
+        from quorate.dashboard import views
+        from quorate.dashboard.deposits import deposit_page
         from quorate.dashboard.exports import verification_files
+        from quorate.dashboard.onboarding import setup_page
+        from quorate.dashboard.payments import transfer_pages
+        from quorate.dashboard.vaults import vault_pages
 
         def page(view: Callable[..., Any]) -> Callable[..., HttpResponse]:
             return self.admin_view(views.dashboard_view(self, view))

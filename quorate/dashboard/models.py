@@ -6,7 +6,7 @@ from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.runtime.models import Leased
+from foundation.runtime.models import Leased
 from tss.models import TssRequest
 from vaults.models import Group, Member, Vault
 
@@ -26,7 +26,7 @@ class Letter(Leased):
 
     `message_id` is the same in every attempt, so that mail clients show a duplicate only once. A worker holds
     the row's lease while it sends the e-mail, and only that worker may record the result. Only
-    `quorate.dashboard.approver_emails` changes these rows.
+    `quorate.dashboard.emails.approver_emails` changes these rows.
     """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="letters")
@@ -57,7 +57,8 @@ class Letter(Leased):
 class KeyPlan(models.Model):
     """A vault's first key, while its invited holders set up their nodes.
 
-    Only `quorate.dashboard.key_plans` changes these rows, and deletes them when the key has been requested.
+    Only `quorate.dashboard.onboarding.key_plans` changes these rows, and deletes them when the key has been
+    requested.
     """
 
     vault = models.OneToOneField(Vault, primary_key=True, on_delete=models.CASCADE, related_name="+")

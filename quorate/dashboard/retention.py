@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 from django.contrib.sessions.models import Session
 from django.utils import timezone
 
+from foundation.runtime import pruning
 from quorate.dashboard.models import Letter
-from quorate.runtime import pruning
 
 # The record prevents a second e-mail, so it must outlive its request, which is open for at most seven days.
 _EMAIL_RETENTION = timedelta(days=30)

@@ -10,15 +10,15 @@ from django.conf import settings
 from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet, Subquery
 from django.utils import timezone
 
-from quorate.audit import services as audit
-from quorate.audit.models import AuditCheckpoint, AuditRow
-from quorate.audit.sequencer import current_rows
-from quorate.dashboard.fingerprints import Fingerprint, node_fingerprint
-from quorate.dashboard.payment_status import prefetch_transfers
+from foundation.audit import services as audit
+from foundation.audit.models import AuditCheckpoint, AuditRow
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import WebhookEndpoint
+from quorate.dashboard.display.fingerprints import Fingerprint, node_fingerprint
+from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.summaries import summary_sentence
+from quorate.dashboard.requests.summaries import summary_sentence
 from quorate.waas.models import Environment
-from quorate.webhooks.models import WebhookEndpoint
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -38,8 +38,8 @@ from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use, parse_id
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 INBOX_PAGE_SIZE = 25
 _LIST_LIMIT = 100

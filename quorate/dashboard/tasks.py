@@ -6,11 +6,13 @@ from collections.abc import Callable
 from celery import shared_task
 from django.conf import settings
 
-from quorate.dashboard import approver_emails, invitation_emails, key_plans, retention
+from foundation.runtime import task_queue
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.thread_pool import release_connection
+from quorate.dashboard import retention
+from quorate.dashboard.emails import approver_emails, invitation_emails
+from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.search import index
-from quorate.runtime import task_queue
-from quorate.runtime.keyed_pool import KeyedPool
-from quorate.runtime.thread_pool import release_connection
 from vaults import upgrades
 
 logger = logging.getLogger(__name__)

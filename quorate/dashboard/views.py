@@ -13,11 +13,12 @@ from django.urls import reverse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
-from quorate.dashboard import actions, diagrams, labels, selectors
-from quorate.dashboard import request_page as requests
-from quorate.dashboard.onboarding import checklist_context
-from quorate.dashboard.payment_history import describe_deposit
+from quorate.dashboard import actions, selectors
+from quorate.dashboard.display import diagrams, labels
+from quorate.dashboard.onboarding.user_checklist import checklist_context
+from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer, get_viewer
+from quorate.dashboard.requests import request_page as requests
 from quorate.dashboard.search.deposit_search import search_deposits
 from quorate.dashboard.search.request_list import search_requests
 from tss.models import TssRequest

@@ -9,6 +9,8 @@ from typing import Any
 
 from django.conf import settings
 
+from foundation.events import outbox
+from foundation.runtime import db_clock
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.models import AddressBalance, VaultScan
@@ -16,8 +18,6 @@ from quorate.deposits.representation import serialize_balance
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress
-from quorate.runtime import db_clock
-from quorate.webhooks import outbox
 from vaults import policies
 from vaults.errors import ServiceError
 

@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 from django.db import transaction
 
+from foundation.runtime.leases import Lease
+from foundation.runtime.thread_pool import release_connection
 from quorate.deposits.models import ChainCursor
 from quorate.payments.provider import RpcProvider
-from quorate.runtime.leases import Lease
-from quorate.runtime.thread_pool import release_connection
 
 T = TypeVar("T")
 R = TypeVar("R")

@@ -16,7 +16,7 @@ from quorate.payments.models import WatchedAddress
 from quorate.payments.queue import COIN
 from vaults import policies
 from vaults.models import Vault
-from wire.address_book import NamedToken
+from wire.policy.address_book import NamedToken
 
 # A query has at most this many parameters.
 QUERY_SIZE = 2000

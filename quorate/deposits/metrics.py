@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from django.db.models import Count
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from foundation.runtime import db_clock
 from quorate.deposits.models import AddressBalance, ChainCursor
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import addresses, restore_guard
 from quorate.payments.models import AddressCounter
-from quorate.runtime import db_clock
 
 
 def collect() -> Iterator[Metric]:

@@ -6,8 +6,8 @@ from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.runtime.models import Leased
 from quorate.payments.models import Uint256Field, WatchedAddress
-from quorate.runtime.models import Leased
 from vaults.models import Organisation, Vault
 
 

@@ -10,13 +10,13 @@ from uuid import UUID
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.events import outbox
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import AddressBalance, Deposit, DepositState, Outflow
 from quorate.deposits.representation import serialize_deposit
 from quorate.deposits.responses import Deposit as DepositPayload
 from quorate.payments.provider import Block
-from quorate.webhooks import outbox
 from tss.requests.lifecycle import batched_request_writes
 
 # A transaction that is mined again may do something else, and the address book may have been corrected.

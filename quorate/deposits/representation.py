@@ -3,7 +3,7 @@
 from quorate.deposits import responses
 from quorate.deposits.models import AddressBalance, Deposit, VaultScan
 from tss.representation import milliseconds
-from wire.transfer_request import format_amount
+from wire.signing.transfer_request import format_amount
 
 
 def serialize_deposit(deposit: Deposit) -> responses.Deposit:

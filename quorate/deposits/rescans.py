@@ -3,11 +3,11 @@
 from django.db import transaction
 from django.db.models.functions import Least
 
+from foundation.runtime import db_clock
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import accounts, addresses
 from quorate.payments.models import WatchedAddress
-from quorate.runtime import db_clock
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Vault

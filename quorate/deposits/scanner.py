@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from itertools import pairwise, takewhile
 from uuid import UUID
 
+from foundation.runtime import db_clock
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.matching import Matcher
 from quorate.deposits.models import VaultScan
@@ -21,7 +22,6 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import AddressCounter
 from quorate.payments.provider import Block
 from quorate.payments.tracking.finality import read_finality
-from quorate.runtime import db_clock
 
 STEP_BLOCKS = 32
 # A final block waits for its trace in this many passes. Then the scan goes on without traces until one comes.

@@ -2,16 +2,16 @@
 
 from collections.abc import Sequence
 
+from foundation.runtime import db_clock
 from quorate.deposits import responses
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.deposits.representation import format_signed, serialize_rescan
 from quorate.payments.balances import list_balance_assets
-from quorate.runtime import db_clock
 from tss.representation import milliseconds
 from vaults import policies
 from vaults.models import Vault
-from wire.address_book import NamedToken
+from wire.policy.address_book import NamedToken
 
 
 def load_totals(vault: Vault, chain_ids: Sequence[int]) -> list[responses.ChainTotal]:

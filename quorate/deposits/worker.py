@@ -7,6 +7,10 @@ from datetime import timedelta
 from django.conf import settings
 from django.db.models import Exists, Min, OuterRef, QuerySet
 
+from foundation.runtime import db_clock
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.thread_pool import release_connection
 from quorate.deposits import balance_check
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, VaultScan
@@ -15,10 +19,6 @@ from quorate.deposits.selectors import followed_chains
 from quorate.payments import addresses
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress
-from quorate.runtime import db_clock
-from quorate.runtime.keyed_pool import KeyedPool
-from quorate.runtime.leases import Lease, LeaseLost, unleased
-from quorate.runtime.thread_pool import release_connection
 from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)

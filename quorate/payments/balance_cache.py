@@ -13,15 +13,15 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Lower
 from django.utils import timezone
 
+from foundation.runtime import db_clock, task_queue
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.leases import Lease, LeaseLost, unleased
+from foundation.runtime.thread_pool import release_connection
 from quorate.payments import accounts
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, BalanceSnapshot, WatchedAddress
 from quorate.payments.provider import RpcProvider, configured_chains
-from quorate.runtime import db_clock, task_queue
-from quorate.runtime.keyed_pool import KeyedPool
-from quorate.runtime.leases import Lease, LeaseLost, unleased
-from quorate.runtime.thread_pool import release_connection
 from vaults import policies
 from vaults.models import Curve, Vault
 from wire.address_list import MAX_COUNT

@@ -13,8 +13,8 @@ from quorate.payments.provider import RpcProvider
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from wire.address_book import AddressBook, NamedToken
-from wire.transfer_request import EvmCall, list_assets
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.transfer_request import EvmCall, list_assets
 
 
 @dataclass(frozen=True)

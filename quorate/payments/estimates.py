@@ -12,7 +12,7 @@ from quorate.payments.preparation import PreparedTransfers
 from quorate.payments.responses import TransferEstimate
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from wire.transfer_request import COIN_DECIMALS, format_amount
+from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
 _REASONS: dict[type[ServiceError], str] = {EmptyBalance: "empty", MissingGas: "no_gas"}
 

@@ -7,8 +7,8 @@ from typing import Any
 from chains.decoders.ethereum import EvmTransaction
 from quorate.payments.provider import Block, RpcProvider, parse_quantity
 from vaults.errors import invalid
-from wire.fee_bump import MIN_RISE
-from wire.transfer_request import EvmCall, FeeChoice
+from wire.signing.fee_bump import MIN_RISE
+from wire.signing.transfer_request import EvmCall, FeeChoice
 
 LEGACY, ACCESS_LIST, DYNAMIC_FEE = range(3)
 # The base fee may triple while a transfer waits for approval. The unused part of the maximum is not charged.

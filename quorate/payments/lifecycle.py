@@ -10,10 +10,10 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.events import outbox
+from foundation.runtime import pubsub
 from quorate.payments.models import Attempt, Transfer, TransferState
 from quorate.payments.representation import serialize_transfer
-from quorate.runtime import pubsub
-from quorate.webhooks import outbox
 from tss.errors import StaleRowError
 from tss.models import TssRequest
 from tss.requests.lifecycle import batched_request_writes, record_event, retry_on_conflict
@@ -95,7 +95,7 @@ def announce(transfer: Transfer, attempts: list[Attempt], event: str, actor: Act
 
 
 def wakeup_key(transfer: Transfer) -> str:
-    """Return the wake-up key (`quorate.runtime.pubsub`) that is notified when the transfer changes."""
+    """Return the wake-up key (`foundation.runtime.pubsub`) that is notified when the transfer changes."""
     return f"transfer:{transfer.pk}"
 
 

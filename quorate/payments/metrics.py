@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from django.db.models import Count, Min, QuerySet
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from foundation.runtime import db_clock
 from quorate.payments import selectors
 from quorate.payments.models import OPEN_STATES, Account, Transfer
 from quorate.payments.provider import configured_chains
-from quorate.runtime import db_clock
 
 
 def collect() -> Iterator[Metric]:

@@ -10,10 +10,10 @@ from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import EvmTransaction
-from quorate.runtime.models import Leased
+from foundation.runtime.models import Leased
 from tss.models import TssRequest
 from vaults.models import Organisation, Vault
-from wire.transfer_request import EvmCall
+from wire.signing.transfer_request import EvmCall
 
 if TYPE_CHECKING:
     # Field is generic only in the type stubs.

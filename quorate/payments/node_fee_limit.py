@@ -1,4 +1,4 @@
-"""The default fee limit of signer nodes (`wire.fee_limits`), as the coordinator applies it to its own fees.
+"""The default fee limit of signer nodes, as the coordinator applies it to its own fees.
 
 The coordinator does not know the nodes' rules, which may set other limits. It therefore refuses nothing here.
 """
@@ -9,8 +9,8 @@ from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.evm_contracts import native_coin
 from quorate.payments.fees import DYNAMIC_FEE, MarketFees
-from wire.address_book import AddressBook
-from wire.fee_limits import DEFAULT_FEES
+from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
 
 
 @dataclass(frozen=True)

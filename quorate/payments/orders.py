@@ -11,7 +11,7 @@ from quorate.payments.whole_balance import resolve_amount
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from wire.signed_request import SignedHttpRequest
+from wire.signing.signed_request import SignedHttpRequest
 
 # A plan is either ready to be created, or lists the transfers that already have the external ids.
 Plan = PreparedTransfers | list[Transfer]

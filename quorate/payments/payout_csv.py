@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from quorate.payments.csv_reader import CsvFileError, CsvLayout, parse_csv_amount, quote_cell, read_csv
 from quorate.payments.preparation import MAX_ROWS, TransferOrder
 from quorate.payments.recipients import RecipientDirectory
-from wire.address_book import AddressBook
-from wire.client_fields import ClientFields, read_external_id
-from wire.fields import WireError
-from wire.transfer_request import build_transfer_call, find_asset
+from wire.codec.client_fields import ClientFields, read_external_id
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook
+from wire.signing.transfer_request import build_transfer_call, find_asset
 from wire.typed_input import parse_address
 from wire.user_input import UserInputError
 

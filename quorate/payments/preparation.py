@@ -22,8 +22,14 @@ from quorate.payments.token_decimals import NoContract, check_paid_coin, check_p
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
-from wire.address_book import AddressBook, NamedToken
-from wire.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice, decode_token_transfer, list_assets
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.transfer_request import (
+    COIN_DECIMALS,
+    EvmCall,
+    FeeChoice,
+    decode_token_transfer,
+    list_assets,
+)
 
 MAX_ROWS = MAX_ITEMS
 _BALANCE_OF = hash_message("keccak256", b"balanceOf(address)")[:4]

@@ -19,8 +19,8 @@ import httpx2
 from django.conf import settings
 from django.db import connection
 
+from foundation.runtime.thread_pool import release_connection
 from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
-from quorate.runtime.thread_pool import release_connection
 
 logger = logging.getLogger("quorate.payments")
 

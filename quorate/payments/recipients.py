@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from difflib import get_close_matches
 
-from wire.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.typed_input import chain_name, normalize_name
 from wire.user_input import UserInputError
 

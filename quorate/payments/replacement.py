@@ -34,9 +34,9 @@ from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
-from wire.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE, build_cancellation, raise_fees
-from wire.signed_request import SignedHttpRequest, SignedRequestChain
-from wire.transfer_request import COIN_DECIMALS, EvmCall
+from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE, build_cancellation, raise_fees
+from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from quorate.payments import responses
 from quorate.payments.balances import AccountBalances
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from tss.representation import milliseconds
-from wire.transfer_request import COIN_DECIMALS, format_amount
+from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
 
 def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None) -> responses.Transfer:

@@ -14,8 +14,8 @@ import redis
 from django.conf import settings
 from django.db import connection
 
+from foundation.runtime.redis_client import redis_client
 from quorate.payments.models import AddressCounter
-from quorate.runtime.redis_client import redis_client
 
 _NAME, _TIMEOUT_S = "next-address-index", 1.0
 _RAISE = """

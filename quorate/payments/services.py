@@ -38,9 +38,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
 from vaults.services import lock_vault_shared
-from wire.sign_batch import EVM, SignBatch, SignPayload
-from wire.signed_request import SignedHttpRequest
-from wire.transfer_request import COIN_DECIMALS, EvmCall
+from wire.intents.sign_batch import EVM, SignBatch, SignPayload
+from wire.signing.signed_request import SignedHttpRequest
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
 
 # A nonce further ahead than this is more likely a mistake than part of a script that is being submitted.
 MAX_NONCE_GAP = 256

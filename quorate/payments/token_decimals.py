@@ -12,7 +12,7 @@ from quorate.payments.contract_calls import call_for_number, has_code
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.provider import RpcProvider, has_provider
 from vaults.errors import invalid, wrong_state
-from wire.address_book import NamedToken
+from wire.policy.address_book import NamedToken
 from wire.typed_input import chain_name, evm_chain_id
 
 # Contracts from before the REVERT instruction (EIP-140) revert with an invalid instruction or jump.

@@ -3,8 +3,8 @@
 from typing import Any
 
 from chains.schemes import ECDSA
+from foundation.runtime import db_clock, task_queue
 from quorate.payments.models import Account
-from quorate.runtime import db_clock, task_queue
 from tss.documents import parse_intent
 from tss.models import TssRequest
 

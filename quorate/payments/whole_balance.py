@@ -10,7 +10,7 @@ from quorate.payments.preparation import TransferOrder, describe_payment, prepar
 from quorate.payments.provider import RpcProvider
 from vaults import policies
 from vaults.models import Vault
-from wire.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice, decode_token_transfer
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice, decode_token_transfer
 
 _WORD = 32
 

@@ -4,7 +4,7 @@ from django.apps import AppConfig
 from django.db import connections
 from django.db.models.signals import post_migrate, pre_migrate
 
-from quorate.runtime import db_timeouts
+from foundation.runtime import db_timeouts
 
 
 class RelayConfig(AppConfig):

@@ -6,7 +6,7 @@ from typing import ClassVar
 from django.db import models
 from django.db.models import F, Q
 
-from wire.room import MAX_PARTY_ID
+from wire.wallets.room import MAX_PARTY_ID
 
 
 class Room(models.Model):
@@ -33,7 +33,7 @@ class Room(models.Model):
 
 
 class Party(models.Model):
-    """A party that has joined a room. `name` is its one-time id (`wire.room.party_id`)."""
+    """A party that has joined a room. `name` is its one-time id (`wire.wallets.room.party_id`)."""
 
     room = models.ForeignKey(Room, on_delete=models.CASCADE, related_name="parties")
     name = models.CharField(max_length=MAX_PARTY_ID)

@@ -9,12 +9,12 @@ from django.db import IntegrityError, transaction
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.runtime import pubsub
 from mpc.session import MAX_PARTICIPANTS
 from quorate.relay.errors import RelayError
 from quorate.relay.models import Message, Party, Room
-from quorate.runtime import pubsub
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
-from wire.room import RoomRequest, RoomResponse, parse_party_id
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
+from wire.wallets.room import RoomRequest, RoomResponse, parse_party_id
 
 _PRUNE_BATCH_SIZE = 50
 
@@ -109,7 +109,7 @@ def read_messages(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
 
 
 def room_key(room_id: UUID) -> str:
-    """Return the key on which a room's changes are announced (`quorate.runtime.pubsub`)."""
+    """Return the key on which a room's changes are announced (`foundation.runtime.pubsub`)."""
     return f"room:{room_id}"
 
 

@@ -11,13 +11,13 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
+from foundation.runtime import long_poll, pubsub, rate_limiter
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.relay import services
 from quorate.relay.errors import RelayError
-from quorate.runtime import long_poll, pubsub, rate_limiter
-from quorate.runtime.thread_pool import run_in_thread
-from wire.canonical_json import CanonicalError, Json, parse_json
-from wire.fields import FieldReader, WireError
-from wire.room import RoomRequest
+from wire.codec.canonical_json import CanonicalError, Json, parse_json
+from wire.codec.fields import FieldReader, WireError
+from wire.wallets.room import RoomRequest
 
 logger = logging.getLogger(__name__)
 
@@ -61,7 +61,7 @@ async def create_room(request: HttpRequest) -> dict[str, Json]:
 
 @_json_post_view
 async def join_and_poll(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
-    """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.room`)."""
+    """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.wallets.room`)."""
     room_request = RoomRequest.parse_and_verify(str(room_id), _parse_body(request))
     key = services.room_key(room_id)
     await _enforce_rate_limit(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])

@@ -2,7 +2,7 @@
 
 from django.contrib import admin
 
-from quorate.audit.read_only_admin import ReadOnlyAdmin
+from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.rpc.models import Asked, RpcKey
 
 

@@ -14,6 +14,7 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from chains.schemes import ED25519
+from foundation.runtime.thread_pool import run_in_thread
 from mpc.base58 import b58decode
 from mpc.xpub import parse_path
 from quorate.rpc import rpc_keys, waiting
@@ -28,15 +29,14 @@ from quorate.rpc.errors import (
 )
 from quorate.rpc.models import RpcKey
 from quorate.rpc.signing_requests import PendingSignature, request_signature
-from quorate.runtime.thread_pool import run_in_thread
 from tss.ceremonies import signatures
 from tss.models import TssRequest
 from vaults.errors import ServiceError
 from vaults.representation import addresses
 from vaults.responses import DerivedAddress
 from wire.address_list import AddressQuery
-from wire.fields import WireError
-from wire.sign_batch import RAW, SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.sign_batch import RAW, SignBatch, SignPayload
 
 logger = logging.getLogger("quorate.rpc")
 

@@ -18,8 +18,8 @@ from quorate.rpc.payments import PendingPayment
 from quorate.rpc.signing_requests import PendingSignature
 from vaults.errors import as_api_errors
 from wire.address_list import DEFAULT_COUNT
-from wire.sign_batch import EVM_TYPED, RAW, SignBatch, SignPayload
-from wire.transfer_request import parse_address
+from wire.intents.sign_batch import EVM_TYPED, RAW, SignBatch, SignPayload
+from wire.signing.transfer_request import parse_address
 
 # These methods are read-only and reveal nothing about the RPC provider itself.
 _PROXIED_METHODS = frozenset({

@@ -27,7 +27,7 @@ from quorate.rpc.models import Asked
 from quorate.rpc.waiting import PendingResult
 from tss.models import OPEN_STATES, State
 from vaults.errors import ServiceError
-from wire.transfer_request import FeeChoice
+from wire.signing.transfer_request import FeeChoice
 
 logger = logging.getLogger("quorate.rpc")
 

@@ -13,9 +13,9 @@ from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.runtime import rate_limiter
 from quorate.rpc.errors import FORBIDDEN, RpcError
 from quorate.rpc.models import RpcKey
-from quorate.runtime import rate_limiter
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import GroupType, Member, Role, Vault

@@ -30,8 +30,8 @@ from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.lifecycle import end_wakeup_key
 from tss.services import create_request
-from wire.conflict_keys import evm_payments
-from wire.sign_batch import SignBatch
+from wire.intents.sign_batch import SignBatch
+from wire.signing.conflict_keys import evm_payments
 
 
 def _signed_output(request: TssRequest) -> str:

@@ -9,8 +9,8 @@ from quorate.payments import fees
 from quorate.payments.preparation import TransferOrder
 from quorate.rpc.errors import INVALID_PARAMS, RpcError
 from vaults.errors import as_api_errors
-from wire.canonical_json import MAX_SAFE_INTEGER
-from wire.transfer_request import MAX_UINT256, EvmCall, FeeChoice, parse_address
+from wire.codec.canonical_json import MAX_SAFE_INTEGER
+from wire.signing.transfer_request import MAX_UINT256, EvmCall, FeeChoice, parse_address
 
 _KNOWN_FIELDS = {
     *("from", "to", "value", "data", "input", "nonce", "gas", "gasPrice", "chainId", "type", "accessList"),

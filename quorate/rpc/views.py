@@ -8,12 +8,12 @@ from typing import Any
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.rpc import methods, rpc_keys, waiting
 from quorate.rpc.context import RpcContext
 from quorate.rpc.errors import INTERNAL, INVALID_REQUEST, RATE_LIMITED, RpcError, from_service_error
-from quorate.runtime.thread_pool import run_in_thread
 from vaults.errors import ServiceError
-from wire.canonical_json import CanonicalError, reject_duplicate_keys
+from wire.codec.canonical_json import CanonicalError, reject_duplicate_keys
 
 logger = logging.getLogger("quorate.rpc")
 

@@ -5,9 +5,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable
 from typing import Any
 
-from quorate.runtime import long_poll, pubsub
-from quorate.runtime.concurrency_limit import run_limited
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import long_poll, pubsub
+from foundation.runtime.concurrency_limit import run_limited
+from foundation.runtime.thread_pool import run_in_thread
 
 # The limit stays below the 10 seconds after which viem times out.
 MAX_WAIT_S = 8.0
@@ -20,7 +20,7 @@ class PendingResult(ABC):
 
     @abstractmethod
     def wakeup_key(self) -> str:
-        """Return the key (`quorate.runtime.pubsub`) that is notified when the result may be ready."""
+        """Return the key (`foundation.runtime.pubsub`) that is notified when the result may be ready."""
 
     @abstractmethod
     def poll(self) -> str | None:

@@ -13,7 +13,7 @@ from redis.sentinel import MasterNotFoundError
 
 from config import url_parsing
 from config.environment import InvalidSetting
-from quorate.runtime.redis_client import redis_client
+from foundation.runtime.redis_client import redis_client
 from quorate.setup import smoke_test, systemd_units
 from quorate.setup.errors import SetupError
 

@@ -11,8 +11,8 @@ from quorate.waas.errors import WalletError
 from quorate.waas.models import Environment
 from vaults.actors import Actor
 from vaults.selectors import parse_id
-from wire import user_token
-from wire.user_token import Issuer, TokenError, UserToken
+from wire.wallets import user_token
+from wire.wallets.user_token import Issuer, TokenError, UserToken
 
 _BACKUP_ISSUER = "quorate/backup"
 _BACKUP_TOKEN_LIFETIME_S = 60

@@ -10,7 +10,7 @@ from django.conf import settings
 
 from quorate.waas.models import Environment
 from vaults.errors import invalid
-from wire.user_token import Issuer
+from wire.wallets.user_token import Issuer
 
 ISSUER_NAME = "quorate/test-issuer"
 

@@ -13,9 +13,9 @@ from django.utils import timezone
 
 from chains.wallet_chains import WalletChain, get_wallet_chain
 from vaults.models import Node, Organisation
-from wire.room import MAX_PARTY_ID
-from wire.user_token import ALGORITHMS, MAX_ID
-from wire.wallet_order import WalletOperation
+from wire.wallets.room import MAX_PARTY_ID
+from wire.wallets.user_token import ALGORITHMS, MAX_ID
+from wire.wallets.wallet_order import WalletOperation
 
 
 class Environment(models.Model):
@@ -194,7 +194,8 @@ class Ceremony(models.Model):
     """One wallet operation, which runs in a relay room.
 
     * `share_set` is the set that takes part, and `new_set` is the set that is created.
-    * `order` is the document that binds the ceremony (`wire.wallet_order`), and `message` is the text to
+    * `order` is the document that binds the ceremony (`wire.wallets.wallet_order`), and `message` is the text
+    to
       sign.
     * `token` is the user's token, which is stored for the wallet signer to verify until the ceremony ends.
     * `new_server_ids` are the wallet signer's parties that had no share before.

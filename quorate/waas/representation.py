@@ -10,7 +10,7 @@ from chains.wallet_chains import TAPROOT
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
 from quorate.waas.selectors import find_wallets_with_same_key
 from quorate.waas.share_layouts import layout_name, layout_of
-from wire.wallet_order import WalletOperation
+from wire.wallets.wallet_order import WalletOperation
 
 Json = dict[str, Any]
 # The chain names in Dynamic's credentials, which are CAIP-2 namespaces where these exist.

@@ -5,8 +5,8 @@ import time
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
-from quorate.runtime import long_poll, pubsub
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import long_poll, pubsub
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.waas import signer_sync
 from quorate.waas.services.start_ceremony import signer_key
 from tss.nodes.http_views import build_error_response, parse_node_request

@@ -15,10 +15,10 @@ from tss.nodes import handlers, last_seen
 from vaults.errors import invalid
 from vaults.models import Node
 from vaults.selectors import parse_id
-from wire.canonical_json import Json
-from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
-from wire.room import MAX_PARTY_ID
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
+from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
+from wire.wallets.room import MAX_PARTY_ID
 
 JOINED, SUCCEEDED, FAILED = "joined", "succeeded", "failed"
 

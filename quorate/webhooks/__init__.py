@@ -1,1 +1,1 @@
-"""Webhooks: an outbox of events, and their signed delivery to each organisation's endpoints, with retries."""
+"""Webhooks: the signed delivery of `foundation.events` to each organisation's endpoints, with retries."""

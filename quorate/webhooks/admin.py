@@ -4,9 +4,8 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from quorate.audit.read_only_admin import ReadOnlyAdmin
-from quorate.webhooks import services
-from quorate.webhooks.models import (
+from foundation.audit.read_only_admin import ReadOnlyAdmin
+from foundation.events.models import (
     Attempt,
     Delivery,
     EventTemplate,
@@ -14,6 +13,7 @@ from quorate.webhooks.models import (
     OutboxEvent,
     WebhookEndpoint,
 )
+from quorate.webhooks import services
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 

@@ -3,4 +3,5 @@ from django.apps import AppConfig
 
 class WebhooksConfig(AppConfig):
     name = "quorate.webhooks"
-    default_auto_field = "django.db.models.BigAutoField"
+    # `foundation.events` has the tables, and the label "webhooks".
+    label = "webhook_delivery"

@@ -2,7 +2,7 @@
 
 from django.conf import settings
 
-from quorate.runtime.keyed_pool import KeyedPool
+from foundation.runtime.keyed_pool import KeyedPool
 from quorate.webhooks.delivery_worker import deliver_to_endpoint
 
 pool = KeyedPool("webhooks", deliver_to_endpoint, lambda: settings.QUORATE["WEBHOOK_COURIERS"])

@@ -10,11 +10,12 @@ from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.runtime import db_clock
-from quorate.runtime.leases import Lease
-from quorate.webhooks import outbox, smtp_errors
+from foundation.events import outbox
+from foundation.events.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
+from foundation.runtime import db_clock
+from foundation.runtime.leases import Lease
+from quorate.webhooks import smtp_errors
 from quorate.webhooks.http_client import WebhookResponse
-from quorate.webhooks.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from quorate.webhooks.retries import next_retry_time
 from vaults.actors import Actor
 from vaults.models import Member, Role

@@ -1,6 +1,6 @@
 """The delivery worker, which sends one endpoint's due webhooks, oldest first, and records the results.
 
-A fenced lease on the endpoint's row (`quorate.runtime.leases`) allows only one worker per endpoint. If a
+A fenced lease on the endpoint's row (`foundation.runtime.leases`) allows only one worker per endpoint. If a
 worker dies between sending and recording, the next worker sends the same events again with the same
 webhook-id, so the worst case is a duplicate. The worker holds no database connection while it waits for the
 network.
@@ -18,12 +18,12 @@ from django.db import connection
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from quorate.runtime import db_clock
-from quorate.runtime.leases import Lease, LeaseLost
+from foundation.events.models import Delivery, EndpointStatus, WebhookEndpoint
+from foundation.runtime import db_clock
+from foundation.runtime.leases import Lease, LeaseLost
 from quorate.webhooks import representation
 from quorate.webhooks.delivery_results import AttemptResult, record_attempts
 from quorate.webhooks.http_client import WebhookClient, WebhookResponse
-from quorate.webhooks.models import Delivery, EndpointStatus, WebhookEndpoint
 from quorate.webhooks.signing import WebhookSigner, build_signer
 from quorate.webhooks.ssrf import ForbiddenUrlError, parse_target
 

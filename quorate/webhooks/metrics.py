@@ -7,7 +7,7 @@ from django.db.models import Count, Min
 from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from quorate.webhooks.models import Attempt, Delivery, WebhookEndpoint
+from foundation.events.models import Attempt, Delivery, WebhookEndpoint
 
 # Only this many of the newest attempts are counted, which keeps the metric cheap on a busy coordinator.
 _MAX_ATTEMPTS = 10_000

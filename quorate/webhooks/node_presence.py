@@ -6,9 +6,9 @@ from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from quorate.runtime import db_clock
-from quorate.webhooks import outbox
-from quorate.webhooks.models import NodePresence
+from foundation.events import outbox
+from foundation.events.models import NodePresence
+from foundation.runtime import db_clock
 from vaults.models import Node, NodeKind, Organisation
 
 

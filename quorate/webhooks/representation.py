@@ -1,7 +1,7 @@
 """Serializers that build `quorate.webhooks.responses` from models, for API responses and deliveries."""
 
+from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from quorate.webhooks import responses
-from quorate.webhooks.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from quorate.webhooks.retries import MAX_ATTEMPTS
 from vaults.representation import to_milliseconds
 

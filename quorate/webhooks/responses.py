@@ -4,8 +4,8 @@ from typing import Annotated, Any, NotRequired, TypedDict
 
 from msgspec import Meta
 
-from quorate.webhooks.catalogue import EVENT_TYPES
-from quorate.webhooks.models import DeliveryStatus, EndpointStatus
+from foundation.events.catalogue import EVENT_TYPES
+from foundation.events.models import DeliveryStatus, EndpointStatus
 from quorate.webhooks.services import MAX_DESCRIPTION
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.responses import Count, Timestamp, Uuid, doc, one_of

@@ -8,9 +8,9 @@ from typing import Any
 
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
-from quorate.runtime import db_clock
-from quorate.runtime.leases import unleased
-from quorate.webhooks.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
+from foundation.events.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
+from foundation.runtime import db_clock
+from foundation.runtime.leases import unleased
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id

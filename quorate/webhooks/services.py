@@ -13,11 +13,12 @@ from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.runtime import db_clock
-from quorate.webhooks import outbox, selectors, ssrf
-from quorate.webhooks.catalogue import EVENT_TYPES
+from foundation.events import outbox
+from foundation.events.catalogue import EVENT_TYPES
+from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
+from foundation.runtime import db_clock
+from quorate.webhooks import selectors, ssrf
 from quorate.webhooks.delivery_results import fail_pending_deliveries
-from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
 from quorate.webhooks.sample_events import sample_data
 from vaults.actors import Actor
 from vaults.errors import bad_status, invalid, missing, wrong_state

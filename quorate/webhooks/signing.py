@@ -14,8 +14,8 @@ from datetime import datetime
 from django.conf import settings
 from nacl.signing import SigningKey
 
+from foundation.events.models import WebhookEndpoint
 from mpc.encoding import tagged_hash
-from quorate.webhooks.models import WebhookEndpoint
 from vaults.api.signatures import sign_response
 
 _TAG = "quorate/webhook-secret/v1"

@@ -4,9 +4,9 @@ import uuid
 
 from celery import shared_task
 
-from quorate.runtime import task_queue
+from foundation.events.outbox import DELIVER
+from foundation.runtime import task_queue
 from quorate.webhooks import delivery_pool, node_presence, selectors
-from quorate.webhooks.outbox import DELIVER
 
 
 @shared_task(name=DELIVER)

@@ -6,9 +6,9 @@ opens with the holder's copy on paper in either case.
 """
 
 from mpc.encoding import tagged_hash
-from signers.store import encryption
 from signers.store.backup_records import CONFIRMED, PASSWORD_STATE, UNCONFIRMED
-from signers.store.encryption import AssociatedData, UnlockSecret
+from signers.store.engine import encryption
+from signers.store.engine.encryption import AssociatedData, UnlockSecret
 from signers.workflow.node import SignerNode
 
 _SETTING = "backup_password"

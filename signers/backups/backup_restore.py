@@ -21,7 +21,7 @@ from signers.errors import NodeError, format_utc
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.party import RoomParty
 from signers.store import backup_records
-from signers.store.encryption import (
+from signers.store.engine.encryption import (
     KEY_FILE,
     KEY_SIZE,
     DataKey,
@@ -31,11 +31,11 @@ from signers.store.encryption import (
     write_new_private_file,
 )
 from signers.store.identity import NodeIdentity
-from signers.store.shares import FINAL, ShareRecord, share_associated_data
 from signers.store.store import HIGH_WATER, RESTORED_UNTIL, NodeStore, clock
+from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.outbox import CARD_DELIVERED
-from wire.intent import MAX_LIFETIME_MS
+from wire.intents.intent import MAX_LIFETIME_MS
 
 
 def create_backup(

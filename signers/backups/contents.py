@@ -18,12 +18,12 @@ from signers.backups.tables import TableRow
 from signers.errors import NodeError
 from signers.rooms.key_store import RoomKey
 from signers.rooms.party import SECRET_SIZE as PARTY_SIZE
-from signers.store.anchors import AnchorRecord
 from signers.store.identity import SECRET_SIZE, NodeIdentity
-from signers.store.pins import Pin
-from wire.canonical_json import MAX_SAFE_INTEGER, Json
-from wire.fields import FieldReader, WireError
-from wire.holder_card import HolderCard
+from signers.store.tables.anchors import AnchorRecord
+from signers.store.tables.pins import Pin
+from wire.codec.canonical_json import MAX_SAFE_INTEGER, Json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.holder_card import HolderCard
 
 # The maximum length of text written by an operator.
 _MAX_TEXT = 1 << 16

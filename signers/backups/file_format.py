@@ -39,10 +39,10 @@ from signers.backups.password import correct_typed_password
 from signers.errors import NodeError
 from signers.input_files import read_file, split_lines
 from signers.platforms import files
-from signers.store.encryption import KEY_SIZE, PASSWORD, UnlockSecret, write_new_private_file
-from wire.canonical_json import MAX_SAFE_INTEGER, CanonicalError, canonical_bytes, parse_canonical
-from wire.fields import FieldReader, WireError
-from wire.record import HexHash, Id, Positive, Record, Time, list_of
+from signers.store.engine.encryption import KEY_SIZE, PASSWORD, UnlockSecret, write_new_private_file
+from wire.codec.canonical_json import MAX_SAFE_INTEGER, CanonicalError, canonical_bytes, parse_canonical
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import HexHash, Id, Positive, Record, Time, list_of
 
 _MAGIC = b"quorate-backup/"
 _FIRST_LINE = re.compile(re.escape(_MAGIC) + rb"([1-9][0-9]{0,3}) (.*)")

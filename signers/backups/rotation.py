@@ -12,7 +12,7 @@ from signers.backups import backup_restore, file_format, tables
 from signers.backups.file_format import BackupFile, BackupSet
 from signers.backups.snapshot import take_snapshot
 from signers.errors import NodeError
-from signers.store.encryption import UnlockSecret
+from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import clock
 from signers.workflow.node import SignerNode
 

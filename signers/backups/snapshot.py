@@ -20,12 +20,12 @@ from signers.checks.toml_file import MAX_FILE_BYTES
 from signers.errors import NodeError
 from signers.platforms import files
 from signers.rooms.key_store import RoomKey, RoomKeyStore
-from signers.store.database import StorageErrors
-from signers.store.held_keys import open_share
-from signers.store.rows import columns
+from signers.store.engine.database import StorageErrors
+from signers.store.engine.rows import columns
 from signers.store.store import clock
+from signers.store.tables.held_keys import open_share
 from signers.workflow.node import SignerNode
-from wire.wallet_order import DOMAIN as WALLET
+from wire.wallets.wallet_order import DOMAIN as WALLET
 
 # The authority domains other than `vault` (R2).
 ROOM_DOMAINS = ("local", WALLET)

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from signers.errors import NodeError
-from signers.store.database import NodeDatabase
-from signers.store.rows import insert
-from wire.canonical_json import Json
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import insert
+from wire.codec.canonical_json import Json
 
 # These tables hold revoked holders, retired sets, exported keys, the newest cards and the passkey counters
 # (R6, R7, R9, R19, R28); each wallet's owner and active share set (R32); the users and policies of the

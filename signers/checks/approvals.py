@@ -8,15 +8,15 @@ from collections.abc import Iterable, Mapping
 from signers.checks import decision_facts, vote_counting
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.vote_counting import Exclusions
-from signers.store.requests import PEER
 from signers.store.store import NodeStore
-from wire.approval import APPROVE, WITHDRAW, NodeApproval
-from wire.canonical_json import Json
-from wire.holder_card import HolderCard
-from wire.intent import Intent
-from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import complete_voters, holder_cards, verify_passkey
-from wire.webauthn_assertion import PasskeyError
+from signers.store.tables.requests import PEER
+from wire.codec.canonical_json import Json
+from wire.holders.holder_card import HolderCard
+from wire.intents.intent import Intent
+from wire.votes.approval import APPROVE, WITHDRAW, NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey
+from wire.votes.webauthn_assertion import PasskeyError
 
 
 def verify_approvers(store: NodeStore, request: CheckedRequest, decisions: Iterable[Json]) -> frozenset[str]:

@@ -1,4 +1,4 @@
-"""The entries `calls` and `logins` of a local rule (R35). `wire/allowed_calls.py` checks the calls."""
+"""The entries `calls` and `logins` of a local rule (R35). `wire/policy/allowed_calls.py` checks the calls."""
 
 import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -8,9 +8,9 @@ from typing import Self
 from chains.decoders.effects import AllowanceEffect, Effect, OperationEffect, TextEffect
 from chains.decoders.sign_in import parse_origin
 from signers.checks.toml_file import text_list
-from wire.address_book import AddressBook
-from wire.allowed_calls import ALLOWED_CALL, TOKEN, AllowedCall, apply_allowlist
-from wire.fields import FieldReader, WireError
+from wire.codec.fields import FieldReader, WireError
+from wire.policy.address_book import AddressBook
+from wire.policy.allowed_calls import ALLOWED_CALL, TOKEN, AllowedCall, apply_allowlist
 
 
 @dataclass(frozen=True)

@@ -6,11 +6,11 @@ from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.succession import verify_path
 from signers.errors import RefusalError
-from signers.store.anchors import AnchorRecord, AnchorStore, NewestSet, holders_of
-from signers.store.encryption import DataKey
-from signers.store.held_keys import expected_keys
-from wire.intent import GroupReference, Intent
-from wire.manifest import Manifest
+from signers.store.engine.encryption import DataKey
+from signers.store.tables.anchors import AnchorRecord, AnchorStore, NewestSet, holders_of
+from signers.store.tables.held_keys import expected_keys
+from wire.holders.manifest import Manifest
+from wire.intents.intent import GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 
 

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 from mpc.certificate import Certificate
 from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalRule
-from wire.intent import Intent
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.policy.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""What holders' decisions establish beyond their own request (`signers/store/facts.py`; R13, R16, R35).
+"""What holders' decisions establish beyond their own request (R13, R16, R35).
 
 The coordinator can show the same payment or change again under another digest, with or without the API
 client's signature, and can deliver an approval after it was withdrawn. The node therefore records:
@@ -19,15 +19,15 @@ from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
 from signers.checks.gap_fillers import has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.approved_payments import payment_keys
-from signers.store.facts import Fact
-from signers.store.requests import PEER, RULE
-from signers.store.spending import DAY_MS
 from signers.store.store import NodeStore, clock
-from wire.approval import REJECT
-from wire.conflict_keys import payload_conflict_keys
-from wire.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
-from wire.payloads import DecodedPayload
+from signers.store.tables.approved_payments import payment_keys
+from signers.store.tables.facts import Fact
+from signers.store.tables.requests import PEER, RULE
+from signers.store.tables.spending import DAY_MS
+from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+from wire.intents.payloads import DecodedPayload
+from wire.signing.conflict_keys import payload_conflict_keys
+from wire.votes.approval import REJECT
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS

@@ -1,14 +1,14 @@
 """The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
-from signers.store.anchors import holders_of
-from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
-from wire.attachments import AttachmentLoader
-from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
-from wire.manifest import Manifest
+from signers.store.tables.anchors import holders_of
+from signers.store.tables.requests import RequestRecord
+from wire.holders.manifest import Manifest
+from wire.intents.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
+from wire.policy.attachments import AttachmentLoader
+from wire.policy.vault_policy import VaultPolicy
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
-from wire.vault_policy import VaultPolicy
 
 
 def parse_documents(

@@ -8,13 +8,13 @@ from collections import defaultdict
 
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
-from signers.store.approved_payments import payment_keys
-from signers.store.requests import OPEN, RequestRecord
 from signers.store.store import NodeStore, clock
-from wire.approval import APPROVE
-from wire.conflict_keys import payload_conflict_keys
-from wire.intent import Intent
-from wire.payloads import DecodedPayload
+from signers.store.tables.approved_payments import payment_keys
+from signers.store.tables.requests import OPEN, RequestRecord
+from wire.intents.intent import Intent
+from wire.intents.payloads import DecodedPayload
+from wire.signing.conflict_keys import payload_conflict_keys
+from wire.votes.approval import APPROVE
 
 _MAX_WARNINGS = 3
 # Fee bumps of the request itself are among the candidates, and must not crowd out a real duplicate.

@@ -10,12 +10,12 @@ from mpc.certificate import Certificate
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.decision_facts import load_approved_changes
 from signers.errors import RefusalError, format_utc
-from signers.store.requests import NEVER
 from signers.store.store import NodeStore
-from wire import erase_proof
-from wire.approval import APPROVE
-from wire.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
+from signers.store.tables.requests import NEVER
+from wire.intents import erase_proof
+from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
+from wire.votes.approval import APPROVE
 
 _NOT_REMAINING = "bad_remaining_recovery"
 

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 
 from signers.checks.governance_changes import VaultChanges
 from signers.errors import RefusalError
-from signers.store.anchors import AnchorStore
 from signers.store.store import NodeStore
-from wire.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
+from signers.store.tables.anchors import AnchorStore
+from wire.intents.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 
 

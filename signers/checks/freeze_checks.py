@@ -1,16 +1,16 @@
-"""Checks for vault freezes (`wire/freeze.py`): whose freeze is accepted, and which requests it stops."""
+"""Checks for vault freezes: whose freeze is accepted, and which requests it stops."""
 
 from collections.abc import Iterable, Sequence
 
 from mpc.certificate import Certificate
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.errors import RefusalError, format_utc, sanitize
-from signers.store.anchors import holders_of
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from wire.fields import WireError
-from wire.freeze import FROZEN_TYPES, MAX_AHEAD_MS, SignedFreeze
-from wire.intent import Intent
+from signers.store.tables.anchors import holders_of
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.votes.freeze import FROZEN_TYPES, MAX_AHEAD_MS, SignedFreeze
 
 
 def verify_and_store_freeze(

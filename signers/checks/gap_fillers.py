@@ -7,12 +7,12 @@ because the coordinator could call any cancellation a filler.
 from collections import defaultdict
 from dataclasses import dataclass
 
-from signers.store.requests import RULE
-from signers.store.signed_nonces import AUTOMATIC_FILLER, FILLER, PAYMENT
 from signers.store.store import NodeStore
-from wire.conflict_keys import conflict_keys, evm_payments
-from wire.fee_bump import is_empty_transaction
-from wire.intent import Intent
+from signers.store.tables.requests import RULE
+from signers.store.tables.signed_nonces import AUTOMATIC_FILLER, FILLER, PAYMENT
+from wire.intents.intent import Intent
+from wire.signing.conflict_keys import conflict_keys, evm_payments
+from wire.signing.fee_bump import is_empty_transaction
 
 
 @dataclass(frozen=True)

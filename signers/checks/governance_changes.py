@@ -33,13 +33,13 @@ from signers.checks.vote_counting import (
 )
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
-from signers.store.anchors import holders_of, is_later, moves_main
 from signers.store.store import NodeStore
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.intent import GOVERNANCE_TYPES, POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
+from signers.store.tables.anchors import holders_of, is_later, moves_main
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
-from wire.vote_checks import holder_cards
+from wire.votes.vote_checks import holder_cards
 
 _INVALID = (CanonicalError, WireError, MPCError, RefusalError)
 _LAST_OVERTAKEN = "last_overtaken_change"

@@ -6,15 +6,15 @@ from contextlib import contextmanager
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from signers import __version__
 from signers.errors import RefusalError
-from signers.store.attachments import AttachmentStore
-from wire.attachments import MissingAttachmentError
-from wire.canonical_json import CanonicalError
-from wire.ceremony_context import allowed_protocols
-from wire.fields import WireError
-from wire.intent import CURVES, KEY_CREATION_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, SIGN, Intent
-from wire.payloads import check_networks
+from signers.store.tables.attachments import AttachmentStore
+from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import CURVES, KEY_CREATION_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, SIGN, Intent
+from wire.intents.payloads import check_networks
+from wire.policy.attachments import MissingAttachmentError
+from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes
 from wire.software_version import parse_version
-from wire.vault_policy import VaultPolicy, list_attachment_hashes
 
 # A request's not-before time may be this far in the future, in case the node's clock is slow. Expiry has no
 # tolerance.

@@ -2,14 +2,15 @@
 
 If policy.toml allows it, t holders of the source share set can introduce a node that will receive a share.
 Together they could give the key away in any case. An introduction is signed for one request
-(`wire/introduction.py`), so an old introduction cannot bring back a node that has been replaced since.
+(`wire/holders/introduction.py`), so an old introduction cannot bring back a node that has been replaced
+since.
 """
 
 from collections.abc import Collection, Iterable
 
-from wire.holder_card import HolderCard
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
 
 
 def find_vouched_nodes(

@@ -52,11 +52,11 @@ from signers.checks.spending_limits import ANYBODY, SpendingLimits
 from signers.checks.toml_file import TomlTable, id_list, parse_toml_document, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
 from signers.outbound_http import is_loopback
-from wire.allowed_calls import AllowedCall
-from wire.fee_limits import DEFAULT_FEES
-from wire.fields import FieldReader, WireError
-from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
-from wire.record import Codec, integer, text
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec, integer, text
+from wire.intents.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
+from wire.policy.allowed_calls import AllowedCall
+from wire.policy.fee_limits import DEFAULT_FEES
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)

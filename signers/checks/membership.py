@@ -7,12 +7,12 @@ from signers.checks.introduced_nodes import find_vouched_nodes
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.roster import TrustedPeers
 from signers.errors import RefusalError
-from signers.store.anchors import holders_of
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from wire.intent import ERASE, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, ROLE_CHANGE, Intent
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from signers.store.tables.anchors import holders_of
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ERASE, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, ROLE_CHANGE, Intent
+from wire.policy.vault_policy import VaultPolicy
 
 
 def check_is_affected(

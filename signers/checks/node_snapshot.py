@@ -12,15 +12,15 @@ from signers.checks.pending_restrictions import PendingState
 from signers.checks.requesters import load_requester
 from signers.checks.rule_input import RuleInput
 from signers.checks.vote_counting import Exclusions
-from signers.store.anchors import holders_of
 from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
-from signers.store.encryption import DataKey
-from signers.store.shares import Quarantine
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from wire.conflict_keys import conflict_keys
-from wire.freeze import SignedFreeze
-from wire.holder_card import HolderCard
+from signers.store.tables.anchors import holders_of
+from signers.store.tables.shares import Quarantine
+from wire.holders.holder_card import HolderCard
+from wire.signing.conflict_keys import conflict_keys
 from wire.summaries.documents import VaultContext
+from wire.votes.freeze import SignedFreeze
 
 
 @dataclass(frozen=True)

@@ -1,9 +1,9 @@
 """The checks of a pairing proposal against what this node already trusts (R37)."""
 
 from signers.errors import NodeError
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
 
 
 def check_proposal(store: NodeStore, data_key: DataKey, proposal: PairingProposal) -> None:

@@ -14,11 +14,11 @@ from signers.checks.intent_checks import MISSING_ATTACHMENT, check_attachments, 
 from signers.checks.local_policy import LocalPolicy, LocalRule
 from signers.checks.rule_input import RuleInput
 from signers.errors import RefusalError
-from signers.store.pending_changes import PendingChange
 from signers.store.store import NodeStore
-from wire.freeze import FROZEN_TYPES
-from wire.intent import RETIRED, SIGN, Intent
-from wire.vault_policy import VaultPolicy
+from signers.store.tables.pending_changes import PendingChange
+from wire.intents.intent import RETIRED, SIGN, Intent
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.freeze import FROZEN_TYPES
 
 
 class PendingState(NamedTuple):

@@ -11,8 +11,8 @@ statement either lists the new set, or says that a ceremony is still open and th
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from wire.manifest import Manifest
-from wire.policy_statement import SignedPolicyStatement
+from wire.holders.manifest import Manifest
+from wire.policy.policy_statement import SignedPolicyStatement
 from wire.summaries.documents import short_id
 
 

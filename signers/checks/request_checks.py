@@ -42,21 +42,21 @@ from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.vote_counting import Exclusions
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure, StartOrder
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.cache import RevisionCache
-from signers.store.encryption import DataKey
-from signers.store.requests import SUCCEEDED, RequestRecord
+from signers.store.engine.cache import RevisionCache
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from wire.approval import NodeApproval
-from wire.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
-from wire.conflict_keys import conflict_keys
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval
-from wire.required_approvals import all_voters, required_votes
+from signers.store.tables.requests import SUCCEEDED, RequestRecord
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.policy.required_approvals import all_voters, required_votes
+from wire.signing.conflict_keys import conflict_keys
 from wire.summaries.documents import VaultContext
 from wire.trust_anchor import TrustAnchor
-from wire.vote_checks import holder_cards
+from wire.votes.approval import NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import holder_cards
 
 
 class RequestChecks:

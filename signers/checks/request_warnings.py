@@ -10,11 +10,11 @@ from signers.checks import decision_facts
 from signers.checks.double_payments import find_double_payments
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
-from signers.store.pending_changes import change_outcome
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
-from wire.address_book import AddressBook
-from wire.attachments import MissingAttachmentError
-from wire.intent import GOVERNANCE_TYPES, Intent
+from signers.store.tables.pending_changes import change_outcome
+from wire.intents.intent import GOVERNANCE_TYPES, Intent
+from wire.policy.address_book import AddressBook
+from wire.policy.attachments import MissingAttachmentError
 from wire.summaries.effects import describe_effect
 
 RESTORED = (

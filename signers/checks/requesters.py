@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from signers.checks.gap_fillers import has_only_empty_transactions, load_nonce_history
 from signers.checks.toml_file import text_list
 from signers.errors import sanitize
-from signers.store.signed_requests import SignedRequestRecord
 from signers.store.store import NodeStore
-from wire.fields import FieldReader, WireError
-from wire.intent import MAX_LIFETIME_MS, Intent
-from wire.record import Codec
-from wire.signed_request import MAX_CREATION_DELAY_MS, hash_payments, verify
+from signers.store.tables.signed_requests import SignedRequestRecord
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec
+from wire.intents.intent import MAX_LIFETIME_MS, Intent
+from wire.signing.signed_request import MAX_CREATION_DELAY_MS, hash_payments, verify
 
 _API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
 _MAX_PROBLEM = 300

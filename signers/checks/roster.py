@@ -4,18 +4,18 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from signers.errors import RefusalError
-from signers.store.cards import SeenCards
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import Fingerprint
-from signers.store.pins import Pin, PinStore
-from wire.canonical_json import CanonicalError, Json, parse_canonical
-from wire.fields import WireError
-from wire.fingerprint import grouped_code
-from wire.holder_card import HolderCard, identity_hash
-from wire.intent import GroupReference, Intent
-from wire.key_import_export import ExportRecipient
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from signers.store.tables.cards import SeenCards
+from signers.store.tables.pins import Pin, PinStore
+from wire.codec.canonical_json import CanonicalError, Json, parse_canonical
+from wire.codec.fields import WireError
+from wire.holders.fingerprint import grouped_code
+from wire.holders.holder_card import HolderCard, identity_hash
+from wire.holders.manifest import Manifest
+from wire.intents.intent import GroupReference, Intent
+from wire.intents.key_import_export import ExportRecipient
+from wire.policy.vault_policy import VaultPolicy
 
 UNPINNED = "unpinned_node"
 

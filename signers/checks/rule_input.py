@@ -24,15 +24,15 @@ from chains.decoders.smart_accounts import USE_PAYMASTER
 from signers.checks.call_rules import apply_rule_calls
 from signers.checks.gap_fillers import NonceHistory, has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester
-from signers.store.spending import SignedPayment
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
-from wire.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
-from wire.conflict_keys import payload_conflict_keys
-from wire.fee_limits import maximum_fee
-from wire.intent import Intent
-from wire.operations import explain_unlisted, operation_spending
-from wire.payloads import DecodedPayload, DecodedUserOperation
-from wire.spending import total_spent
+from signers.store.tables.spending import SignedPayment
+from wire.intents.intent import Intent
+from wire.intents.payloads import DecodedPayload, DecodedUserOperation
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
+from wire.policy.allowed_calls import ALLOWED_CALL, AllowedCall, read_call
+from wire.policy.fee_limits import maximum_fee
+from wire.policy.operations import explain_unlisted, operation_spending
+from wire.policy.spending import total_spent
+from wire.signing.conflict_keys import payload_conflict_keys
 from wire.summaries.effects import is_fully_decoded
 
 # The version of policy.toml in release 0.2.0, whose decoding is `legacy_effects`.

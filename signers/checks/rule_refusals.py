@@ -12,9 +12,9 @@ from signers.checks.call_rules import explain_login_refusal
 from signers.checks.rule_input import RuleInput
 from signers.checks.spending_limits import SpendingLimits
 from signers.errors import RefusalError, format_utc
-from wire.address_book import AddressBook
-from wire.operations import operation_spending
-from wire.required_memos import explain_wrong_memo
+from wire.policy.address_book import AddressBook
+from wire.policy.operations import operation_spending
+from wire.policy.required_memos import explain_wrong_memo
 
 # The code of a temporary refusal: the rule will allow the request later.
 NOT_NOW = "not_now"

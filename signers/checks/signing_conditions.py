@@ -12,9 +12,9 @@ from mpc.errors import InvalidParameters
 from mpc.message_hash import MESSAGE_HASHES
 from mpc.xpub import parse_path, path_text
 from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, text_list
-from wire.fields import FieldReader, WireError
-from wire.record import Codec
-from wire.sign_batch import PROTOCOLS, BatchItem, SignBatch
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec
+from wire.intents.sign_batch import PROTOCOLS, BatchItem, SignBatch
 
 
 def _parse_paths(fields: FieldReader, name: str) -> tuple[tuple[int, ...], ...]:

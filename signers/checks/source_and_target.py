@@ -8,13 +8,13 @@ from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.roster import TrustedPeers
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
-from signers.store.anchors import AnchorStore, NewestSet
-from signers.store.encryption import DataKey
-from signers.store.shares import ACTIVATED, FINAL
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.waiting_keys import import_name
-from wire.intent import ERASE, GroupReference, Intent, RetiredSets
-from wire.manifest import Manifest
+from signers.store.tables.anchors import AnchorStore, NewestSet
+from signers.store.tables.shares import ACTIVATED, FINAL
+from signers.store.tables.waiting_keys import import_name
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ERASE, GroupReference, Intent, RetiredSets
 
 
 def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> None:

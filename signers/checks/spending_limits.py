@@ -1,8 +1,8 @@
 """The spending limits of a local rule: allowed recipients, amounts, fees, hours and requesters (R34, R35).
 
 A rule with limits on payments matches only requests that consist of payments and of operations such as
-staking (`wire/operations.py`), in assets that the vault's address book names. Blind signing, token allowances
-and text messages need another rule. `calls` adds contract calls (`signers/checks/call_rules.py`).
+staking (`wire/policy/operations.py`), in assets that the vault's address book names. Blind signing, token
+allowances and text messages need another rule. `calls` adds contract calls (`signers/checks/call_rules.py`).
 """
 
 import re
@@ -22,12 +22,12 @@ from signers.checks.call_rules import RuleCall, explain_login_refusal, parse_log
 from signers.checks.requesters import api_keys_codec
 from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.toml_file import TomlTable, table_list, text_list
-from signers.store.spending import DAY_MS, SignedPayment
-from wire.address_book import AddressBook
-from wire.fee_limits import DEFAULT_FEES
-from wire.fields import FieldReader, WireError
-from wire.record import Codec
-from wire.spending import amounts_codec, total_spent
+from signers.store.tables.spending import DAY_MS, SignedPayment
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec
+from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
+from wire.policy.spending import amounts_codec, total_spent
 
 ANYBODY = "*"
 _HOUR_MS, _MINUTE_MS = 3600 * 1000, 60 * 1000

@@ -11,9 +11,9 @@ from typing import Annotated, Any, ClassVar, Self, TypeVar
 
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
-from wire import record
-from wire.fields import FieldReader, WireError
-from wire.record import Codec, Record
+from wire.codec import record
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec, Record
 from wire.user_input import UserInputError, normalize_id
 
 MAX_FILE_BYTES = 1 << 16

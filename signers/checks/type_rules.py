@@ -2,8 +2,9 @@
 
 from mpc.certificate import Certificate
 from signers.errors import RefusalError
-from signers.store.anchors import holders_of
-from wire.intent import (
+from signers.store.tables.anchors import holders_of
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     ERASE,
     EXPORT,
     KEY_GEN_FROM_KEY_GROUP,
@@ -17,9 +18,8 @@ from wire.intent import (
     Intent,
     RetiredSets,
 )
-from wire.manifest import Manifest
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import VaultPolicy
 
 _WHOLE_ROSTER_VOTES = (REFRESH, ROLE_CHANGE, POLICY_CHANGE, EXPORT, ERASE)
 
@@ -91,7 +91,7 @@ def check_eligible(intent: Intent, source: Manifest, policy: VaultPolicy) -> Non
             "bad_eligible",
             f"every holder in the source group must be eligible to vote on {intent.type} requests",
         )
-    # A Refresh needs every holder's vote, and a PolicyChange needs no more (wire.required_approvals).
+    # A Refresh needs every holder's vote, and a PolicyChange needs no more (wire.policy.required_approvals).
     needed = 0 if intent.type in (REFRESH, POLICY_CHANGE) else policy.required_approvals
     if len(intent.eligible) < max(source.threshold, needed):
         raise RefusalError(

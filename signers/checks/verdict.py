@@ -16,12 +16,12 @@ from signers.checks.request_warnings import RESTORED
 from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.vote_counting import Exclusions
 from signers.errors import RefusalError, format_utc
-from signers.store.requests import CODE, OPERATOR, RULE
-from signers.store.requests import PASSKEY as PASSKEY_VOTE
-from wire.fields import WireError
-from wire.holder_card import BOTH, PASSKEY
-from wire.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE
-from wire.required_approvals import check_can_be_changed, check_enough_holders
+from signers.store.tables.requests import CODE, OPERATOR, RULE
+from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
+from wire.codec.fields import WireError
+from wire.holders.holder_card import BOTH, PASSKEY
+from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE
+from wire.policy.required_approvals import check_can_be_changed, check_enough_holders
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.effects import is_fully_decoded

@@ -4,17 +4,17 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from signers.errors import RefusalError
-from wire.approval import APPROVE, REJECT, NodeApproval
-from wire.canonical_json import Json
-from wire.fields import WireError
-from wire.holder_card import HolderCard
-from wire.intent import Intent
-from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey_approval
-from wire.required_approvals import required_votes
-from wire.vault_policy import VaultPolicy
-from wire.vote_checks import complete_voters, verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.codec.canonical_json import Json
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.policy.required_approvals import required_votes
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import APPROVE, REJECT, NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.votes.vote_checks import complete_voters, verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 
 @dataclass(frozen=True)
@@ -66,9 +66,9 @@ def check_approval(
     """Check that a node's decision is for this request and validly signed, and that an approval was given in
     time.
 
-    `cards` holds the cards of all holders who may vote (`wire/vote_checks.py`). The keys of target holders
-    equal the pinned keys (R5), and those of source holders equal the certified keys. A key from a database
-    row is never used.
+    `cards` holds the cards of all holders who may vote (`wire/votes/vote_checks.py`). The keys of target
+    holders equal the pinned keys (R5), and those of source holders equal the certified keys. A key from a
+    database row is never used.
 
     Raises RefusalError: approval_of_other_request, unknown_approver, forged_approval, approval_out_of_time.
     """
@@ -103,7 +103,8 @@ def check_passkey_vote(
     """Verify a passkey vote, and refuse it if the holder has removed that passkey from its card since.
 
     `newest` is the holder's latest card that this node knows, which may be newer than the card in the roster.
-    Raises RefusalError: former_credential, and the codes of `wire.vote_checks.verify_passkey_for_intent`.
+    Raises RefusalError: former_credential, and the codes of
+    `wire.votes.vote_checks.verify_passkey_for_intent`.
     """
     try:
         verify_passkey_for_intent(vote, intent, digest, cards)

@@ -11,7 +11,7 @@ from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc
 from signers.store.store import NodeStore
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, AddressQuery, list_addresses
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 
 @click.command()

@@ -17,8 +17,8 @@ from signers.cli.context import CliContext, pass_context
 from signers.cli.join import join_coordinator, parse_invitation
 from signers.errors import NodeError
 from signers.platforms import program
-from signers.store import encryption
-from signers.store.database import DATABASE_FILE
+from signers.store.engine import encryption
+from signers.store.engine.database import DATABASE_FILE
 from signers.workflow.node import SignerNode
 
 

@@ -12,8 +12,8 @@ from signers.checks.request_warnings import is_restored
 from signers.cli.context import CliContext, ask_password, pass_context
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
-from signers.store import encryption
-from signers.store.encryption import UnlockSecret
+from signers.store.engine import encryption
+from signers.store.engine.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
 from signers.workflow import governance_status
 from signers.workflow.node import SignerNode

@@ -10,11 +10,11 @@ from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
 from signers.store.identity import format_fingerprint
 from signers.workflow.node import SignerNode
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.fingerprint import parse_fingerprint
-from wire.holder_card import VOTE_METHODS, HolderCard
-from wire.passkey_credential import PasskeyCredential
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.holders.fingerprint import parse_fingerprint
+from wire.holders.holder_card import VOTE_METHODS, HolderCard
+from wire.holders.passkey_credential import PasskeyCredential
 
 
 @click.group()

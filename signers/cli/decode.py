@@ -26,7 +26,7 @@ from signers.errors import NodeError
 from signers.input_files import read_file
 from signers.offline.decoding import MAX_BYTES, DecodedFile, decode_file
 from signers.offline.directory import GivenDirectory, load_descriptor
-from wire.address_book import AddressBook
+from wire.policy.address_book import AddressBook
 from wire.summaries.effects import describe_effect, effect_warnings, summarize_effects
 from wire.summaries.facts import NO_PROOF
 from wire.typed_input import parse_address

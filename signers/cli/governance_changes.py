@@ -8,7 +8,7 @@ from signers.checks import freeze_checks
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
-from wire.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY)
 

@@ -15,13 +15,13 @@ from signers.cli.systemd_unit import unit
 from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, sanitize
 from signers.platforms import files
-from signers.store import encryption
-from signers.store.database import DATABASE_FILE
+from signers.store.engine import encryption
+from signers.store.engine.database import DATABASE_FILE
 from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore
 from signers.web.access_code import persistent_access_code
 from signers.workflow.node import SignerNode, create_node
-from wire.holder_card import NODE_KINDS, HolderCard
+from wire.holders.holder_card import NODE_KINDS, HolderCard
 
 # The rest of an invitation's fragment opens the holder's account, and is of no use to the node.
 _INVITATION = re.compile(

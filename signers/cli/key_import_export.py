@@ -15,7 +15,7 @@ from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc
 from signers.input_files import decode_text, read_file
 from signers.private_key_formats import ParsedPrivateKey, parse_private_key
-from wire.intent import CURVES
+from wire.intents.intent import CURVES
 from wire.user_input import BYTE_ORDER_MARK
 
 

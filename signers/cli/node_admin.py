@@ -15,14 +15,14 @@ from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_polic
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, RefusalError, format_utc, sanitize
 from signers.platforms import desktop
-from signers.store.anchors import holders_of
 from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore, clock
+from signers.store.tables.anchors import holders_of
 from signers.workflow.node import create_node
-from wire.address_book import AddressBook
-from wire.fee_limits import DEFAULT_FEES
-from wire.intent import SIGN
-from wire.quorum_overlap import overlap_warning
+from wire.holders.quorum_overlap import overlap_warning
+from wire.intents.intent import SIGN
+from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
 
 # What the automatic and passkey rules of a file below each version do not approve.
 _NEW_IN_VERSION = {

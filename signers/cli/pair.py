@@ -9,7 +9,7 @@ from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow.node import SignerNode
 from signers.workflow.pairing import PairingRun, entry_name, fetch_proposals
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
 
 _POLL_S = 1.0
 

@@ -11,13 +11,13 @@ from signers.coordinator.transport import TransportError
 from signers.daemon import StopSignal, raise_on_stop_signal
 from signers.errors import NodeError, sanitize
 from signers.store.identity import WORDS_NOTE
-from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.requests import RequestRecord
 from signers.web.access_code import persistent_access_code, revoke_access
 from signers.workflow import request_status
 from signers.workflow.node import SignerNode
 from signers.workflow.request_description import quote_untrusted
-from wire.fingerprint import comparison_words, words_to_hex
+from wire.holders.fingerprint import comparison_words, words_to_hex
 from wire.summaries.descriptor_previews import preview_lines
 
 _REQUEST_HELP = (

@@ -13,7 +13,7 @@ from signers.cli.arguments import parse_path_option, vault_argument
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc
 from signers.private_key_formats import describe_public_key
-from signers.store.held_keys import HeldRootKey
+from signers.store.tables.held_keys import HeldRootKey
 
 # The child key derivation rules of each curve. The empty string is the default rule.
 _DERIVATION_RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}

@@ -10,13 +10,13 @@ from signers.cli.context import CliContext, pass_context
 from signers.coordinator.responses import ListedPeer
 from signers.errors import NodeError, sanitize
 from signers.input_files import read_json
-from signers.store.anchors import AnchorRecord
 from signers.store.identity import WORDS_NOTE, Fingerprint, check_node_id, format_fingerprint
-from signers.store.pins import RUN_BY, Pin
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.fingerprint import comparison_words, grouped_code
-from wire.holder_card import NODE_KINDS, HolderCard, identity_hash
+from signers.store.tables.anchors import AnchorRecord
+from signers.store.tables.pins import RUN_BY, Pin
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.holders.fingerprint import comparison_words, grouped_code
+from wire.holders.holder_card import NODE_KINDS, HolderCard, identity_hash
 from wire.trust_anchor import TrustAnchor
 
 _INTRODUCTION_NOTICE = (

@@ -8,25 +8,25 @@ from typing import Annotated, Any, ClassVar, TypeVar
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES
 from signers.errors import sanitize
-from wire.address_book import MAX_CONTRACTS
-from wire.attachments import MAX_ATTACHMENT_BYTES
 from wire.audit_checkpoint import MAX_LINKS, Checkpoint
-from wire.canonical_json import Json, canonical_bytes
-from wire.fields import FieldReader, WireError
-from wire.freeze import SignedFreeze
-from wire.holder_card import HolderCard
-from wire.intent import intent_digest
-from wire.introduction import SignedIntroduction
-from wire.manifest import MAX_PARTICIPANTS
-from wire.node_api_limits import MAX_EPOCHS
-from wire.node_request_signature import MAX_PEERS
-from wire.pairing import MAX_PROPOSALS, PairingMessage, PairingProposal
-from wire.passkey_approval import PasskeyApproval
-from wire.policy_statement import MAX_GROUPS, SignedPolicyStatement
-from wire.record import Codec, Hash, HexHash, Record, integer, list_of, nested, text, texts
-from wire.signed_request import SignedRequestChain
-from wire.state_changes import BackupPosition
-from wire.vault_policy import VaultPolicy
+from wire.codec.canonical_json import Json, canonical_bytes
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec, Hash, HexHash, Record, integer, list_of, nested, text, texts
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.holders.pairing import MAX_PROPOSALS, PairingMessage, PairingProposal
+from wire.intents.intent import intent_digest
+from wire.node_api.node_api_limits import MAX_EPOCHS
+from wire.node_api.node_request_signature import MAX_PEERS
+from wire.node_api.state_changes import BackupPosition
+from wire.policy.address_book import MAX_CONTRACTS
+from wire.policy.attachments import MAX_ATTACHMENT_BYTES
+from wire.policy.policy_statement import MAX_GROUPS, SignedPolicyStatement
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.signed_request import SignedRequestChain
+from wire.votes.freeze import SignedFreeze
+from wire.votes.passkey_approval import PasskeyApproval
 
 R = TypeVar("R", bound=Record)
 # A manifest of 100 holders has about 60 kB, and ten times as much if each holder has four passkeys. An intent
@@ -157,7 +157,7 @@ class RequestDocuments(_RequestTexts):
 
     `certificates` holds encoded certificates for the chain to the trust anchor. `decrees` holds the vault's
     governance changes, oldest first. `signed_request` is the API client's signed request
-    (`wire/signed_request.py`), or "" if there is none.
+    (`wire/signing/signed_request.py`), or "" if there is none.
     """
 
     certificates: _Certificates = ()
@@ -304,7 +304,7 @@ def _parse_group_ids(fields: FieldReader, name: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class ChangesReceipt(ResponseRecord):
-    """The state of the coordinator's copy of this node's epochs and backups (`wire/state_changes.py`).
+    """The state of the coordinator's copy of this node's epochs and backups.
 
     `epochs_wanted` has the ids of groups whose epoch it lacks. `backups` is the position that it has stored.
     """

@@ -7,7 +7,7 @@ from queue import Empty, SimpleQueue
 from signers import threads
 from signers.coordinator.responses import StreamEvent
 from signers.coordinator.transport import MAX_RESPONSE_BYTES, TransportError, parse_response
-from wire.canonical_json import CanonicalError, parse_json
+from wire.codec.canonical_json import CanonicalError, parse_json
 
 # This error code means that the coordinator ended the stream normally.
 STREAM_ENDED = "stream_ended"

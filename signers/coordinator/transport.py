@@ -31,15 +31,15 @@ from signers.coordinator.responses import (
 )
 from signers.errors import NodeError
 from signers.outbound_http import is_loopback
-from wire.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
-from wire.fields import WireError
-from wire.freeze import SignedFreeze
-from wire.holder_card import HolderCard
-from wire.introduction import SignedIntroduction
-from wire.node_request_signature import sign_request
-from wire.pairing import PairingMessage, PairingProposal
-from wire.policy_statement import SignedPolicyStatement
-from wire.setup_report import SetupReport
+from wire.codec.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.pairing import PairingMessage, PairingProposal
+from wire.node_api.node_request_signature import sign_request
+from wire.node_api.setup_report import SetupReport
+from wire.policy.policy_statement import SignedPolicyStatement
+from wire.votes.freeze import SignedFreeze
 
 T = TypeVar("T")
 

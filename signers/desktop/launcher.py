@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from signers.errors import NodeError
-from signers.store import encryption
+from signers.store.engine import encryption
 from signers.web.rendering import PageRenderer
 
 log = logging.getLogger("quorate.app")

@@ -6,12 +6,12 @@ from signers.backups import snapshot
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import generate_password
 from signers.errors import NodeError
-from signers.store.requests import ASK, AUTO, RequestRecord
+from signers.store.tables.requests import ASK, AUTO, RequestRecord
 from signers.web.backup_pages import check_backup_password
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import request_status
 from signers.workflow.node import SignerNode
-from wire.intent import Intent
+from wire.intents.intent import Intent
 
 # The steps in their order, each with its label and its page.
 STEPS = {

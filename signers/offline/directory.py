@@ -14,7 +14,7 @@ from chains.erc7730.descriptor import (
 )
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
-from wire.address_book import AddressBook, NamedToken
+from wire.policy.address_book import AddressBook, NamedToken
 
 # Contracts and token lists use this address for a chain's own coin (ERC-7528).
 _COIN_ADDRESS = "0xEeeeeEeeeEeEeeEeEeEeeEEEeeeeEeeeeeeeEEeE"

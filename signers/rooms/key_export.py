@@ -10,8 +10,8 @@ from mpc.xprv import ExtendedPrivateKey
 from signers.rooms.errors import WRONG_ROSTER, CeremonyFailed
 from signers.rooms.join_room import JoinedRoom, RoomJoinParams, to_ceremony_failure
 from signers.rooms.key_store import RoomKey, RoomKeyStore
-from wire.fields import WireError
-from wire.room import parse_party_id
+from wire.codec.fields import WireError
+from wire.wallets.room import parse_party_id
 
 _PROTOCOL = "export/1"
 

@@ -10,10 +10,10 @@ from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from signers.errors import NodeError
 from signers.rooms.party import RoomParty
-from signers.store import bans
-from signers.store.database import NodeDatabase
-from signers.store.encryption import AssociatedData, DataKey
-from signers.store.rows import columns, insert, select
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.encryption import AssociatedData, DataKey
+from signers.store.engine.rows import columns, insert, select
+from signers.store.tables import bans
 
 # The states of a key:
 # * NEW: it has a party identity but no share.

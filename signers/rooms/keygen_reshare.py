@@ -23,7 +23,7 @@ from signers.errors import NodeError
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.join_room import JoinedRoom, to_ceremony_failure
 from signers.rooms.key_store import BOUND, RUNNING, RoomKey, RoomKeyStore
-from wire.envelope import MAX_ENVELOPE
+from wire.ceremonies.envelope import MAX_ENVELOPE
 
 _MAX_STATE = (ROUND_ACTIVATED + 1) * 100 * (MAX_BODY + 4) + 2 * MAX_STATEMENT_BYTES
 

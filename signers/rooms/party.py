@@ -9,13 +9,13 @@ from mpc.certificate import Statement
 from mpc.export import ExportContext, open_export
 from mpc.sealing import unseal_for_all
 from mpc.xprv import ExtendedPrivateKey
-from wire.room import make_ticket, party_id
+from wire.wallets.room import make_ticket, party_id
 
 SECRET_SIZE = 64
 
 
 class RoomParty:
-    """A party with its private keys. `name` is its public party ID (see `wire.room.party_id`)."""
+    """A party with its private keys. `name` is its public party ID (see `wire.wallets.room.party_id`)."""
 
     def __init__(self, secret: bytes) -> None:
         if len(secret) != SECRET_SIZE:

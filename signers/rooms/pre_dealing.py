@@ -7,8 +7,8 @@ from mpc.errors import MPCError
 from mpc.protocol import BROADCAST
 from signers.rooms.errors import DISAGREEMENT, WRONG_ROSTER, CeremonyFailed
 from signers.rooms.join_room import JoinedRoom
-from wire.fields import WireError
-from wire.room import parse_party_id
+from wire.codec.fields import WireError
+from wire.wallets.room import parse_party_id
 
 _PROTOCOL = "introduction/1"
 

@@ -10,9 +10,9 @@ from signers.coordinator.transport import JsonClient, TransportError, parse_resp
 from signers.rooms.errors import RELAY_CHEATS, TIMED_OUT, CeremonyFailed
 from signers.rooms.party import RoomParty
 from signers.threads import start_thread
-from wire.canonical_json import canonical_bytes
-from wire.fields import FieldReader
-from wire.room import MAX_PURPOSE, RoomRequest, RoomResponse
+from wire.codec.canonical_json import canonical_bytes
+from wire.codec.fields import FieldReader
+from wire.wallets.room import MAX_PURPOSE, RoomRequest, RoomResponse
 
 T = TypeVar("T")
 

@@ -15,11 +15,11 @@ from signers.errors import SessionAbort, sanitize
 from signers.rooms.errors import DISAGREEMENT, PEER_LEFT, RELAY_CHEATS, CeremonyFailed
 from signers.rooms.relay_client import RoomConnection
 from signers.session_channel import SessionChannel
-from wire.abort import Abort
-from wire.canonical_json import CanonicalError
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
-from wire.fields import WireError
-from wire.room import RoomResponse, parse_party_id
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.wallets.room import RoomResponse, parse_party_id
 
 
 class RoomChannel(SessionChannel):

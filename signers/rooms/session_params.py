@@ -8,15 +8,15 @@ from mpc.errors import InvalidParameters
 from mpc.session import IMPORT, KEYGEN, RESHARE, Dealer, Participant, SessionContext, pair_setup_for
 from mpc.signing import SigningContext, SigningItem
 from signers.rooms.errors import WRONG_ROSTER, CeremonyFailed
-from wire.room import parse_party_id
-from wire.room_session import session_digest
+from wire.wallets.room import parse_party_id
+from wire.wallets.room_session import session_digest
 
 
 @dataclass(frozen=True)
 class RoomSessionParams:
     """The parameters to which every message of a room session is bound (R2, R20).
 
-    `domain` and `role` are those of the key. For the other fields, see `wire.room_session`.
+    `domain` and `role` are those of the key. For the other fields, see `wire.wallets.room_session`.
     """
 
     domain: str
@@ -26,7 +26,7 @@ class RoomSessionParams:
     binding: bytes = b""
 
     def digest(self, protocol: str) -> bytes:
-        """Return the 32-byte hash of these parameters and `protocol` (see `wire.room_session`)."""
+        """Return the 32-byte hash of these parameters and `protocol` (see `wire.wallets.room_session`)."""
         return session_digest(protocol=protocol, **vars(self))
 
     def key_gen_context(

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from signers.store.store import NodeStore, clock
-from wire.canonical_json import Json
-from wire.node_api_limits import MAX_BACKED_UP, rotating_window
+from wire.codec.canonical_json import Json
+from wire.node_api.node_api_limits import MAX_BACKED_UP, rotating_window
 
 BACKUP, DRILL = "backup", "drill"
 # This setting says whether the holder has written down the backup password. Only the desktop app sets it.

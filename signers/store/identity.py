@@ -12,9 +12,9 @@ from mpc.base58 import b58decode
 from mpc.encoding import HASH_SIZE
 from mpc.errors import EncodingError
 from signers.errors import NodeError
-from signers.store.encryption import AssociatedData, DataKey
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code
-from wire.holder_card import NODE_ID_PREFIX, HolderCard, identity_hash, node_id
+from signers.store.engine.encryption import AssociatedData, DataKey
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.holder_card import NODE_ID_PREFIX, HolderCard, identity_hash, node_id
 
 SECRET_SIZE = 64
 WORDS_NOTE = f"({WORDS_LABEL}; for comparison with older nodes)"

@@ -1,7 +1,8 @@
 """The node's store, which gives access to all tables, with the settings, clock, identity and security log.
 
-Public data can be read without the password, and secrets are encrypted (`signers/store/encryption.py`).
-Everything that must not be forgotten is written before anything is sent (R23).
+Public data can be read without the password, and secrets are encrypted
+(`signers/store/engine/encryption.py`). Everything that must not be forgotten is written before anything is
+sent (R23).
 """
 
 import time
@@ -10,43 +11,44 @@ from functools import lru_cache
 
 import product
 from signers.errors import NodeError, format_utc, sanitize
-from signers.store import bans, schema
-from signers.store.anchors import AnchorStore
-from signers.store.approved_payments import ApprovedPayments
-from signers.store.attachments import AttachmentStore
-from signers.store.audit_watch import AuditStatements
-from signers.store.cards import SeenCards
-from signers.store.database import NodeDatabase
-from signers.store.encryption import KdfCost, Keyring
-from signers.store.evidence import EvidenceStore
-from signers.store.facts import Facts
-from signers.store.freezes import Freezes
-from signers.store.history import RequestHistory
-from signers.store.introductions import IntroductionStore
-from signers.store.notice_queue import NoticeQueue
-from signers.store.notification_log import NotificationLog
-from signers.store.passkey_votes import PasskeyVoteStore
-from signers.store.peer_protocols import PeerProtocols
-from signers.store.pending_changes import PendingChanges
-from signers.store.pins import PinStore
-from signers.store.policy_status import PolicyStatuses
-from signers.store.request_ids import RequestIdBindings
-from signers.store.requests import RequestStore
-from signers.store.rows import insert, select, upsert
-from signers.store.sessions import SessionStore
-from signers.store.set_statements import SetStatementStore
-from signers.store.shares import ShareStore
-from signers.store.signed_nonces import SignedNonces
-from signers.store.signed_requests import SignedRequestStore
-from signers.store.spending import SpendingLog
-from signers.store.undelivered import UndeliveredItems
-from signers.store.vault_names import VaultNames
-from signers.store.waiting_keys import WaitingKeyStore
-from wire.approval import APPROVE, NodeApproval
-from wire.canonical_json import canonical_bytes, parse_json
-from wire.holder_card import HolderCard
-from wire.passkey_approval import PasskeyApproval
-from wire.vault_policy import MAX_GRACE_MS
+from signers.store.engine import schema
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.encryption import KdfCost, Keyring
+from signers.store.engine.rows import insert, select, upsert
+from signers.store.tables import bans
+from signers.store.tables.anchors import AnchorStore
+from signers.store.tables.approved_payments import ApprovedPayments
+from signers.store.tables.attachments import AttachmentStore
+from signers.store.tables.audit_watch import AuditStatements
+from signers.store.tables.cards import SeenCards
+from signers.store.tables.evidence import EvidenceStore
+from signers.store.tables.facts import Facts
+from signers.store.tables.freezes import Freezes
+from signers.store.tables.history import RequestHistory
+from signers.store.tables.introductions import IntroductionStore
+from signers.store.tables.notice_queue import NoticeQueue
+from signers.store.tables.notification_log import NotificationLog
+from signers.store.tables.passkey_votes import PasskeyVoteStore
+from signers.store.tables.peer_protocols import PeerProtocols
+from signers.store.tables.pending_changes import PendingChanges
+from signers.store.tables.pins import PinStore
+from signers.store.tables.policy_status import PolicyStatuses
+from signers.store.tables.request_ids import RequestIdBindings
+from signers.store.tables.requests import RequestStore
+from signers.store.tables.sessions import SessionStore
+from signers.store.tables.set_statements import SetStatementStore
+from signers.store.tables.shares import ShareStore
+from signers.store.tables.signed_nonces import SignedNonces
+from signers.store.tables.signed_requests import SignedRequestStore
+from signers.store.tables.spending import SpendingLog
+from signers.store.tables.undelivered import UndeliveredItems
+from signers.store.tables.vault_names import VaultNames
+from signers.store.tables.waiting_keys import WaitingKeyStore
+from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.holders.holder_card import HolderCard
+from wire.policy.vault_policy import MAX_GRACE_MS
+from wire.votes.approval import APPROVE, NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
 
 # This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"
@@ -73,7 +75,7 @@ class LogEntry:
 
 
 class NodeStore:
-    """All tables of one node. Creating a store migrates its database (`signers/store/schema.py`)."""
+    """All tables of one node. Creating a store migrates its database (`signers/store/engine/schema.py`)."""
 
     def __init__(self, database: NodeDatabase) -> None:
         self.database = database

@@ -37,7 +37,7 @@ from signers.vertex_api.params import NoParams, Text, VertexParams, integer
 from signers.vertex_api.schemes import ECDSA, SCHEMES
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.users import VertexCaller
-from wire.canonical_json import CanonicalError, parse_json
+from wire.codec.canonical_json import CanonicalError, parse_json
 
 log = logging.getLogger("quorate.api")
 

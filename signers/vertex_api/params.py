@@ -1,4 +1,4 @@
-"""Request parameters, declared as records (wire.record) that also give their OpenAPI schema.
+"""Request parameters, declared as records (wire.codec.record) that also give their OpenAPI schema.
 
 The field types here are more lenient than those of signed objects, because Sodot's clients send upper-case
 hex, null for a missing value, and numbers and lists as text in a query string.
@@ -14,9 +14,9 @@ from uuid import UUID
 from mpc.xpub import HARDENED
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.settings import RIGHTS
-from wire.fields import FieldReader, WireError
-from wire.record import Codec, Record
-from wire.room import parse_party_id
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec, Record
+from wire.wallets.room import parse_party_id
 
 MAX_PARTIES = 100
 # No database stores U+0000, and UTF-8 cannot encode surrogates.

@@ -9,7 +9,7 @@ import secrets
 from collections.abc import Mapping
 from typing import Any
 
-from signers.store.database import NodeDatabase
+from signers.store.engine.database import NodeDatabase
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.vertex_api.rules import EXTERNAL, KeyUse, RateRuleCounter, enforce_built_in_rule

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from signers.coordinator.transport import classify_network_error
 from signers.errors import NodeError
 from signers.outbound_http import open_pool
-from signers.store.encryption import AssociatedData, DataKey
+from signers.store.engine.encryption import AssociatedData, DataKey
 from signers.store.store import NodeStore
 from signers.threads import start_thread
 from signers.vertex_api.errors import VertexError, bad_params

@@ -13,11 +13,11 @@ from typing import Annotated, Any
 
 from signers.checks.signing_conditions import SigningConditions
 from signers.errors import format_utc
-from signers.store.database import NodeDatabase
+from signers.store.engine.database import NodeDatabase
 from signers.vertex_api.errors import VertexError, bad_params
-from wire.fields import FieldReader, WireError
-from wire.record import Codec, integer, integers
-from wire.sign_batch import SignBatch
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import Codec, integer, integers
+from wire.intents.sign_batch import SignBatch
 
 EXTERNAL = "External"
 _FIELDS_BY_TYPE = {

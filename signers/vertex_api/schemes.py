@@ -15,7 +15,7 @@ from signers import private_key_formats
 from signers.errors import NodeError
 from signers.private_key_formats import SCALAR
 from signers.vertex_api.errors import bad_params
-from wire import sign_batch
+from wire.intents import sign_batch
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ import product
 from signers.daemon import log_to_stderr
 from signers.errors import NodeError
 from signers.outbound_http import is_loopback
-from signers.store.database import API, LockTakenOver, NodeDatabase
+from signers.store.engine.database import API, LockTakenOver, NodeDatabase
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.service import VertexService
 

@@ -7,8 +7,8 @@ from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import NodeDatabase, PerThreadDatabase
-from signers.store.encryption import UnlockSecret
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase
+from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import NodeStore
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.policies import VertexPolicyStore

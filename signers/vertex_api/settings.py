@@ -21,7 +21,7 @@ from mpc.signing import MAX_ITEMS
 from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, read_toml, text_list
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
-from wire.record import Codec, integer, text
+from wire.codec.record import Codec, integer, text
 
 API_FILE = "api.toml"
 SIGN, REFRESH, RESHARE, IMPORT, EXPORT = RIGHTS = ("sign", "refresh", "reshare", "import", "export")

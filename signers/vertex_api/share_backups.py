@@ -11,7 +11,7 @@ from mpc.keyshare import MAX_KEY_SHARE_BYTES, KeyShare
 from signers.errors import NodeError
 from signers.rooms.key_store import RoomKey
 from signers.rooms.party import SECRET_SIZE, RoomParty
-from signers.store.encryption import AssociatedData
+from signers.store.engine.encryption import AssociatedData
 from signers.vertex_api.errors import bad_params
 from signers.vertex_api.schemes import VertexScheme
 from signers.vertex_api.service import DOMAIN, VertexService

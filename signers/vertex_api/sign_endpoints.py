@@ -26,7 +26,7 @@ from signers.vertex_api.params import (
 )
 from signers.vertex_api.schemes import BIP340, ECDSA, ED25519, VertexScheme, taproot_tweaks
 from signers.vertex_api.settings import SIGN
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 _DIGEST_SIZE = 32
 # No chain signs a 32-byte message with one of these hash functions, so such a message is not a bare digest.

@@ -10,8 +10,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
-from signers.store.database import NodeDatabase
-from signers.store.encryption import DataKey
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.encryption import DataKey
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.settings import RIGHTS
 

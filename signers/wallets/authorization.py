@@ -9,9 +9,9 @@ from signers.wallets.records import WalletRecord, WalletRecords
 from signers.wallets.rules import SIGN_DIGEST, EnvironmentRules, rules_for
 from signers.wallets.sync_messages import WalletCeremonyRequest
 from signers.wallets.wallet_shares import order_chain
-from wire import user_token
-from wire.user_token import TokenError, UserToken
-from wire.wallet_order import WalletOperation, WalletOrder
+from wire.wallets import user_token
+from wire.wallets.user_token import TokenError, UserToken
+from wire.wallets.wallet_order import WalletOperation, WalletOrder
 
 RulesByEnvironment = Mapping[str, EnvironmentRules]
 

@@ -14,9 +14,9 @@ from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
 from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
 from signers.wallets.wallet_shares import WalletShares, certified_statement, order_chain, wallet_address
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 
 @dataclass(frozen=True)

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from signers.errors import RefusalError
-from signers.store.database import NodeDatabase
-from signers.store.rows import insert, select
-from wire.user_token import UserToken
-from wire.wallet_order import WalletOrder
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import insert, select
+from wire.wallets.user_token import UserToken
+from wire.wallets.wallet_order import WalletOrder
 
 
 @dataclass(frozen=True)

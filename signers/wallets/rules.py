@@ -18,9 +18,9 @@ from typing import Annotated
 
 from signers.checks.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
-from wire.record import integer
-from wire.user_token import Issuer
-from wire.wallet_order import WalletOperation
+from wire.codec.record import integer
+from wire.wallets.user_token import Issuer
+from wire.wallets.wallet_order import WalletOperation
 
 SIGN_DIGEST = "sign-digest"
 OPERATIONS = (*WalletOperation, SIGN_DIGEST)

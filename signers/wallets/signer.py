@@ -19,15 +19,15 @@ from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import Relay
-from signers.store.database import LockTakenOver
+from signers.store.engine.database import LockTakenOver
 from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules, rules_for
 from signers.wallets.sync_messages import Activation, WalletCeremonyRequest, WalletSyncResponse
 from signers.wallets.wallet_shares import WalletShares
-from wire.canonical_json import Json
-from wire.node_api_limits import MAX_REASON, MAX_WAIT_MS
-from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
+from wire.codec.canonical_json import Json
+from wire.node_api.node_api_limits import MAX_REASON, MAX_WAIT_MS
+from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 log = logging.getLogger("quorate.wallets")
 

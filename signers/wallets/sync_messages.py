@@ -3,12 +3,12 @@
 from dataclasses import dataclass, field
 from typing import Annotated
 
-from wire.canonical_json import CanonicalError, Json
-from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_WALLET_ITEMS, MAX_WALLET_MESSAGE
-from wire.record import HexHash, Id, Record, text
-from wire.user_token import MAX_TOKEN
-from wire.wallet_order import WalletOrder
+from wire.codec.canonical_json import CanonicalError, Json
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import HexHash, Id, Record, text
+from wire.node_api.node_api_limits import MAX_WALLET_ITEMS, MAX_WALLET_MESSAGE
+from wire.wallets.user_token import MAX_TOKEN
+from wire.wallets.wallet_order import WalletOrder
 
 
 @dataclass(frozen=True)

@@ -21,9 +21,9 @@ from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.relay_client import Relay
 from signers.threads import run_concurrently
-from wire.room import RoomRequest
-from wire.room_session import is_bound_to_room
-from wire.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.room import RoomRequest
+from wire.wallets.room_session import is_bound_to_room
+from wire.wallets.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
 
 T = TypeVar("T")
 _BUSY_TIMEOUT_S = 10.0

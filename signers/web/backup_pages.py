@@ -16,8 +16,9 @@ from signers.backups import backup_restore, rotation, snapshot
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
 from signers.errors import NodeError, format_utc
-from signers.store import backup_records, encryption
-from signers.store.encryption import UnlockSecret
+from signers.store import backup_records
+from signers.store.engine import encryption
+from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import NodeStore, clock
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode

@@ -4,7 +4,7 @@ from urllib.parse import parse_qs
 
 from mpc.encoding import tagged_hash
 from signers.errors import NodeError
-from wire.manifest import MAX_PARTICIPANTS
+from wire.holders.manifest import MAX_PARTICIPANTS
 
 # The pairing form has a field for each holder.
 _MAX_FIELDS = MAX_PARTICIPANTS + 10

@@ -9,7 +9,7 @@ from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode
 from signers.workflow.pairing import PairingRun, entry_name, fetch_proposals
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
 
 
 class PairingPages:

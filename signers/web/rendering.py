@@ -12,7 +12,7 @@ from typing import IO
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from signers.errors import sanitize
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 TEMPLATES = Environment(
     loader=FileSystemLoader(Path(__file__).with_name("templates")),

@@ -8,17 +8,17 @@ from urllib.parse import quote
 
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, RefusalError, refuse_on_error
-from signers.store.requests import OPEN, REFUSED, RequestRecord
+from signers.store.tables.requests import OPEN, REFUSED, RequestRecord
 from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import request_status
 from signers.workflow.approval_view import ApprovalView, load_approval_view
 from signers.workflow.node import SignerNode
-from wire.approval import APPROVE, REJECT, WITHDRAW
-from wire.intent import Intent
+from wire.intents.intent import Intent
 from wire.summaries.descriptor_previews import has_unlisted_previews
 from wire.summaries.documents import ChangeRow
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS
+from wire.votes.approval import APPROVE, REJECT, WITHDRAW
 
 _DECISION_TEXTS = {
     APPROVE: "You have approved this request.",

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 
-from signers.store.rows import insert
+from signers.store.engine.rows import insert
 from signers.store.store import clock
 from signers.workflow.node import SignerNode
 

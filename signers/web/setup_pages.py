@@ -10,15 +10,15 @@ from getpass import getuser
 from signers.coordinator.responses import ListedPeer
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
-from signers.store.pins import RUN_BY
+from signers.store.tables.pins import RUN_BY
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import notification_transport
 from signers.workflow.node import SignerNode
-from wire.canonical_json import CanonicalError, parse_json
-from wire.fields import WireError
-from wire.holder_card import HolderCard, identity_hash
-from wire.passkey_credential import PasskeyCredential
+from wire.codec.canonical_json import CanonicalError, parse_json
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard, identity_hash
+from wire.holders.passkey_credential import PasskeyCredential
 
 _UNNAMED_PASSKEY = "Unnamed passkey"
 _TOPIC_SALT_SETTING = "ntfy_topic_salt"

@@ -12,9 +12,9 @@ from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import governance_status
 from signers.workflow.node import SignerNode
 from wire.address_list import AddressQuery, list_addresses
-from wire.fields import WireError
-from wire.freeze import MAX_REASON
+from wire.codec.fields import WireError
 from wire.trust_anchor import TrustAnchor
+from wire.votes.freeze import MAX_REASON
 
 _ADDRESSES_PER_PAGE = 5
 

@@ -14,12 +14,12 @@ from signers.checks.local_policy import LocalPolicy
 from signers.checks.verdict import ALREADY_ENDED
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
-from signers.store.sessions import MAX_SESSIONS
 from signers.store.store import NodeStore
+from signers.store.tables.sessions import MAX_SESSIONS
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.signing_sessions import SigningSessions
-from wire.node_api_limits import MAX_CEREMONIES
+from wire.node_api.node_api_limits import MAX_CEREMONIES
 
 log = logging.getLogger("quorate.node")
 

@@ -4,10 +4,10 @@ from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
-from signers.store.anchors import first_anchor
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.intent import Intent
+from signers.store.tables.anchors import first_anchor
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
 from wire.trust_anchor import TrustAnchor
 
 

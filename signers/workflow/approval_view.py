@@ -4,15 +4,15 @@ from dataclasses import dataclass, replace
 
 from signers.checks.requesters import VerifiedRequester, load_requester
 from signers.errors import RefusalError, format_utc, refuse_on_error
-from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.requests import RequestRecord
 from signers.workflow import governance_status, request_status
 from signers.workflow.request_description import (
     REQUESTER_NAMES,
     ShownRequest,
     lookalike_warnings,
 )
-from wire.intent import Intent
+from wire.intents.intent import Intent
 from wire.summaries.approval_summary import ApprovalSummary, summarize_for_approval
 from wire.summaries.facts import Fact, SummaryWarning
 

@@ -1,4 +1,4 @@
-"""The download of policy attachments from the coordinator (`wire/attachments.py`).
+"""The download of policy attachments from the coordinator (`wire/policy/attachments.py`).
 
 A node fetches an attachment before it checks the first request that names it. If that fails, the checks
 refuse the request with `missing_attachment`, and the node tries again with each sync while that is open.
@@ -12,9 +12,9 @@ from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import NodeError, sanitize
 from signers.store.store import NodeStore
-from wire.address_book import list_descriptor_hashes
-from wire.attachments import is_attachment
-from wire.vault_policy import VaultPolicy, list_attachment_hashes
+from wire.policy.address_book import list_descriptor_hashes
+from wire.policy.attachments import is_attachment
+from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes
 
 log = logging.getLogger("quorate.node")
 

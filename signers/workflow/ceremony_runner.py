@@ -26,28 +26,28 @@ from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
 from signers.session_channel import check_no_equivocation
-from signers.store import share_set_rules
-from signers.store.database import STORAGE_FAILED
-from signers.store.encryption import DataKey
-from signers.store.group_ids import check_group_vault
-from signers.store.held_keys import expected_keys, open_share
+from signers.store.engine.database import STORAGE_FAILED
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.sessions import ABORTED, ACTIVE_STATES, RUNNING, SessionRecord
-from signers.store.share_set_rules import ACTIVATED, PREPARED
-from signers.store.shares import ShareRecord, share_associated_data
 from signers.store.store import NodeStore
-from signers.store.waiting_keys import import_name
+from signers.store.tables import share_set_rules
+from signers.store.tables.group_ids import check_group_vault
+from signers.store.tables.held_keys import expected_keys, open_share
+from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, RUNNING, SessionRecord
+from signers.store.tables.share_set_rules import ACTIVATED, PREPARED
+from signers.store.tables.shares import ShareRecord, share_associated_data
+from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony, index_of
 from signers.workflow.ecdsa_setup import PENDING_PAIRS
 from signers.workflow.fault_evidence import store_envelope_evidence, store_protocol_evidence
 from signers.workflow.hello_round import HelloRound
 from signers.workflow.share_lifecycle import ShareLifecycle, find_certified_share
-from wire.abort import Abort
-from wire.canonical_json import CanonicalError
-from wire.envelope import Envelope
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.vault_policy import VaultPolicy
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import Envelope
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.policy.vault_policy import VaultPolicy
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500

@@ -10,15 +10,15 @@ from mpc.protocol import BROADCAST, Step
 from mpc.session import SessionContext
 from signers.errors import NodeError, SessionAbort
 from signers.session_channel import SessionChannel, participant_keys
-from signers.store import share_set_rules
-from signers.store.encryption import AssociatedData, DataKey
+from signers.store.engine.encryption import AssociatedData, DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.sessions import SessionRecord
-from signers.store.share_set_rules import ACTIVATED, PREPARED, CeremonyRoster
 from signers.store.store import NodeStore
-from wire.ceremony_context import dealing_source, session_context
-from wire.intent import Intent
-from wire.manifest import Manifest
+from signers.store.tables import share_set_rules
+from signers.store.tables.sessions import SessionRecord
+from signers.store.tables.share_set_rules import ACTIVATED, PREPARED, CeremonyRoster
+from wire.ceremonies.ceremony_context import dealing_source, session_context
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
 
 
 @dataclass

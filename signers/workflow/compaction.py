@@ -18,10 +18,10 @@ import time
 from signers.checks.gap_fillers import classify_signed
 from signers.checks.local_policy import DENY_ALL, LocalPolicy
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.requests import NEVER, RequestRecord
-from signers.store.spending import DAY_MS
 from signers.store.store import NodeStore
-from wire.intent import Intent
+from signers.store.tables.requests import NEVER, RequestRecord
+from signers.store.tables.spending import DAY_MS
+from wire.intents.intent import Intent
 
 log = logging.getLogger("quorate.node")
 

@@ -14,8 +14,9 @@ from signers.coordinator.responses import RequestDocuments
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.backup_records import PASSWORD_STATE
 from signers.store.identity import NodeIdentity
-from signers.store.request_ids import MAY_REOPEN
-from signers.store.requests import (
+from signers.store.store import NodeStore
+from signers.store.tables.request_ids import MAY_REOPEN
+from signers.store.tables.requests import (
     ASK,
     AUTO,
     CODE,
@@ -27,17 +28,16 @@ from signers.store.requests import (
     RULE,
     RequestRecord,
 )
-from signers.store.store import NodeStore
-from signers.store.undelivered import REFUSAL
+from signers.store.tables.undelivered import REFUSAL
 from signers.workflow import event_notices, request_status
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.introduction_exchange import IntroductionExchange
 from signers.workflow.request_capacity import RequestCapacity
 from signers.workflow.request_description import describe_request
-from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
-from wire.intent import GOVERNANCE_TYPES, RECOVERY, Intent
-from wire.manifest import Manifest
-from wire.vault_policy import list_attachment_hashes
+from wire.holders.manifest import Manifest
+from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+from wire.policy.vault_policy import list_attachment_hashes
+from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
 log = logging.getLogger("quorate.node")
 

@@ -5,9 +5,9 @@ import logging
 from mpc.errors import MPCError
 from mpc.pairs import Pairs, PendingPairs
 from signers.errors import NodeError
-from signers.store.encryption import DataKey
-from signers.store.shares import ShareRecord, share_associated_data
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
+from signers.store.tables.shares import ShareRecord, share_associated_data
 
 log = logging.getLogger("quorate.node")
 

@@ -3,9 +3,9 @@
 from collections.abc import Collection, Iterable
 from itertools import islice
 
-from signers.store.shares import ShareStore
-from wire.node_api_limits import MAX_EPOCHS
-from wire.state_changes import hash_epoch
+from signers.store.tables.shares import ShareStore
+from wire.node_api.node_api_limits import MAX_EPOCHS
+from wire.node_api.state_changes import hash_epoch
 
 
 class EpochTracker:

@@ -15,7 +15,7 @@ from signers.coordinator.sleep_watch import call_after_sleep
 from signers.coordinator.stream_reader import STREAM_ENDED, StreamReader
 from signers.coordinator.transport import CoordinatorTransport, HttpTransport, TransportError
 from signers.workflow.sync_schedule import AwaitedEvents, SyncSchedule
-from wire.node_api_limits import MAX_WAIT_MS
+from wire.node_api.node_api_limits import MAX_WAIT_MS
 
 log = logging.getLogger("quorate.node")
 

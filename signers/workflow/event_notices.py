@@ -7,15 +7,15 @@ from signers.checks import double_payments, freeze_checks
 from signers.checks.roster import UNPINNED
 from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
-from signers.store.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
-from signers.store.pending_changes import PendingChange
-from signers.store.requests import NOTICE, RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
+from signers.store.tables.pending_changes import PendingChange
+from signers.store.tables.requests import NOTICE, RequestRecord
 from signers.workflow import request_status
 from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES, truncate
-from wire.freeze import SignedFreeze
-from wire.intent import Intent
-from wire.vault_policy import VaultPolicy
+from wire.intents.intent import Intent
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.freeze import SignedFreeze
 
 # This setting holds the encrypted address of the holder's notification channel.
 CHANNEL_SETTING = "channel"

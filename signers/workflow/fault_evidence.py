@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from mpc.errors import ProtocolAbort
 from signers.errors import SessionAbort
 from signers.session_channel import Equivocation, ForeignMessage
-from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW
-from signers.store.sessions import SessionRecord
 from signers.store.store import NodeStore
-from wire.envelope import Envelope
+from signers.store.tables.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW
+from signers.store.tables.sessions import SessionRecord
+from wire.ceremonies.envelope import Envelope
 
 
 def store_envelope_evidence(store: NodeStore, record: SessionRecord, error: SessionAbort) -> None:

@@ -6,9 +6,9 @@ verified.
 
 from signers.checks.request_warnings import is_restored
 from signers.errors import format_utc
-from signers.store.requests import RequestRecord
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
-from wire.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
+from signers.store.tables.requests import RequestRecord
+from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
 
 PENDING = (

@@ -5,17 +5,17 @@ from collections.abc import Iterable
 from mpc.dealing import Dealing
 from signers.checks import RequestChecks
 from signers.errors import SessionAbort
-from signers.store import share_set_rules
-from signers.store.share_set_rules import ACTIVATED, FINAL
 from signers.store.store import NodeStore
+from signers.store.tables import share_set_rules
+from signers.store.tables.share_set_rules import ACTIVATED, FINAL
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
 from signers.workflow.share_lifecycle import ShareLifecycle
-from wire.approval import APPROVE
-from wire.canonical_json import CanonicalError
-from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.share_set_statement import ABANDONED, SignedSetStatement
+from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
+from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.votes.approval import APPROVE
 
 # These limits keep the notes below 64 KiB, even in the largest group.
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16

@@ -14,14 +14,14 @@ from signers.checks.roster import UNPINNED
 from signers.coordinator.responses import RequestDocuments
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
-from signers.store.undelivered import INTRODUCTION
-from wire.intent import Intent
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
-from wire.node_api_limits import MAX_INTRODUCTIONS
+from signers.store.tables.undelivered import INTRODUCTION
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.node_api.node_api_limits import MAX_INTRODUCTIONS
 
 log = logging.getLogger("quorate.node")
 

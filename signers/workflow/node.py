@@ -16,17 +16,17 @@ from signers.coordinator.transport import (
     check_url,
 )
 from signers.errors import NodeError, sanitize
-from signers.store import cards
-from signers.store.database import LockTakenOver, open_database
-from signers.store.encryption import DataKey, KdfCost, Keyring, UnlockSecret
-from signers.store.held_keys import HeldKey, load_held_key
+from signers.store.engine.database import LockTakenOver, open_database
+from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.identity import NodeIdentity
-from signers.store.pending_changes import PendingChange
-from signers.store.pins import Pin
-from signers.store.requests import RequestRecord
-from signers.store.sessions import RUNNING
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
-from signers.store.undelivered import AUDIT_STATEMENT, INTRODUCTION
+from signers.store.tables import cards
+from signers.store.tables.held_keys import HeldKey, load_held_key
+from signers.store.tables.pending_changes import PendingChange
+from signers.store.tables.pins import Pin
+from signers.store.tables.requests import RequestRecord
+from signers.store.tables.sessions import RUNNING
+from signers.store.tables.undelivered import AUDIT_STATEMENT, INTRODUCTION
 from signers.workflow import anchor_fetch, event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
@@ -46,11 +46,11 @@ from signers.workflow.signing_sessions import SigningSessions
 from signers.workflow.state_reporter import StateReporter
 from signers.workflow.sync_schedule import AwaitedEvents
 from signers.workflow.update_handler import UpdateHandler
-from wire.approval import NodeApproval
-from wire.freeze import MAX_REASON, SignedFreeze
-from wire.holder_card import HolderCard
-from wire.passkey_credential import PasskeyCredential
+from wire.holders.holder_card import HolderCard
+from wire.holders.passkey_credential import PasskeyCredential
 from wire.trust_anchor import TrustAnchor
+from wire.votes.approval import NodeApproval
+from wire.votes.freeze import MAX_REASON, SignedFreeze
 
 log = logging.getLogger("quorate.node")
 

@@ -16,12 +16,12 @@ from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import TypedCode
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
-from signers.store.encryption import AssociatedData, DataKey
+from signers.store.engine.encryption import AssociatedData, DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.notice_queue import HolderNotice
-from signers.store.notification_log import MAX_CODE_ATTEMPTS
-from signers.store.requests import RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.notice_queue import HolderNotice
+from signers.store.tables.notification_log import MAX_CODE_ATTEMPTS
+from signers.store.tables.requests import RequestRecord
 from signers.workflow import notification_transport, request_status
 from signers.workflow.approval_notification import (
     MAX_NOTIFICATION_BYTES,
@@ -30,7 +30,7 @@ from signers.workflow.approval_notification import (
 )
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_notices import CHANNEL_SETTING
-from wire.approval import APPROVE
+from wire.votes.approval import APPROVE
 
 log = logging.getLogger("quorate.node")
 

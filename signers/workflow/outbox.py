@@ -10,10 +10,10 @@ from signers import __version__
 from signers.coordinator.responses import NodeSyncResponse
 from signers.errors import sanitize
 from signers.store import backup_records
-from signers.store.evidence import SEEN
-from signers.store.notification_log import WRONG_CODE
 from signers.store.store import NodeStore, clock
-from signers.store.undelivered import (
+from signers.store.tables.evidence import SEEN
+from signers.store.tables.notification_log import WRONG_CODE
+from signers.store.tables.undelivered import (
     AUDIT_STATEMENT,
     CODE_FEEDBACK,
     DECISION,
@@ -24,9 +24,9 @@ from signers.store.undelivered import (
     OutboxItem,
 )
 from signers.workflow.signing_sessions import SigningSessions
-from wire.canonical_json import Json, parse_json
-from wire.holder_card import HolderCard
-from wire.node_api_limits import (
+from wire.codec.canonical_json import Json, parse_json
+from wire.holders.holder_card import HolderCard
+from wire.node_api.node_api_limits import (
     MAX_CODE,
     MAX_EPOCHS,
     MAX_KNOWN_REQUESTS,

@@ -6,9 +6,9 @@ from collections.abc import Collection, Sequence
 from signers.checks import pairing_checks
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, sanitize
-from signers.store.pins import Pin
+from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode
-from wire.pairing import PairingEntry, PairingMessage, PairingProposal
+from wire.holders.pairing import PairingEntry, PairingMessage, PairingProposal
 from wire.trust_anchor import TrustAnchor
 
 MAX_RUNS_PER_DAY = 10

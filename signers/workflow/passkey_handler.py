@@ -10,14 +10,14 @@ from collections.abc import Iterable
 from signers.checks import RequestChecks, decision_facts
 from signers.checks.local_policy import BY_PASSKEY, LocalPolicy
 from signers.errors import RefusalError
-from signers.store.requests import ASK, RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.requests import ASK, RequestRecord
 from signers.workflow.decisions import RequestDecisions
-from wire.approval import APPROVE, REJECT
-from wire.intent import Intent
-from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.intents.intent import Intent
+from wire.votes.approval import APPROVE, REJECT
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 log = logging.getLogger("quorate.node")
 

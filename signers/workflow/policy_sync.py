@@ -1,4 +1,4 @@
-"""The exchange of policy statements with the coordinator (`wire/policy_statement.py`).
+"""The exchange of policy statements with the coordinator (`wire/policy/policy_statement.py`).
 
 The node sends its statement for a vault whenever that changes, and when the coordinator announces an update.
 The response has the governance changes that the node lacks, the vault's signing groups, and the statements of
@@ -17,17 +17,17 @@ from signers.checks.policy_enforcement import KnownSet
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
-from signers.store.anchors import holders_of
-from signers.store.database import LockTakenOver
-from signers.store.encryption import DataKey
+from signers.store.engine.database import LockTakenOver
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.policy_status import PolicyStatus
-from signers.store.sessions import SessionRecord
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of
+from signers.store.tables.policy_status import PolicyStatus
+from signers.store.tables.sessions import SessionRecord
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.group_erasure import EraseHandler
-from wire.manifest import Manifest
-from wire.policy_statement import KnownGroup, SignedPolicyStatement
+from wire.holders.manifest import Manifest
+from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
 from wire.trust_anchor import TrustAnchor
 
 log = logging.getLogger("quorate.node")

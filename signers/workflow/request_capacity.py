@@ -1,4 +1,4 @@
-"""Admission control for new requests, by the limits in `wire/open_request_limits.py`."""
+"""Admission control for new requests, by the limits in `wire/node_api/open_request_limits.py`."""
 
 import logging
 
@@ -6,7 +6,7 @@ from signers.checks.intent_checks import parse_intent
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.store import NodeStore
-from wire import open_request_limits as limits
+from wire.node_api import open_request_limits as limits
 
 log = logging.getLogger("quorate.node")
 

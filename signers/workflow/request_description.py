@@ -14,14 +14,15 @@ from signers.checks.description_context import parse_documents
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import format_utc, sanitize
 from signers.store.identity import format_fingerprint
-from signers.store.pins import Pin
-from wire.address_book import AddressBook
-from wire.attachments import NO_ATTACHMENTS, AttachmentLoader
-from wire.intent import Intent
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
-from wire.payloads import DecodedPayload
-from wire.required_approvals import SOURCE, required_votes
+from signers.store.tables.pins import Pin
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.intents.payloads import DecodedPayload
+from wire.policy.address_book import AddressBook
+from wire.policy.attachments import NO_ATTACHMENTS, AttachmentLoader
+from wire.policy.required_approvals import SOURCE, required_votes
+from wire.policy.vault_policy import VaultPolicy
 from wire.summaries import intent_summary
 from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.descriptions import Describer, find_described
@@ -31,7 +32,6 @@ from wire.summaries.facts import CallDescription, DescriptionRow
 from wire.summaries.intent_summary import IntentSummary
 from wire.summaries.senders import find_origin
 from wire.summaries.undecoded import guessed_facts
-from wire.vault_policy import VaultPolicy
 
 # At most this many lines of one message are shown, because a batch may have 64 messages.
 _MAX_LINES = 60

@@ -6,13 +6,13 @@ from signers.checks.description_context import load_context, parse_documents
 from signers.checks.request_warnings import list_warnings
 from signers.checks.requesters import load_requester
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
-from signers.store.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.workflow import governance_status
 from signers.workflow.approval_notification import build_notification
 from signers.workflow.request_description import ShownRequest, describe_request, replacement_warning
-from wire.conflict_keys import conflict_keys, is_replaced
-from wire.intent import Intent
+from wire.intents.intent import Intent
+from wire.signing.conflict_keys import conflict_keys, is_replaced
 from wire.summaries.descriptor_previews import add_previews
 from wire.summaries.documents import ChangeRow, VaultContext
 from wire.summaries.effects import summarize_effects

@@ -17,8 +17,8 @@ from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
 from signers.workflow.outbox import CARD_DELIVERED, MAX_CALL_BYTES
-from wire.node_api_limits import MAX_HISTORIC_REQUESTS
-from wire.vault_policy import list_attachment_hashes
+from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
+from wire.policy.vault_policy import list_attachment_hashes
 
 log = logging.getLogger("quorate.node")
 

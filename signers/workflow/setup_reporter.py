@@ -1,4 +1,4 @@
-"""The sender of a node's setup report (`wire.setup_report`), which the holder's checklist displays."""
+"""The sender of a node's setup report, which the holder's checklist displays."""
 
 import logging
 import time
@@ -8,7 +8,7 @@ from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
 from signers.workflow.event_notices import CHANNEL_SETTING
-from wire.setup_report import MAX_TRUSTED, SetupReport, trust_tag
+from wire.node_api.setup_report import MAX_TRUSTED, SetupReport, trust_tag
 
 log = logging.getLogger("quorate.node")
 

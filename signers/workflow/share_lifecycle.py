@@ -8,21 +8,21 @@ from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.errors import NodeError, SessionAbort
-from signers.store import share_set_rules
-from signers.store.anchors import parse_certificate
-from signers.store.encryption import DataKey
-from signers.store.held_keys import expected_keys
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.requests import REFUSED, SUCCEEDED
-from signers.store.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
-from signers.store.shares import Quarantine, ShareRecord, share_associated_data
 from signers.store.store import NodeStore
-from signers.store.waiting_keys import import_name
+from signers.store.tables import share_set_rules
+from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.requests import REFUSED, SUCCEEDED
+from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
+from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
+from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
-from wire.ceremony_handshake import ShareSetNote
-from wire.intent import Intent
-from wire.share_set_statement import ABANDONED, ERASED, SignedSetStatement
-from wire.vault_policy import VaultPolicy
+from wire.ceremonies.ceremony_handshake import ShareSetNote
+from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
+from wire.intents.intent import Intent
+from wire.policy.vault_policy import VaultPolicy
 
 _INSTRUCTION = (
     "Create a Recovery, Reshare or Refresh request in which this node only receives a share. If someone"

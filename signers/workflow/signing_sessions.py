@@ -28,23 +28,23 @@ from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import RefusalError, SessionAbort, sanitize
 from signers.session_channel import Equivocation, SessionChannel, participant_keys
-from signers.store.cache import RevisionCache
-from signers.store.encryption import DataKey
-from signers.store.evidence import EQUIVOCATION
-from signers.store.held_keys import open_share
+from signers.store.engine.cache import RevisionCache
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.requests import SUCCEEDED
 from signers.store.store import NodeStore
-from signers.store.undelivered import MESSAGE, OutboxItem
+from signers.store.tables.evidence import EQUIVOCATION
+from signers.store.tables.held_keys import open_share
+from signers.store.tables.requests import SUCCEEDED
+from signers.store.tables.undelivered import MESSAGE, OutboxItem
 from signers.workflow.ceremony_runner import DEADLINE_MS
 from signers.workflow.ecdsa_setup import PairwiseSetup
 from signers.workflow.share_lifecycle import find_certified_share
-from wire.ceremony_context import early_signer_sets, signing_context
-from wire.envelope import Envelope
-from wire.fields import WireError
-from wire.intent import GroupReference
-from wire.manifest import Manifest
-from wire.node_api_limits import MAX_CEREMONIES
+from wire.ceremonies.ceremony_context import early_signer_sets, signing_context
+from wire.ceremonies.envelope import Envelope
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.intents.intent import GroupReference
+from wire.node_api.node_api_limits import MAX_CEREMONIES
 
 log = logging.getLogger("quorate.node")
 

@@ -1,4 +1,4 @@
-"""The sender of sync requests, which reports what is new in epochs and backups (`wire/state_changes.py`).
+"""The sender of sync requests, which reports what is new in epochs and backups.
 
 A coordinator before 0.3.0 refuses the field `changes`. The node therefore reports in full until a response
 shows that the coordinator knows the field, and again as soon as the coordinator refuses it.
@@ -12,8 +12,8 @@ from signers.store import backup_records
 from signers.store.store import NodeStore
 from signers.workflow.epoch_tracker import EpochTracker
 from signers.workflow.outbox import SyncOutbox
-from wire.canonical_json import Json
-from wire.state_changes import StateChanges
+from wire.codec.canonical_json import Json
+from wire.node_api.state_changes import StateChanges
 
 # These settings hold what the last response said, so that a CLI command need not start with a full report:
 # whether the coordinator accepts changes, and how far it has the node's backups.

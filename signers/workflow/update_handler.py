@@ -12,10 +12,10 @@ from signers.coordinator.transport import (
     CoordinatorTransport,
 )
 from signers.errors import RefusalError, sanitize
-from signers.store import audit_watch
-from signers.store.encryption import DataKey
+from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
+from signers.store.tables import audit_watch
 from signers.workflow import event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
@@ -26,9 +26,9 @@ from signers.workflow.notifier import HolderNotifier
 from signers.workflow.passkey_handler import PasskeyVoteHandler
 from signers.workflow.signing_sessions import SigningSessions
 from wire.audit_checkpoint import MAX_LINKS
-from wire.freeze import SignedFreeze
-from wire.intent import Intent
-from wire.node_api_limits import MAX_PRESENTED_REQUESTS
+from wire.intents.intent import Intent
+from wire.node_api.node_api_limits import MAX_PRESENTED_REQUESTS
+from wire.votes.freeze import SignedFreeze
 
 log = logging.getLogger("quorate.node")
 

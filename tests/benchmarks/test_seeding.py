@@ -4,7 +4,7 @@ import pytest
 from django.db import connection
 
 from benchmarks.seeding import seed, seed_signs
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_signing import sign_params
 from tests.vaults.conftest import Tenant

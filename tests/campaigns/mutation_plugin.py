@@ -318,7 +318,7 @@ def _prepare_for_fork() -> None:
     from asgiref.sync import SyncToAsync
     from django.db import connections
 
-    from quorate.runtime import thread_pool
+    from foundation.runtime import thread_pool
 
     for connection in connections.all(initialized_only=True):
         connection.close()

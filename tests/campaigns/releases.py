@@ -82,8 +82,13 @@ class Program:
 
     def migrations(self) -> set[tuple[str, str]]:
         """Return the (app, name) of each migration of the project's own apps."""
-        files = (*self.root.glob("*/migrations/[0-9]*.py"), *self.root.glob("quorate/*/migrations/[0-9]*.py"))
-        return {(path.parts[-3], path.stem) for path in files}
+        files = [
+            file
+            for apps in ("*", "quorate/*", "foundation/*")
+            for file in self.root.glob(f"{apps}/migrations/[0-9]*.py")
+        ]
+        labels = {"events": "webhooks"}
+        return {(labels.get(path.parts[-3], path.parts[-3]), path.stem) for path in files}
 
     def client(self, *arguments: str) -> Any:
         """Return this version's own API client. 0.1.0 has only a small one, in its demo."""

@@ -112,7 +112,7 @@ def test_what_no_test_notices_is_found(tmp_path: Path) -> None:
 def test_what_was_not_tried_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    module = "wire/passkey_approval.py"
+    module = "wire/votes/passkey_approval.py"
     monkeypatch.setattr(campaign, "_RECORDS", tmp_path)
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
     changes = list(Record(module, tmp_path).functions)
@@ -157,7 +157,7 @@ def test_what_is_settled_holds_for_the_same_function_and_reasons(
 
 def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
-    module = "wire/passkey_approval.py"
+    module = "wire/votes/passkey_approval.py"
     functions = Record(module, tmp_path / "here").functions
     settled.save_settled_results(module, functions, dict.fromkeys(functions, "a test"))
     assert Record(module, tmp_path / "elsewhere").results.keys() == functions.keys()

@@ -70,7 +70,7 @@ while compact_next_batch(datetime.datetime.now(datetime.UTC) + datetime.timedelt
 """
 _COMPACT_NODE = """
 import logging, pathlib, sys
-from signers.store.spending import DAY_MS
+from signers.store.tables.spending import DAY_MS
 from signers.workflow.compaction import compact_batch
 from signers.workflow.node import open_store
 logging.basicConfig(stream=sys.stdout, level=logging.INFO)

@@ -9,9 +9,9 @@ from chains.decoders.smart_accounts import ENTRY_POINT_07
 from tests.chains.evm_builders import BOOK as PAYMENT_BOOK
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, transaction
 from tests.wire.builders import EXPECTED
-from wire.address_book import NamedContract, NamedRecipient, NamedToken
-from wire.payloads import complete_new_batch
-from wire.sign_batch import SignBatch, SignPayload
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.policy.address_book import NamedContract, NamedRecipient, NamedToken
 
 PATH = (0, 1)
 OWN = ethereum_address(EXPECTED[0].extended().derive(PATH).key)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from chains.decoders import rlp
 from mpc.message_hash import hash_message
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 USDC = bytes.fromhex("a0b86991c6218b36c1d19d4a2e9eb0ce3606eb48")
 USDC_TEXT = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48"

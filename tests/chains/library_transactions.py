@@ -11,8 +11,8 @@ from chains.addresses import cosmos_address, tron_address
 from mpc.base58 import b58encode, b58encode_check
 from mpc.bech32 import bech32
 from tests.wire.builders import EXPECTED
-from wire.address_book import AddressBook
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook
 
 FILE = Path(__file__).with_suffix(".json")
 KIT_FILE = FILE.with_name("kit_transactions.json")

@@ -11,10 +11,10 @@ from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_effects import SAFE, TO, multi_send_entry, safe_exec_call
 from tests.chains.test_solana import NEWEST, TRANSFER
 from tests.wire.builders import EXPECTED
-from wire.address_book import AddressBook, NamedToken
-from wire.payloads import complete_new_batch
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
-from wire.vault_policy import SpendingTier
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.policy.vault_policy import SpendingTier
 
 BTC = 10**8
 MULTI_SEND_150 = 0xA83C336B20401AF773B6219BA5027174338D1836

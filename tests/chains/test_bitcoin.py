@@ -31,8 +31,8 @@ from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.shared_files import load
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.sign_batch import MAX_MESSAGE_BYTES
+from wire.intents.sign_batch import MAX_MESSAGE_BYTES
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)

@@ -10,8 +10,8 @@ from chains.decoders.protobuf import encode_bytes_field
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
-from wire.address_book import AddressBook, NamedRecipient
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.summaries.effects import describe_effect
 
 BODY = bytes.fromhex(

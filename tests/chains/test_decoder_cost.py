@@ -11,7 +11,7 @@ from chains.decoders import eip712_effects, registry, rlp
 from chains.decoders.eip712 import TypedData
 from tests.chains.eip712_builders import encode_document, typed_document
 from tests.chains.evm_builders import PAYEE, abi_call, transaction
-from wire.address_book import EMPTY_ADDRESS_BOOK
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import summarize_effects
 
 SMALL, TIMES = 1_200, 4

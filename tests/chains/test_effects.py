@@ -15,7 +15,7 @@ from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction, usdc_transfer
 from tests.shared_files import load
-from wire.address_book import EMPTY_ADDRESS_BOOK
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect, summarize_effects
 
 FEE = "Pay a fee of at most 0.004 ETH."

@@ -26,7 +26,7 @@ from tests.chains.eip712_builders import (
 )
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, abi_call
 from tests.shared_files import load
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedToken
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedToken
 from wire.summaries.effects import describe_effect, is_fully_decoded
 
 PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"

@@ -43,11 +43,11 @@ from tests.verifier.test_decoders import (
 )
 from tests.wire.builders import EXPECTED, intent, policy, rosters
 from verifier import quorate_read, quorate_verify
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.payloads import complete_new_batch, derive_items
-from wire.required_approvals import required_votes
-from wire.sign_batch import SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.intents.payloads import complete_new_batch, derive_items
+from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.policy.required_approvals import required_votes
 from wire.summaries import transaction_expiry
 from wire.summaries.effects import describe_effect, effect_warnings, summarize_effects
 

@@ -16,10 +16,10 @@ from tests.signers.test_spending_limits import MIDNIGHT
 from tests.wire.builders import EXPECTED, intent, policy
 from tests.wire.test_approval_summary import rows, summarize
 from verifier import quorate_read as reader
-from wire.address_book import AddressBook, NamedRecipient
-from wire.required_approvals import tier_approvals, tier_approvals_of_0_3
+from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.required_approvals import tier_approvals, tier_approvals_of_0_3
+from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
-from wire.vault_policy import SpendingTier
 
 verdict = partial(test_spending_limits.verdict, version=4)
 MOST = {"SOL": "10", "USDC": "30", "PYUSD": "30", "TRX": "200", "USDT": "30", "ATOM": "10"}

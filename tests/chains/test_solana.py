@@ -11,8 +11,8 @@ from chains.decoders.registry import decode_effects
 from chains.decoders.solana import SolanaMessage
 from chains.solana_token_account import derive_token_account
 from mpc.base58 import b58decode, b58encode
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
 from wire.summaries import transaction_expiry
 from wire.summaries.effects import describe_effect
 

@@ -16,7 +16,7 @@ from tests.chains.evm_builders import abi_call, transaction
 from tests.chains.library_transactions import MESSAGES
 from tests.chains.test_effects import TO, safe_exec_call
 from verifier import quorate_read as reader
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.summaries.effects import describe_effect
 
 # 125 TRX, with its signature.

@@ -9,7 +9,7 @@ import pytest
 
 from client import Quorate, steps
 from config.middleware.response_signing import public_key
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.vaults.client import SignedApiRequest, send

@@ -18,7 +18,7 @@ from tss import proofs
 from tss.documents import parse_intent
 from vaults import representation, services
 from vaults.scopes import ALL_SCOPES
-from wire.signed_request import verify
+from wire.signing.signed_request import verify
 
 
 def verify_forwarded_request(world, request):

@@ -23,8 +23,8 @@ from tss import proofs
 from tss.documents import parse_intent
 from vaults import services
 from vaults.scopes import ALL_SCOPES
-from wire.signed_request import verify
-from wire.transfer_request import EvmCall, decode_token_transfer
+from wire.signing.signed_request import verify
+from wire.signing.transfer_request import EvmCall, decode_token_transfer
 
 __all__ = ["pipeline"]
 pytestmark = pytest.mark.paired

@@ -12,7 +12,7 @@ from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
 from quorate.webhooks.signing import EndpointSecrets, WebhookSigner
 from vaults.api.signatures import sign_response
-from wire.api_signature import double_sha256
+from wire.signing.api_signature import double_sha256
 
 NOW_MS = 1_800_000_000_000
 API_KEY, RESPONSE_KEY = SigningKey(b"a" * 32), SigningKey(b"r" * 32)

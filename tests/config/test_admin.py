@@ -12,7 +12,7 @@ from django.test import RequestFactory
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_tenants import ids_of
 from vaults import services

@@ -19,7 +19,7 @@ django.setup()
 from django.core.management import call_command
 call_command("migrate", verbosity=0)
 from config import embedded_worker
-from quorate.runtime import heartbeats
+from foundation.runtime import heartbeats
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
 

@@ -17,8 +17,8 @@ from nacl.signing import VerifyKey
 from config.asgi import application
 from config.middleware.response_signing import public_key
 from config.views import event_stream
-from quorate.webhooks.models import OutboxEvent
-from quorate.webhooks.outbox import emit
+from foundation.events.models import OutboxEvent
+from foundation.events.outbox import emit
 from quorate.webhooks.representation import payload
 from tests.quorate.webhooks.test_event_feed import open_transaction
 from tests.vaults.client import Client, SignedApiRequest, double_sha256

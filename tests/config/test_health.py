@@ -14,10 +14,10 @@ from prometheus_client.parser import text_string_to_metric_families
 from pytest_django import DjangoAssertNumQueries, Settings
 
 from config.views.service_endpoints import metrics
-from quorate.audit import services as audit
-from quorate.audit.sequencer import current_rows
-from quorate.runtime import heartbeats
-from quorate.webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
+from foundation.audit import services as audit
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import Delivery, OutboxEvent, WebhookEndpoint
+from foundation.runtime import heartbeats
 from tests.services import provide_redis
 from tests.services.server import free_port
 from tests.tss.simulation import SimulatedCoordinator

@@ -14,10 +14,10 @@ from django.db import connection
 from django.test import Client
 
 from config.views import readiness
+from foundation.audit import services as audit
+from foundation.audit.sequencer import CHAIN_LOCK
+from foundation.runtime import thread_pool
 from quickstart.processes import ProcessSupervisor, python_command
-from quorate.audit import services as audit
-from quorate.audit.sequencer import CHAIN_LOCK
-from quorate.runtime import thread_pool
 from tests.services import provide_postgres
 from tests.services.server import free_port
 from tests.services.tcp_link import link_to

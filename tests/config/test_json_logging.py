@@ -13,7 +13,7 @@ from django.core.exceptions import PermissionDenied
 
 from config.asgi import application
 from config.json_logging import ClientErrorTracebackFilter, JsonFormatter
-from quorate.audit import log_context
+from foundation.audit import log_context
 from tests.tss.simulation import SimulatedCoordinator, run_job
 from tss.ceremonies import driver
 from tss.job_queue import JobKind

@@ -7,8 +7,8 @@ import pytest
 from celery import Celery
 
 from config.celery import app
-from quorate.runtime import celery_scheduler, task_queue
-from quorate.runtime.celery_heartbeats import HeartbeatScheduler
+from foundation.runtime import celery_scheduler, task_queue
+from foundation.runtime.celery_heartbeats import HeartbeatScheduler
 
 # Celery's own, and what each worker sends to itself.
 OTHERS = ("celery.", "runtime.pulse.")

@@ -5,7 +5,7 @@ import runpy
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
-from quorate.runtime import rate_limiter
+from foundation.runtime import rate_limiter
 from tests.config.test_production_settings import GOOD
 
 

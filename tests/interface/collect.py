@@ -28,7 +28,7 @@ from django.urls import URLResolver, get_resolver
 from product import ROOT
 from tests.interface.compatibility import SNAPSHOT, broken
 
-PACKAGES = ("config", "quickstart", "quorate", "signers", "tss", "vaults")
+PACKAGES = ("config", "foundation", "quickstart", "quorate", "signers", "tss", "vaults")
 # Every module of these packages is public.
 PUBLIC_PACKAGES = ("client", "mpc")
 PUBLIC_MODULES = (

@@ -15,8 +15,8 @@ from signers.checks.local_policy import LocalPolicy, LocalRule, parse_policy
 from signers.cli.commands import HELP_SECTIONS
 from tests.interface.cli_reference import PAGE
 from tests.interface.compatibility import SNAPSHOT
-from wire.intent import REQUEST_TYPES
-from wire.sign_batch import PROTOCOLS
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.sign_batch import PROTOCOLS
 
 POLICY_PAGE = ROOT / "docs" / "reference" / "policy.md"
 

@@ -14,7 +14,7 @@ from typing import Any
 import urllib3
 
 from signers.coordinator.transport import STREAM_PATH
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 HOP_BY_HOP = {"connection", "keep-alive", "transfer-encoding", "host", "content-length", "server", "date"}
 HOLD_LIMIT_S = 60.0

@@ -15,9 +15,9 @@ from mpc.dealing_secrets import draw_coefficients
 from mpc.keyshare import KeyShare
 from mpc.polynomial import evaluate
 from quickstart.nodes import DemoNode
-from signers.store.encryption import read_key_file
-from signers.store.sessions import RUNNING
-from signers.store.shares import share_associated_data
+from signers.store.engine.encryption import read_key_file
+from signers.store.tables.sessions import RUNNING
+from signers.store.tables.shares import share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from tests.live.stack import Stack
 

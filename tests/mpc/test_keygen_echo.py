@@ -14,7 +14,7 @@ from mpc.dealing_messages import MAX_BODY, parse_hello
 from mpc.errors import FaultyParticipantOrCoordinator, MalformedMessage, ProtocolAbort
 from tests.mpc.ceremony import Ceremony, Tamper, make_context, signing_key
 from tests.mpc.cheating import dealt_shares, private_session_key, reseal
-from wire import envelope
+from wire.ceremonies import envelope
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
 

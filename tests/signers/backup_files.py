@@ -9,7 +9,7 @@ from mpc.keyshare import KeyShare
 from signers.backups import file_format
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
-from signers.store.encryption import read_key_file
+from signers.store.engine.encryption import read_key_file
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import make_context, signer
 from tests.signers.test_cli import run_ok

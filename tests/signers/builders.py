@@ -7,9 +7,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from tests.signers.fake_coordinator import Group, Request
-from wire.ceremony_context import allowed_protocols
-from wire.holder_card import HolderCard
-from wire.intent import (
+from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     CURVES,
     KEY_GEN,
     KEY_GEN_FROM_KEY_GROUP,
@@ -27,9 +28,8 @@ from wire.intent import (
     NodeReplacement,
     RetiredSets,
 )
-from wire.manifest import Manifest
-from wire.sign_batch import SignBatch
-from wire.vault_policy import VaultPolicy
+from wire.intents.sign_batch import SignBatch
+from wire.policy.vault_policy import VaultPolicy
 
 if TYPE_CHECKING:
     from tests.signers.world import World

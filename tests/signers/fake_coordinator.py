@@ -18,21 +18,21 @@ from mpc.session import SessionContext
 from mpc.signing import SCHEMES, Signature, SigningContext
 from signers.coordinator.responses import NodeSyncResponse, PolicySyncResponse, RequestDocuments
 from tests.signers.pairing_relay import PairingRelay
-from wire.abort import Abort
-from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
-from wire.canonical_json import canonical_bytes, parse_json
-from wire.ceremony_context import choose_dealers, dealing_source, session_context, signing_context
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
-from wire.intent import POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval
-from wire.policy_statement import SignedPolicyStatement
-from wire.required_approvals import all_voters, required_votes
-from wire.setup_report import SetupReport
-from wire.share_set_statement import SignedSetStatement
-from wire.vault_policy import VaultPolicy
-from wire.vote_checks import complete_voters, holder_cards
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.ceremony_context import choose_dealers, dealing_source, session_context, signing_context
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.ceremonies.share_set_statement import SignedSetStatement
+from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
+from wire.node_api.setup_report import SetupReport
+from wire.policy.policy_statement import SignedPolicyStatement
+from wire.policy.required_approvals import all_voters, required_votes
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import complete_voters, holder_cards
 
 ROUNDS = 4
 OPEN, SUCCEEDED, FAILED = "open", "succeeded", "failed"

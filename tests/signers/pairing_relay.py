@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 
 from signers.coordinator.responses import VaultOrigin
 from signers.store.identity import NodeIdentity
-from wire.pairing import PairingEntry, PairingMessage, PairingProposal
+from wire.holders.pairing import PairingEntry, PairingMessage, PairingProposal
 
 EARLY_NONCE = b"e" * 32
 

@@ -6,8 +6,9 @@ The input on stdin and the output are JSON: see `released_actions` in test_rule_
 import json
 import sys
 
-from signers.errors import NodeError
 from wire.intent import Intent
+
+from signers.errors import NodeError
 
 given = json.load(sys.stdin)
 if given["release"] == "0.2.0":
@@ -17,10 +18,11 @@ if given["release"] == "0.2.0":
 
     from signers.errors import Refusal as RefusalError
 else:
+    from wire.address_book import AddressBook
+
     from signers.checks.local_policy import parse_policy
     from signers.checks.rule_input import RuleInput
     from signers.errors import RefusalError
-    from wire.address_book import AddressBook
 
 book = AddressBook.from_json(given["book"])
 policies = [parse_policy(each, "https://quorate.example.com") for each in given["files"]]

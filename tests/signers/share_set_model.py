@@ -1,4 +1,4 @@
-"""A small model of the share set handover, with nodes that obey signers/store/share_set_rules.py, liars and a
+"""A small model of the share set handover, with nodes that obey `share_set_rules`, liars and a
 hostile coordinator.
 
 It models several ceremony attempts from the same old set of one group:
@@ -16,8 +16,8 @@ from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from signers.store import share_set_rules
-from signers.store.share_set_rules import (
+from signers.store.tables import share_set_rules
+from signers.store.tables.share_set_rules import (
     ABANDONED,
     ACTIVATED,
     ERASED,
@@ -26,7 +26,7 @@ from signers.store.share_set_rules import (
     CeremonyRoster,
     HeldShareSet,
 )
-from wire.intent import RetiredSets
+from wire.intents.intent import RetiredSets
 
 GROUP, OLD = "group", "old"
 # The last message that a node has sent in a ceremony.

@@ -8,7 +8,7 @@ from typing import Any
 from mpc.dealing_messages import ROUND_PREPARED
 from tests.signers.fake_coordinator import OPEN, ROUNDS, SUCCEEDED, Request
 from tests.signers.world import World
-from wire.envelope import Envelope
+from wire.ceremonies.envelope import Envelope
 
 Answers = dict[str, Any]
 EVERY_ROUND = range(ROUNDS)

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from mpc.certificate import Certificate
-from signers.store.sessions import FINISHED, WAITING
-from signers.store.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
+from signers.store.tables.sessions import FINISHED, WAITING
+from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
 from tests.signers.tampering import Answers, sync_until_round
 from tests.signers.test_share_sets import approved_refresh, session_states, states, withhold

@@ -11,11 +11,11 @@ import pytest
 
 from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError
-from signers.store.held_keys import expected_keys
+from signers.store.tables.held_keys import expected_keys
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.intent import ExpectedKey
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import ExpectedKey
 from wire.trust_anchor import TrustAnchor
 
 pytestmark = pytest.mark.slow

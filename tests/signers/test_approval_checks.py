@@ -7,12 +7,12 @@ import pytest
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
-from signers.store.requests import ASK, CODE, PASSKEY, RULE, RequestRecord
-from signers.store.shares import Quarantine
+from signers.store.tables.requests import ASK, CODE, PASSKEY, RULE, RequestRecord
+from signers.store.tables.shares import Quarantine
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, Proposal, VaultHistory, now_ms, refusal
-from wire.approval import APPROVE, WITHDRAW
-from wire.ceremony_context import MAX_ATTEMPTS
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
+from wire.votes.approval import APPROVE, WITHDRAW
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from nacl.signing import SigningKey
 from signers.cli.commands import main
 from signers.coordinator.responses import NodeSyncResponse, ShownCheckpoint
 from signers.coordinator.transport import CoordinatorTransport
-from signers.store.audit_watch import MAX_KEPT, witness_checkpoint
+from signers.store.tables.audit_watch import MAX_KEPT, witness_checkpoint
 from tests.signers.world import World
 from wire.audit_checkpoint import (
     FORK,
@@ -23,8 +23,8 @@ from wire.audit_checkpoint import (
     extend_hash_chain,
     parse_checkpoint,
 )
-from wire.canonical_json import Json, canonical_bytes, parse_json
-from wire.fields import WireError
+from wire.codec.canonical_json import Json, canonical_bytes, parse_json
+from wire.codec.fields import WireError
 
 KEY = SigningKey(bytes(32))
 START = bytes(32)
@@ -130,7 +130,7 @@ def test_d07_the_operator_reads_and_forgets(world: World) -> None:
 
 
 def test_a_node_keeps_a_bounded_number(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("signers.store.audit_watch.MAX_KEPT", 3)
+    monkeypatch.setattr("signers.store.tables.audit_watch.MAX_KEPT", 3)
     for last in range(1, 8):
         sync_checkpoint(world, make_checkpoint(last - 1, last))
     rows = world.store("alice").database.rows("SELECT sequence FROM audit_words ORDER BY sequence")

@@ -16,7 +16,7 @@ from signers.backups import backup_restore, file_format
 from signers.backups.contents import BackupContents
 from signers.errors import NodeError
 from signers.store import backup_records
-from signers.store.encryption import UnlockSecret, parse_password
+from signers.store.engine.encryption import UnlockSecret, parse_password
 from signers.workflow.node import SignerNode, open_store
 from tests.live.secret_search import encodings_of
 from tests.signers.backup_files import decrypt_backup

@@ -7,7 +7,7 @@ import pytest
 from signers.backups import backup_restore, file_format
 from signers.backups.password import generate_password
 from signers.store import backup_records
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from signers.web import backup_pages
 from signers.web.rendering import PageRenderer
 from tests.signers.platforms.helpers import has_mode

@@ -9,7 +9,7 @@ from signers.backups import file_format
 from signers.backups.file_format import BackupLabel
 from signers.backups.password import correct_typed_password, generate_password
 from signers.errors import NodeError
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
 from tests.signers.test_cli import run_ok
 from verifier import quorate_recover

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from signers.store.cache import RevisionCache
-from signers.store.database import NodeDatabase, PerThreadDatabase, open_database
+from signers.store.engine.cache import RevisionCache
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase, open_database
 
 
 @pytest.fixture

@@ -44,12 +44,12 @@ from tests.signers.test_spending_limits import ETH, HOUR, MIDNIGHT, make_batch, 
 from tests.wire.builders import intent, policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
-from wire.allowed_calls import AllowedCall
-from wire.fields import WireError
-from wire.required_approvals import tier_approvals
+from wire.codec.fields import WireError
+from wire.policy.allowed_calls import AllowedCall
+from wire.policy.required_approvals import tier_approvals
+from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 from wire.summaries.titles import intent_title
-from wire.vault_policy import SpendingTier
 
 MOST = {"ETH": "2", "USDC": "1000", "sUSDC": "1000"}
 TIER = SpendingTier({symbol: int(amount) * 10**36 for symbol, amount in MOST.items()}, 3)

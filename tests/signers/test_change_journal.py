@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from signers.store.change_journal import ChangeJournal
+from signers.store.engine.change_journal import ChangeJournal
 from signers.workflow.node import open_store
 
 

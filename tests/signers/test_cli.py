@@ -17,7 +17,7 @@ from mpc.xpub import COBO, ExtendedPublicKey
 from quickstart.processes import python_command
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store.encryption import KdfCost, Keyring, UnlockSecret
+from signers.store.engine.encryption import KdfCost, Keyring, UnlockSecret
 from signers.workflow.node import open_store
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import MailboxTransport
@@ -26,8 +26,8 @@ from tests.signers.test_transport import EMPTY, reply, server
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World
 from verifier.quorate_verify import verify
 from wire.address_list import AddressQuery, list_addresses
-from wire.fingerprint import grouped_code
-from wire.holder_card import HolderCard, identity_hash
+from wire.holders.fingerprint import grouped_code
+from wire.holders.holder_card import HolderCard, identity_hash
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from signers.store.shares import Quarantine
+from signers.store.tables.shares import Quarantine
 from tests.signers.fake_coordinator import Request
 from tests.signers.test_cli import as_key_file, run, run_ok, serve_mailbox
 from tests.signers.world import VAULT, World, now_ms

@@ -7,15 +7,15 @@ from dataclasses import replace
 
 import pytest
 
-from signers.store.database import open_database
-from signers.store.request_ids import RequestIdBindings
-from signers.store.schema import STEPS, migrate
+from signers.store.engine.database import open_database
+from signers.store.engine.schema import STEPS, migrate
+from signers.store.tables.request_ids import RequestIdBindings
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Request
 from tests.signers.test_notifier import text_to_sign
 from tests.signers.test_passkeys import stored_decision, stored_record
 from tests.signers.test_signing import sync_until_ended
 from tests.signers.world import DEMO_POLICY, World
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 OTHER = SignBatch("ed25519", "none", (BatchItem(b"Something else"),))
 

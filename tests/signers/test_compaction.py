@@ -12,13 +12,13 @@ from mpc.certificate import Certificate
 from signers.checks.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
-from signers.store.approved_payments import RECENT_MS
-from signers.store.database import SqliteDatabase, open_database
-from signers.store.requests import ASK, RequestRecord
-from signers.store.rows import insert
-from signers.store.signed_requests import ExternalIdBinding, SignedRequestRecord
-from signers.store.spending import SignedPayment
+from signers.store.engine.database import SqliteDatabase, open_database
+from signers.store.engine.rows import insert
 from signers.store.store import NodeStore
+from signers.store.tables.approved_payments import RECENT_MS
+from signers.store.tables.requests import ASK, RequestRecord
+from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord
+from signers.store.tables.spending import SignedPayment
 from signers.workflow import compaction
 from signers.workflow import node as node_module
 from signers.workflow.compaction import compact_batch
@@ -37,7 +37,7 @@ from tests.signers.test_signing import TEXT, sign, sync_until_ended
 from tests.signers.test_spending_limits import GWEI
 from tests.signers.test_transfer_requests import PAYMENT, Transfers
 from tests.signers.world import ASK_POLICY, DAY, DEMO_POLICY, now_ms
-from wire.ceremony_context import MAX_ATTEMPTS
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
 
 def compact(world, days=40):

@@ -28,8 +28,8 @@ from tests.signers.test_spending_limits import make_batch
 from tests.signers.test_transfer_requests import PAYMENT, Transfers
 from tests.signers.world import DAY, now_ms
 from tests.wire.signed_requests import ApiClient
-from wire.approval import REJECT, NodeApproval
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.votes.approval import REJECT, NodeApproval
 
 ASK = f'{RULE}action = "ask"\n'
 NEXT_NONCE = replace(PAYMENT, nonce=PAYMENT.nonce + 1)

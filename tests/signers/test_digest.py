@@ -11,8 +11,8 @@ from signers.checks.intent_checks import parse_intent
 from signers.errors import RefusalError
 from tests.signers.test_type_rules import EVERY, proposal_of_kind
 from tests.signers.vault_history import Proposal, VaultHistory
-from wire.canonical_json import canonical_bytes, parse_json
-from wire.intent import intent_digest
+from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.intents.intent import intent_digest
 
 Path = tuple[str | int, ...]
 

@@ -12,7 +12,7 @@ from tests.signers.test_notifier import submit_code
 from tests.signers.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.test_signing import sign
 from tests.signers.world import DAY, World, now_ms
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 WARNING = "POSSIBLE DOUBLE PAYMENT"
 

@@ -14,11 +14,11 @@ from mpc.errors import ProtocolAbort
 from mpc.pairs import Pairs
 from mpc.signing import SIGN_ECDSA, SIGN_ED25519, SigningItem
 from signers.errors import NodeError
-from signers.store.ban_file import BanFile
-from signers.store.bans import Bans
-from signers.store.database import open_database
-from signers.store.schema import migrate
-from signers.store.shares import share_associated_data
+from signers.store.engine.database import open_database
+from signers.store.engine.schema import migrate
+from signers.store.tables.ban_file import BanFile
+from signers.store.tables.bans import Bans
+from signers.store.tables.shares import share_associated_data
 from signers.workflow.ecdsa_setup import PairwiseSetup
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen

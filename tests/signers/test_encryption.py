@@ -12,11 +12,11 @@ from nacl.pwhash import argon2id
 
 from mpc.certificate import Certificate
 from signers.errors import NodeError
-from signers.store import encryption
-from signers.store.encryption import AssociatedData, DataKey, KdfCost, Keyring, UnlockSecret
-from signers.store.held_keys import open_share
+from signers.store.engine import encryption
+from signers.store.engine.encryption import AssociatedData, DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.identity import NodeIdentity
-from signers.store.shares import share_associated_data
+from signers.store.tables.held_keys import open_share
+from signers.store.tables.shares import share_associated_data
 from tests.signers.platforms.helpers import has_mode, set_mode
 from tests.signers.world import CHEAP, SECRET, World
 

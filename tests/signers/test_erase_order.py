@@ -6,12 +6,12 @@ import pytest
 
 from signers.checks import decision_facts, erase_checks
 from signers.errors import RefusalError
-from signers.store.requests import NEVER, OPERATOR
+from signers.store.tables.requests import NEVER, OPERATOR
 from tests.signers.test_erase_verification import key_proof
 from tests.signers.test_recorded_decisions import save
 from tests.signers.vault_history import SIGNING, SPARE, VaultHistory, refusal
 from tests.wire.builders import DAY, NOW, anchor, intent
-from wire import erase_proof
+from wire.intents import erase_proof
 
 PROMOTION, ERASE = intent("RoleChange"), intent("Erase")
 OTHER_GROUP = replace(ERASE.target, group_id="other")

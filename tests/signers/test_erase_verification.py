@@ -11,10 +11,10 @@ from mpc.encoding import tagged_hash
 from mpc.reconstruct import reconstruct
 from signers.checks import CheckedRequest
 from signers.coordinator.responses import ShownErasure
-from signers.store.requests import PEER
+from signers.store.tables.requests import PEER
 from tests.signers.test_recheck import add_freeze
 from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory, refusal
-from wire.approval import WITHDRAW
+from wire.votes.approval import WITHDRAW
 
 pytestmark = pytest.mark.slow
 

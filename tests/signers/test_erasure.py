@@ -13,22 +13,22 @@ from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from signers import key_import_export
 from signers.private_key_formats import ParsedPrivateKey
-from signers.store.held_keys import open_share
-from signers.store.share_set_rules import ERASED, FINAL
-from signers.store.shares import ShareStore
-from signers.store.undelivered import STATEMENT
-from signers.store.waiting_keys import import_name
+from signers.store.tables.held_keys import open_share
+from signers.store.tables.share_set_rules import ERASED, FINAL
+from signers.store.tables.shares import ShareStore
+from signers.store.tables.undelivered import STATEMENT
+from signers.store.tables.waiting_keys import import_name
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.tampering import Answers, sync_until_round
 from tests.signers.test_resume import Killed
 from tests.signers.test_share_sets import all_activated, old_set_is_whole, states
 from tests.signers.world import GROUP, VAULT, World
-from wire.ceremony_context import allowed_protocols, session_context
-from wire.intent import IMPORT, RetiredSets
-from wire.key_import_export import Importer
-from wire.share_set_statement import ERASED as SAID_ERASED
-from wire.sign_batch import BatchItem, SignBatch
+from wire.ceremonies.ceremony_context import allowed_protocols, session_context
+from wire.ceremonies.share_set_statement import ERASED as SAID_ERASED
+from wire.intents.intent import IMPORT, RetiredSets
+from wire.intents.key_import_export import Importer
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.slow
 

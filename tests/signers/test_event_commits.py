@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 
 from signers.coordinator.responses import NodeSyncResponse, PresentedRequest, RoundMessages, StreamEvent
-from signers.store.database import SqliteDatabase
-from signers.store.evidence import SEEN
-from signers.store.requests import ASK, REFUSED, RequestRecord
-from signers.store.undelivered import DECISION
+from signers.store.engine.database import SqliteDatabase
+from signers.store.tables.evidence import SEEN
+from signers.store.tables.requests import ASK, REFUSED, RequestRecord
+from signers.store.tables.undelivered import DECISION
 from signers.workflow import outbox
 from signers.workflow.node import SignerNode
 from signers.workflow.outbox import SyncOutbox
 from tests.signers.fake_coordinator import SUCCEEDED, MailboxTransport, Request
 from tests.signers.test_signing import TEXT, sync_until_ended
 from tests.signers.world import World
-from wire.envelope import Envelope
+from wire.ceremonies.envelope import Envelope
 
 
 class PushTransport(MailboxTransport):

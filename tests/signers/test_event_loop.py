@@ -16,7 +16,7 @@ from signers.workflow import event_loop
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.sync_schedule import AwaitedEvents
 from tests.signers.test_transport import reply, server
-from wire.node_api_limits import MAX_WAIT_MS
+from wire.node_api.node_api_limits import MAX_WAIT_MS
 
 ENDED = threading.Event()
 ENDED.set()

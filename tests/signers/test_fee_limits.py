@@ -8,7 +8,7 @@ from chains import evm_networks
 from chains.amounts import format_decimal
 from chains.decoders import rlp
 from signers.checks.rule_input import RuleInput
-from signers.store.requests import CODE
+from signers.store.tables.requests import CODE
 from signers.workflow.request_status import waits_for_holder
 from tests.chains.evm_builders import BOOK, PAYEE, USDC, abi_call, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
@@ -17,8 +17,8 @@ from tests.signers.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.test_signing import sync_until_ended
 from tests.signers.test_spending_limits import ETH, GWEI, HOUR, MIDNIGHT, make_batch, rules, verdict
 from tests.wire.builders import intent
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
-from wire.fee_limits import DEFAULT_FEES
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.fee_limits import DEFAULT_FEES
 
 PAYROLL = {"to": ["payroll"]}
 

@@ -13,8 +13,8 @@ from tests.signers.test_cli import run, run_ok
 from tests.signers.test_confirm_page import Browser
 from tests.signers.test_confirm_page_browser import command_of, confirm_page
 from tests.signers.world import World
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code, words_to_hex
-from wire.holder_card import identity_hash
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code, words_to_hex
+from wire.holders.holder_card import identity_hash
 
 FORMS = pytest.mark.parametrize("form", [grouped_code, comparison_words])
 

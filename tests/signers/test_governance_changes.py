@@ -10,13 +10,13 @@ import pytest
 
 from signers.checks.vote_counting import PresentedDecisions, find_valid_approvers
 from signers.errors import RefusalError
-from signers.store.requests import OPERATOR
+from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory, now_ms, refusal
-from wire.approval import APPROVE, REJECT, WITHDRAW
-from wire.holder_card import PASSKEY
-from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import holder_cards
+from wire.holders.holder_card import PASSKEY
+from wire.votes.approval import APPROVE, REJECT, WITHDRAW
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import holder_cards
 
 pytestmark = pytest.mark.slow
 

@@ -9,13 +9,13 @@ from dataclasses import replace
 import pytest
 
 from signers.errors import RefusalError
-from signers.store.share_set_rules import ACTIVATED, FINAL, PREPARED
+from signers.store.tables.share_set_rules import ACTIVATED, FINAL, PREPARED
 from tests.signers.builders import vault_policy
 from tests.signers.tampering import sync_until_round
 from tests.signers.test_share_sets import withhold
 from tests.signers.world import GROUP, VAULT, World
-from wire.intent import CONVERTED
-from wire.manifest import Manifest
+from wire.holders.manifest import Manifest
+from wire.intents.intent import CONVERTED
 
 pytestmark = pytest.mark.slow
 

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from signers.store.evidence import EvidencePair
-from signers.store.notification_log import NotificationRecord
-from signers.store.requests import ASK, RequestRecord
-from signers.store.rows import insert
+from signers.store.engine.rows import insert
 from signers.store.store import NodeStore
+from signers.store.tables.evidence import EvidencePair
+from signers.store.tables.notification_log import NotificationRecord
+from signers.store.tables.requests import ASK, RequestRecord
 from signers.workflow.compaction import compact_batch
 from signers.workflow.node import open_store
 from tests.signers.fake_coordinator import SUCCEEDED
@@ -16,7 +16,7 @@ from tests.signers.test_event_commits import connection_of
 from tests.signers.test_signing import TEXT, sign, sync_until_ended
 from tests.signers.test_spending_limits import DAILY, pay
 from tests.signers.world import VAULT, World
-from wire.open_request_limits import MAX_OPEN_REQUESTS
+from wire.node_api.open_request_limits import MAX_OPEN_REQUESTS
 
 PAST = 2000
 RECORD = RequestRecord("", "", "", "", "i" * 100, "", "", "", "", "", ASK, "", "")

@@ -18,7 +18,7 @@ from tests.signers.test_transport import server
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.vault_history import RULES
 from tests.signers.world import VAULT
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
 
 
 @pytest.fixture

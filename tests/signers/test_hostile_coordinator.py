@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-import wire.holder_card
+import wire.holders.holder_card
 from mpc.base58 import b58encode
 from signers.coordinator.transport import HttpTransport, TransportError, check_url
 from signers.errors import NodeError, RefusalError, sanitize
 from signers.store.identity import NodeIdentity
-from signers.store.sessions import WAITING
-from signers.store.shares import ACTIVATED
-from signers.store.undelivered import MESSAGE
+from signers.store.tables.sessions import WAITING
+from signers.store.tables.shares import ACTIVATED
+from signers.store.tables.undelivered import MESSAGE
 from signers.workflow.ceremony_state import LiveCeremony
 from signers.workflow.hello_round import HelloRound
 from signers.workflow.node import SignerNode
@@ -35,12 +35,12 @@ from tests.signers.tampering import (
 from tests.signers.test_cli import as_key_file, run, run_ok
 from tests.signers.test_transport import server
 from tests.signers.world import DEMO_POLICY, World
-from wire.abort import Abort
-from wire.approval import REJECT, NodeApproval
-from wire.ceremony_handshake import HandshakeNotes
-from wire.envelope import ABORT, Envelope
-from wire.fingerprint import grouped_code
-from wire.holder_card import identity_hash
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.ceremony_handshake import HandshakeNotes
+from wire.ceremonies.envelope import ABORT, Envelope
+from wire.holders.fingerprint import grouped_code
+from wire.holders.holder_card import identity_hash
+from wire.votes.approval import REJECT, NodeApproval
 
 ESCAPE = "\x1b[2J\x1b[1;1H\nNothing to see\u202e"
 
@@ -334,7 +334,7 @@ def test_n06_many_rejects_in_the_notes_cost_little(world: World, monkeypatch: py
         made.append(data)
         return b58encode(data)
 
-    monkeypatch.setattr(wire.holder_card, "b58encode", counted)
+    monkeypatch.setattr(wire.holders.holder_card, "b58encode", counted)
     world.nodes["a"].checks.record_vetoes(request.manifest, None, digest, strangers)
     assert len(made) <= 2 * request.manifest.participants
 

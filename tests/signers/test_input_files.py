@@ -21,7 +21,7 @@ from signers.cli.wallets import _read_base64
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_json, read_private_file
 from signers.private_key_formats import parse_private_key
-from signers.store.encryption import parse_password, read_key_file, read_password_file
+from signers.store.engine.encryption import parse_password, read_key_file, read_password_file
 from signers.store.identity import NodeIdentity
 from signers.vertex_api.settings import load_settings
 from signers.wallets.rules import load_rules
@@ -32,8 +32,8 @@ from tests.signers.test_private_key_formats import MNEMONIC, SECRET, pkcs8
 from tests.signers.test_wallet_authorization import rules_text
 from tests.signers.world import ASK_POLICY
 from verifier import quorate_recover, quorate_verify
-from wire.canonical_json import CanonicalError
-from wire.intent import ExpectedKey
+from wire.codec.canonical_json import CanonicalError
+from wire.intents.intent import ExpectedKey
 from wire.trust_anchor import TrustAnchor
 
 URL = "https://quorate.example.com"

@@ -16,10 +16,10 @@ from signers.workflow.request_description import ShownRequest, describe_request
 from tests.signers.test_cli import as_key_file, run, run_ok
 from tests.signers.vault_history import VAULT, Proposal, VaultHistory, refusal
 from tests.wire.builders import card, intent, introduction, main_group
-from wire.holder_card import HolderCard
-from wire.intent import REQUEST_TYPES
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import REQUEST_TYPES
 
 # Three holders, two of whom can sign.
 MAIN = main_group()

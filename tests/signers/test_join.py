@@ -14,12 +14,12 @@ from click.testing import CliRunner, Result
 
 from signers.checks import local_policy
 from signers.cli import main
-from signers.store import encryption
+from signers.store.engine import encryption
 from signers.store.identity import NodeIdentity
 from signers.workflow.node import open_store
 from tests.signers.platforms.helpers import has_mode
 from tests.signers.test_transport import reply, server
-from wire.holder_card import HolderCard
+from wire.holders.holder_card import HolderCard
 
 pytestmark = pytest.mark.slow
 

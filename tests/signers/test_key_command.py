@@ -10,8 +10,8 @@ from click.testing import CliRunner, Result
 
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store import external_key_command
-from signers.store.external_key_command import run_key_command
+from signers.store.engine import external_key_command
+from signers.store.engine.external_key_command import run_key_command
 from tests.signers.test_cli import wait_for
 
 KEY = bytes(range(32)).hex()

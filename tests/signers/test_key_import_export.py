@@ -18,8 +18,8 @@ from signers import key_import_export
 from signers.errors import NodeError
 from signers.private_key_formats import ParsedPrivateKey
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory, refusal
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.intent import RetiredSets
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.intents.intent import RetiredSets
 
 pytestmark = pytest.mark.slow
 

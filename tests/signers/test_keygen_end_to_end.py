@@ -7,8 +7,8 @@ from embit import bip32
 
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
-from signers.store.held_keys import expected_keys
-from signers.store.shares import share_associated_data
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.shares import share_associated_data
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import DEMO_POLICY, World
 

@@ -14,7 +14,7 @@ from signers.errors import NodeError
 from signers.platforms import files
 from signers.rooms import key_store
 from signers.store import backup_records
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from signers.workflow.node import open_store
 from tests.campaigns.releases import RELEASES
 from tests.signers.backup_files import add_wallets, hash_wallets, unlock_node, wallet_keys, wallet_secret

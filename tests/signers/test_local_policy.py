@@ -21,10 +21,10 @@ from tests.shared_files import require
 from tests.signers.builders import ORGANISATION
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
-from wire.canonical_json import canonical_bytes
-from wire.intent import REQUEST_TYPES, Intent
-from wire.payloads import complete_new_batch
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.codec.canonical_json import canonical_bytes
+from wire.intents.intent import REQUEST_TYPES, Intent
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 
 OTHER = "7d235d04-8439-4abc-a3d6-8eb749685d72"
 LOOPBACK, REMOTE = "http://127.0.0.1:8000", "https://quorate.example.com"

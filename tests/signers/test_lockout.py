@@ -9,7 +9,7 @@ from tests.signers.test_erase_verification import approve_on_node
 from tests.signers.test_governance_changes import record_governance_change
 from tests.signers.test_passkeys import stored_record
 from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory, refusal
-from wire.intent import POLICY_CHANGE, SIGN
+from wire.intents.intent import POLICY_CHANGE, SIGN
 
 pytestmark = pytest.mark.slow
 LOCKS = "locks_vault"

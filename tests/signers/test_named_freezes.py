@@ -9,8 +9,8 @@ from tests.signers.test_backup import back_up, restore_from
 from tests.signers.test_passkeys import stored_record
 from tests.signers.test_weaker_protection import change_policy, freeze, renderings
 from tests.signers.world import DAY, VAULT, World, now_ms
-from wire.fields import WireError
-from wire.intent import NAMED_FREEZES_SINCE, Intent
+from wire.codec.fields import WireError
+from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
 
 
 def frozen_by(world: World, name: str):

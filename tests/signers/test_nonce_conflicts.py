@@ -7,7 +7,7 @@ from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.signers.fake_coordinator import Request
 from tests.signers.test_signing import sync_until_ended
 from tests.signers.world import World
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.paired
 

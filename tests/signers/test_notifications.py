@@ -17,9 +17,9 @@ from tests.signers.test_passkeys import stored_record
 from tests.signers.test_signing import sign
 from tests.signers.test_weaker_protection import change_policy, freeze
 from tests.signers.world import ASK_POLICY, VAULT, World
-from wire import intent as intent_module
-from wire.address_book import AddressBook, NamedRecipient
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents import intent as intent_module
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedRecipient
 
 
 @pytest.mark.slow

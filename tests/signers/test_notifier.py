@@ -13,8 +13,8 @@ import pytest
 
 from signers import threads
 from signers.errors import NodeError
-from signers.store.requests import CODE
-from signers.store.shares import Quarantine
+from signers.store.tables.requests import CODE
+from signers.store.tables.shares import Quarantine
 from signers.workflow import notification_transport, notifier
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
@@ -22,7 +22,7 @@ from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.signers.fake_coordinator import Request
 from tests.signers.test_passkeys import stored_decision, vote
 from tests.signers.world import VAULT, World, now_ms
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 PASSWORD = "s3cret-topic"
 

@@ -27,8 +27,8 @@ from tests.signers.test_transport import server
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import VAULT
 from tests.wire.builders import many_recipients
-from wire.address_book import AddressBook
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
+from wire.policy.address_book import AddressBook
 
 # It ends an attribute in either kind of quotes, ends the title, and is a template expression itself.
 HOSTILE = "\"'></title><script>{{7*7}}</script>&lt;"

@@ -25,9 +25,9 @@ from tests.signers.pairing_relay import (
     with_entries,
 )
 from tests.signers.world import VAULT
-from wire import pairing as wire_pairing
-from wire.fields import WireError
-from wire.pairing import PairingEntry, PairingMessage, PairingProposal
+from wire.codec.fields import WireError
+from wire.holders import pairing as wire_pairing
+from wire.holders.pairing import PairingEntry, PairingMessage, PairingProposal
 
 DORA, SERVICE = stranger("Dora"), stranger("Service", "service")
 

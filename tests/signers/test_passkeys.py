@@ -13,15 +13,15 @@ import pytest
 from signers.checks.vote_counting import check_passkey_vote
 from signers.coordinator.responses import StartOrder, StreamEvent
 from signers.errors import NodeError, RefusalError
-from signers.store.requests import RequestRecord
-from signers.store.shares import Quarantine
+from signers.store.tables.requests import RequestRecord
+from signers.store.tables.shares import Quarantine
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.signers.fake_coordinator import Request
 from tests.signers.test_event_commits import listening_node
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
-from wire.approval import NodeApproval
-from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import holder_cards
+from wire.votes.approval import NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import holder_cards
 
 ALONE = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["KeyGen"]')
 AUTO = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "version = 1\ndemo = true")

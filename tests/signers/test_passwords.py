@@ -8,7 +8,13 @@ from pathlib import Path
 import pytest
 
 from signers.errors import NodeError
-from signers.store.encryption import PASSWORD, Keyring, UnlockSecret, parse_password, read_password_file
+from signers.store.engine.encryption import (
+    PASSWORD,
+    Keyring,
+    UnlockSecret,
+    parse_password,
+    read_password_file,
+)
 from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup
 from tests.signers.world import CHEAP

@@ -8,7 +8,7 @@ import pytest
 
 from signers.errors import RefusalError
 from signers.store import store as store_module
-from signers.store.requests import ASK
+from signers.store.tables.requests import ASK
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
@@ -19,10 +19,10 @@ from tests.signers.test_passkeys import logged_codes, stored_decision, stored_re
 from tests.signers.test_signing import sign, sync_until_ended
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
-from wire.address_book import AddressBook, NamedRecipient
-from wire.intent import SIGN
-from wire.share_set_statement import ABANDONED, SignedSetStatement
-from wire.sign_batch import BatchItem, SignBatch
+from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
+from wire.intents.intent import SIGN
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedRecipient
 
 PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
 ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'

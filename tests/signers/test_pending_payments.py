@@ -11,7 +11,7 @@ from tests.signers.test_pending_changes import approve_and_withhold
 from tests.signers.test_requesters import RULE
 from tests.signers.test_spending_limits import ETH, make_batch
 from tests.signers.test_weaker_protection import change_policy, renderings
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 AUTO = f'{RULE}requesters = ["*"]\naction = "auto"\n'
 RULES = (

@@ -7,7 +7,7 @@ import pytest
 
 from signers.checks.policy_enforcement import KnownSet, find_enforcement_gaps
 from tests.wire.builders import GROUPS, VAULT, card, main_group, node_ids, signer
-from wire.policy_statement import KnownGroup, SignedPolicyStatement
+from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
 from wire.summaries.documents import short_id
 
 MAIN, ROSTER = GROUPS["main"], main_group(epoch=2)

@@ -3,8 +3,8 @@
 import pytest
 
 from signers.errors import NodeError
-from signers.store import postgres_connection
-from signers.store.postgres import open_postgres
+from signers.store.engine import postgres_connection
+from signers.store.engine.postgres import open_postgres
 from tests.services.databases import temporary_database
 from tests.services.tcp_link import link_to
 

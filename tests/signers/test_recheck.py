@@ -10,12 +10,12 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import CheckedRequest
-from signers.store.cache import RevisionCache
-from signers.store.database import open_database
-from signers.store.shares import Quarantine
+from signers.store.engine.cache import RevisionCache
+from signers.store.engine.database import open_database
 from signers.store.store import NodeStore
+from signers.store.tables.shares import Quarantine
 from tests.signers.vault_history import MAIN, VAULT, VaultHistory, now_ms, refusal
-from wire.freeze import SignedFreeze
+from wire.votes.freeze import SignedFreeze
 
 pytestmark = pytest.mark.slow
 

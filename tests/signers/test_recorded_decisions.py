@@ -16,25 +16,25 @@ from signers.checks.double_payments import find_double_payments
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.requesters import VerifiedRequester
 from signers.checks.rule_input import RuleInput
-from signers.store.approved_payments import payment_keys
-from signers.store.facts import Fact
-from signers.store.requests import ASK, OPERATOR, PEER, RULE, RequestRecord
-from signers.store.signed_requests import SignedRequestRecord
 from signers.store.store import RESTORED_UNTIL, NodeStore
+from signers.store.tables.approved_payments import payment_keys
+from signers.store.tables.facts import Fact
+from signers.store.tables.requests import ASK, OPERATOR, PEER, RULE, RequestRecord
+from signers.store.tables.signed_requests import SignedRequestRecord
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
 from tests.chains.test_solana import TOKENS
 from tests.signers.test_spending_limits import ETH, make_batch
 from tests.signers.test_verdict_conditions import CLIENT, POLICY, request, rules
 from tests.signers.vault_history import DAY, MAIN, SIGNING, Member, VaultHistory, now_ms
 from tests.wire.builders import EXPECTED, VAULT, anchor, card, intent
-from wire.address_book import AddressBook, NamedContract, NamedRecipient, NamedToken
-from wire.approval import NodeApproval
-from wire.fields import WireError
-from wire.freeze import SignedFreeze
-from wire.intent import NAMED_FREEZES_SINCE, Intent
-from wire.sign_batch import BatchItem, SignBatch
+from wire.codec.fields import WireError
+from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient, NamedToken
 from wire.summaries.documents import GroupQuorum, VaultContext
 from wire.trust_anchor import TrustAnchor
+from wire.votes.approval import NodeApproval
+from wire.votes.freeze import SignedFreeze
 
 SENDER = evm_account(EXPECTED[0].child_key((0, 1), ""))
 REQUESTER = VerifiedRequester(CLIENT, "inv-17", "")

@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 
 from signers.errors import NodeError, RefusalError
-from signers.store.pins import Pin
-from signers.store.undelivered import DECISION, REFUSAL
+from signers.store.tables.pins import Pin
+from signers.store.tables.undelivered import DECISION, REFUSAL
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.world import DAY, DEMO_POLICY, World, now_ms
-from wire import open_request_limits
-from wire.approval import REJECT, NodeApproval
-from wire.canonical_json import canonical_bytes
-from wire.fingerprint import grouped_code
-from wire.holder_card import identity_hash
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.fingerprint import grouped_code
+from wire.holders.holder_card import identity_hash
+from wire.node_api import open_request_limits
+from wire.votes.approval import REJECT, NodeApproval
 
 Answers = dict[str, Any]
 

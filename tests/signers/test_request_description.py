@@ -6,16 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from signers.store.requests import ASK, RequestRecord
+from signers.store.tables.requests import ASK, RequestRecord
 from signers.workflow.request_description import ShownRequest, describe_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
 from tests.signers.test_cli import run_ok
 from tests.signers.test_type_rules import EVERY, proposal_of_kind
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
-from wire.fields import WireError
-from wire.fingerprint import grouped_code
-from wire.intent import EXPORT
-from wire.sign_batch import BatchItem, SignBatch
+from wire.codec.fields import WireError
+from wire.holders.fingerprint import grouped_code
+from wire.intents.intent import EXPORT
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 
 def description_of(vault: VaultHistory, proposal: Proposal, name: str = "a") -> str:

@@ -21,7 +21,7 @@ from signers.checks.rule_input import RuleInput
 from signers.checks.vote_counting import Exclusions, check_approval, check_dealers, check_no_veto, count_votes
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.errors import NodeError, RefusalError
-from signers.store.requests import OPERATOR, RULE
+from signers.store.tables.requests import OPERATOR, RULE
 from tests.chains.call_builders import BOOK, SUPPLY_ENTRY, batch_of, supply
 from tests.chains.evm_builders import USDC_TEXT
 from tests.chains.psbt_builders import Coin, payment
@@ -43,17 +43,17 @@ from tests.wire import builders
 from tests.wire import test_signed_request as signed
 from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
 from tests.wire.signed_requests import evm_body, forwarded
-from wire.address_book import NamedContract
-from wire.ceremony_context import MAX_ATTEMPTS, allowed_protocols
-from wire.conflict_keys import conflict_keys
-from wire.fee_bump import build_replacement_batch
-from wire.freeze import MAX_AHEAD_MS, SignedFreeze
-from wire.intent import MAX_LIFETIME_MS, Intent, RetiredSets
-from wire.payloads import derive_items
-from wire.sign_batch import SignBatch, SignPayload
-from wire.signed_request import hash_payments
-from wire.vault_policy import SpendingTier
-from wire.vote_checks import holder_cards
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, allowed_protocols
+from wire.intents.intent import MAX_LIFETIME_MS, Intent, RetiredSets
+from wire.intents.payloads import derive_items
+from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.policy.address_book import NamedContract
+from wire.policy.vault_policy import SpendingTier
+from wire.signing.conflict_keys import conflict_keys
+from wire.signing.fee_bump import build_replacement_batch
+from wire.signing.signed_request import hash_payments
+from wire.votes.freeze import MAX_AHEAD_MS, SignedFreeze
+from wire.votes.vote_checks import holder_cards
 
 
 def code_of(check, *arguments: Any, **options: Any) -> str:

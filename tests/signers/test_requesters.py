@@ -20,9 +20,9 @@ from tests.signers.test_spending_limits import ETH, URL, make_batch, rules, verd
 from tests.signers.world import now_ms
 from tests.wire.builders import intent
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.address_book import AddressBook, NamedToken
-from wire.fee_bump import build_replacement_batch
-from wire.intent import IntentRequester
+from wire.intents.intent import IntentRequester
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.fee_bump import build_replacement_batch
 
 CLIENT, DAY = ApiClient(), 24 * 3600 * 1000
 RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'

@@ -8,11 +8,11 @@ import pytest
 
 from mpc.curves import curve_named
 from mpc.polynomial import lagrange_coefficient
-from signers.store.held_keys import open_share
-from signers.store.share_set_rules import ERASED, FINAL
+from signers.store.tables.held_keys import open_share
+from signers.store.tables.share_set_rules import ERASED, FINAL
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import GROUP, VAULT, World
-from wire.share_set_statement import ERASED as SAID_ERASED
+from wire.ceremonies.share_set_statement import ERASED as SAID_ERASED
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,11 @@ import pytest
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES
 from signers.coordinator.responses import RequestDocuments
-from signers.store.requests import ASK, NOTICE, RequestRecord
+from signers.store.tables.requests import ASK, NOTICE, RequestRecord
 from tests.signers.vault_history import SIGNING, VaultHistory
-from wire.canonical_json import parse_json
-from wire.fields import WireError
-from wire.open_request_limits import MAX_OPEN_REQUESTS
+from wire.codec.canonical_json import parse_json
+from wire.codec.fields import WireError
+from wire.node_api.open_request_limits import MAX_OPEN_REQUESTS
 
 
 def received_documents(vault: VaultHistory, **changes: Any) -> RequestDocuments:

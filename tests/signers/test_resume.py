@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from signers.store.database import SqliteDatabase, open_database
-from signers.store.share_set_rules import ERASED
+from signers.store.engine.database import SqliteDatabase, open_database
 from signers.store.store import NodeStore
-from signers.store.undelivered import MESSAGE
+from signers.store.tables.share_set_rules import ERASED
+from signers.store.tables.undelivered import MESSAGE
 from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.world import SECRET, World
-from wire.envelope import ABORT, Envelope
+from wire.ceremonies.envelope import ABORT, Envelope
 
 pytestmark = pytest.mark.slow
 

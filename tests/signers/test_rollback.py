@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from mpc.dealing_messages import parse_hello
-from signers.store.share_set_rules import ABANDONED
+from signers.store.tables.share_set_rules import ABANDONED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
 from tests.signers.tampering import Answers, resigned_envelope, sync_until_ceremony_ends, sync_until_round
 from tests.signers.test_share_sets import approved_refresh, states
 from tests.signers.world import GROUP, VAULT, World
-from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 pytestmark = pytest.mark.slow
 

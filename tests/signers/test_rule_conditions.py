@@ -14,7 +14,7 @@ from signers.checks.rule_input import RuleInput
 from signers.checks.rule_refusals import explain_older_version, explain_refusal
 from signers.checks.toml_file import MAX_FILE_BYTES, text_list
 from signers.errors import NodeError, RefusalError
-from signers.store.spending import SignedPayment
+from signers.store.tables.spending import SignedPayment
 from tests.chains.call_builders import (
     ACCOUNT,
     BOOK,
@@ -36,9 +36,9 @@ from tests.signers.test_call_rules import SPONSORED, WRAP, savings, through_safe
 from tests.signers.test_fee_limits import with_fee
 from tests.signers.test_spending_limits import ETH, HOUR, MIDNIGHT, URL, rules
 from tests.wire.builders import intent
-from wire.address_book import AddressBook, NamedContract, NamedRecipient
-from wire.fee_limits import DEFAULT_FEES
-from wire.fields import FieldReader
+from wire.codec.fields import FieldReader
+from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient
+from wire.policy.fee_limits import DEFAULT_FEES
 
 CLIENT, OTHER = "ab" * 32, "cd" * 32
 VERIFIED = VerifiedRequester(CLIENT, "inv-17", "", is_complete=True)

@@ -25,8 +25,8 @@ from tests.chains.test_tron import tron_call
 from tests.signers.test_cli import run_ok
 from tests.signers.test_spending_limits import ETH, URL, make_batch
 from tests.wire.builders import intent
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 # Release 0.2.0 knows neither memos nor IBC addresses, and has a name on only one chain.
 _PAYEES = [each for each in library.BOOK.payees if "/" not in each.address and each.name != "Broker"]

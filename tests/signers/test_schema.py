@@ -13,12 +13,12 @@ import pytest
 
 from chains.decoders.effects import Asset
 from signers.errors import NodeError
-from signers.store.database import NodeDatabase, open_database
-from signers.store.introductions import IntroductionStore
-from signers.store.schema import STEPS, SchemaStep, migrate
-from signers.store.signed_requests import ExternalIdBinding, SignedRequestRecord, SignedRequestStore
-from signers.store.spending import DAY_MS, SignedPayment, SpendingLog
-from signers.store.undelivered import (
+from signers.store.engine.database import NodeDatabase, open_database
+from signers.store.engine.schema import STEPS, SchemaStep, migrate
+from signers.store.tables.introductions import IntroductionStore
+from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord, SignedRequestStore
+from signers.store.tables.spending import DAY_MS, SignedPayment, SpendingLog
+from signers.store.tables.undelivered import (
     AUDIT_STATEMENT,
     CODE_FEEDBACK,
     DECISION,
@@ -32,7 +32,7 @@ from signers.store.undelivered import (
 from tests.services.databases import temporary_database
 from tests.signers.test_cli import run
 from tests.wire.builders import card, introduction
-from wire.introduction import SignedIntroduction
+from wire.holders.introduction import SignedIntroduction
 
 FIRST = SchemaStep("0.1.0", ("CREATE TABLE things (name TEXT)", "INSERT INTO things VALUES ('kept')"), True)
 ADDING = SchemaStep("0.8.0", ("CREATE TABLE more (name TEXT)",), True)

@@ -22,10 +22,10 @@ from tests.signers.tampering import (
     sync_until_round,
 )
 from tests.signers.world import World, now_ms
-from wire.abort import Abort
-from wire.approval import REJECT, NodeApproval
-from wire.ceremony_handshake import HandshakeNotes, ShareSetNote
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.votes.approval import REJECT, NodeApproval
 
 # round 0 notes
 

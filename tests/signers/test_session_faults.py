@@ -25,7 +25,7 @@ from tests.signers.tampering import (
     tamper_with_round,
 )
 from tests.signers.world import World
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 
 pytestmark = pytest.mark.slow
 

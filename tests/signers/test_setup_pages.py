@@ -15,7 +15,7 @@ from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_join import peers
 from tests.signers.test_transport import reply, server
 from tests.signers.world import World
-from wire.fingerprint import grouped_code
+from wire.holders.fingerprint import grouped_code
 
 
 @pytest.fixture

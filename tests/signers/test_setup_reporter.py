@@ -10,7 +10,7 @@ from signers.workflow.event_loop import NodeEventLoop
 from tests.signers.test_confirm_page import Browser
 from tests.signers.test_transport import reply, server
 from tests.signers.world import VAULT
-from wire.setup_report import SetupReport, trust_tag
+from wire.node_api.setup_report import SetupReport, trust_tag
 
 
 def test_the_running_node_reports_its_trust_without_naming_peers_or_its_channel(keyed, monkeypatch):

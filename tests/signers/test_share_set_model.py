@@ -1,8 +1,8 @@
 """Tests of the share set rules by model checking (R26).
 
 The key must stay usable and consistent despite liars, crashes and a coordinator that withholds messages. The
-search calls the rules that nodes use (signers/store/share_set_rules.py). To prove that it can detect faults,
-each weakened rule must lead it to a broken state.
+search calls the rules that nodes use (signers/store/tables/share_set_rules.py). To prove that it can detect
+faults, each weakened rule must lead it to a broken state.
 """
 
 from collections.abc import Callable
@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from signers.store import share_set_rules
-from signers.store.share_set_rules import ACTIVATED, FINAL, HeldShareSet
+from signers.store.tables import share_set_rules
+from signers.store.tables.share_set_rules import ACTIVATED, FINAL, HeldShareSet
 from tests.signers.share_set_model import SIGNED_ACTIVATED, Model
 
 pytestmark = pytest.mark.slow

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from signers.store import share_set_rules
-from signers.store.share_set_rules import (
+from signers.store.tables import share_set_rules
+from signers.store.tables.share_set_rules import (
     ABANDONED,
     ACTIVATED,
     ERASED,
@@ -16,7 +16,7 @@ from signers.store.share_set_rules import (
     CeremonyRoster,
     HeldShareSet,
 )
-from wire.intent import RetiredSets
+from wire.intents.intent import RetiredSets
 
 
 def held_set(name: str, state: str, epoch: int = 2, group: str = "main", number: int = 1) -> HeldShareSet:

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
-from signers.store.undelivered import STATEMENT
+from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
+from signers.store.tables.undelivered import STATEMENT
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
 from tests.signers.tampering import (
     Answers,
@@ -17,9 +17,9 @@ from tests.signers.tampering import (
     tamper_with_round,
 )
 from tests.signers.world import GROUP, VAULT, World
-from wire.canonical_json import canonical_bytes
-from wire.envelope import Envelope
-from wire.share_set_statement import SignedSetStatement
+from wire.ceremonies.envelope import Envelope
+from wire.ceremonies.share_set_statement import SignedSetStatement
+from wire.codec.canonical_json import canonical_bytes
 
 pytestmark = pytest.mark.slow
 

@@ -24,7 +24,7 @@ from tests.signers.test_transfer_requests import PAYMENT, Transfers
 from tests.signers.world import GROUP, now_ms
 from tests.wire.builders import intent
 from tests.wire.signed_requests import forwarded
-from wire.fee_bump import build_replacement_batch
+from wire.signing.fee_bump import build_replacement_batch
 
 pytestmark = pytest.mark.paired
 

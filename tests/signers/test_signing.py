@@ -24,10 +24,10 @@ from signers.workflow.signing_sessions import SigningSessions, _SigningSession
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import World, now_ms
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.intent import Intent
-from wire.payloads import complete_new_batch
-from wire.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.intents.intent import Intent
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
 
 pytestmark = pytest.mark.paired
 

@@ -10,10 +10,10 @@ import pytest
 
 from mpc.signing import EARLY
 from signers.coordinator.responses import StartOrder
-from signers.store.requests import PEER, RULE
-from signers.store.shares import Quarantine
+from signers.store.tables.requests import PEER, RULE
+from signers.store.tables.shares import Quarantine
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
-from wire.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
+from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ from chains.solana_token_account import derive_token_account
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.checks.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
-from signers.store.requests import OPERATOR
-from signers.store.spending import DAY_MS, SignedPayment
+from signers.store.tables.requests import OPERATOR
+from signers.store.tables.spending import DAY_MS, SignedPayment
 from signers.workflow.request_status import status_line, waits_for_holder
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
 from tests.chains.test_effects import OTHER, SAFE, SAFE_TEXT, TO, safe_exec_call
@@ -24,10 +24,10 @@ from tests.signers.test_signing import sync_until_ended
 from tests.signers.vault_history import VaultHistory, now_ms, refusal
 from tests.signers.world import ASK_POLICY, World
 from tests.wire.builders import intent
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
-from wire.approval import APPROVE, NodeApproval
-from wire.conflict_keys import conflict_keys
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
+from wire.signing.conflict_keys import conflict_keys
+from wire.votes.approval import APPROVE, NodeApproval
 
 URL = "https://quorate.example.com"
 ETH, GWEI = 10**18, 10**9

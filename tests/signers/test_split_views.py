@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW, EvidencePair
-from signers.store.share_set_rules import FINAL
+from signers.store.tables.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW, EvidencePair
+from signers.store.tables.share_set_rules import FINAL
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
 from tests.signers.tampering import (
     EVERY_ROUND,
@@ -20,7 +20,7 @@ from tests.signers.tampering import (
 )
 from tests.signers.test_share_sets import approved_refresh, old_set_is_whole
 from tests.signers.world import World
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 pytestmark = pytest.mark.slow
 

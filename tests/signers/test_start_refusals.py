@@ -12,9 +12,9 @@ from signers.errors import NodeError
 from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import DAY, World, now_ms
-from wire.approval import APPROVE, REJECT, NodeApproval
-from wire.canonical_json import canonical_bytes
-from wire.intent import intent_digest
+from wire.codec.canonical_json import canonical_bytes
+from wire.intents.intent import intent_digest
+from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
 Answers = dict[str, Any]
 

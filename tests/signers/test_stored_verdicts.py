@@ -8,11 +8,11 @@ from signers.checks.local_policy import DENY_ALL
 from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.verdict import DELAYED
 from signers.errors import RefusalError
-from signers.store import notice_queue
 from signers.store import store as store_module
-from signers.store.requests import ASK, NOTICE, REFUSED
-from signers.store.share_set_rules import FINAL
-from signers.store.shares import ShareRecord
+from signers.store.tables import notice_queue
+from signers.store.tables.requests import ASK, NOTICE, REFUSED
+from signers.store.tables.share_set_rules import FINAL
+from signers.store.tables.shares import ShareRecord
 from tests.signers.fake_coordinator import Request
 from tests.signers.test_notifier import text_to_sign
 from tests.signers.test_passkeys import stored_decision, stored_record

@@ -13,8 +13,8 @@ from signers.coordinator.responses import (
     ShownCheckpoint,
 )
 from signers.store import store as store_module
-from signers.store.rows import insert
-from signers.store.undelivered import AUDIT_STATEMENT, MESSAGE, OutboxItem
+from signers.store.engine.rows import insert
+from signers.store.tables.undelivered import AUDIT_STATEMENT, MESSAGE, OutboxItem
 from signers.workflow import node as node_module
 from signers.workflow.outbox import SyncOutbox
 from signers.workflow.policy_sync import PolicySync
@@ -23,7 +23,7 @@ from tests.signers.test_event_commits import listening_node
 from tests.signers.test_signing import TEXT
 from tests.signers.world import DAY, now_ms
 from wire.audit_checkpoint import MAX_LINKS
-from wire.node_api_limits import MAX_PRESENTED_REQUESTS, MAX_PUSHED_ROUND_BYTES
+from wire.node_api.node_api_limits import MAX_PRESENTED_REQUESTS, MAX_PUSHED_ROUND_BYTES
 
 DOCUMENTS = RequestDocuments("intent", "manifest", "", "policy", "")
 

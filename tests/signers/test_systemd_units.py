@@ -20,7 +20,7 @@ from click.testing import CliRunner, Result
 from signers.backups import backup_restore, file_format
 from signers.cli import main
 from signers.platforms import systemd_units
-from signers.store.encryption import read_password_file, write_private_text
+from signers.store.engine.encryption import read_password_file, write_private_text
 from signers.workflow.node import open_store
 from tests.services.systemd import check_units
 from tests.signers.test_cli import as_key_file, wait_for

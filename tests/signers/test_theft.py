@@ -16,7 +16,7 @@ from signers.checks.intent_checks import parse_intent
 from signers.checks.local_policy import parse_policy
 from signers.checks.rule_input import RuleInput
 from signers.errors import RefusalError
-from signers.store.requests import ASK, REFUSED
+from signers.store.tables.requests import ASK, REFUSED
 from signers.workflow.request_status import full_description
 from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_message, safe_transaction
 from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, abi_call, transaction
@@ -26,9 +26,9 @@ from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
 from tests.wire.builders import EXPECTED, intent
-from wire.address_book import NamedRecipient
-from wire.payloads import complete_new_batch, derive_items
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.payloads import complete_new_batch, derive_items
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import NamedRecipient
 
 PATH = (44, 60, 0, 0, 0)
 THIEF = "0x" + "66" * 20

@@ -16,11 +16,11 @@ from tests.signers.test_signing import sync_until_ended
 from tests.signers.test_spending_limits import ETH, GWEI, make_batch, rules
 from tests.signers.world import GROUP, VAULT, now_ms
 from tests.wire.signed_requests import forwarded
-from wire.address_book import AddressBook, NamedToken
-from wire.fields import WireError
-from wire.intent import ExpectedKey
-from wire.sign_batch import BatchItem, SignBatch
-from wire.signed_request import verify
+from wire.codec.fields import WireError
+from wire.intents.intent import ExpectedKey
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.signed_request import verify
 
 PAYMENT = EvmTransaction(2, 7, 40 * GWEI, 21_000, PAYEE, ETH, b"", chain_id=1, tip=GWEI)
 _retries = itertools.count()

@@ -27,8 +27,8 @@ from signers.coordinator.transport import (
 from signers.errors import NodeError
 from signers.store.identity import NodeIdentity
 from signers.threads import start_thread
-from wire.canonical_json import parse_json
-from wire.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
+from wire.codec.canonical_json import parse_json
+from wire.node_api.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
 
 EMPTY: dict[str, Any] = {
     "requests": [],

@@ -11,7 +11,7 @@ import pytest
 
 from signers import __version__
 from signers.checks.local_policy import LocalPolicy, parse_policy
-from signers.store.shares import FINAL, Quarantine, ShareRecord
+from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
 from tests.signers.vault_history import (
     MAIN,
     POLICY,
@@ -23,8 +23,8 @@ from tests.signers.vault_history import (
     VaultHistory,
     refusal,
 )
-from wire.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
-from wire.vault_policy import CREATORS
+from wire.intents.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
+from wire.policy.vault_policy import CREATORS
 
 pytestmark = pytest.mark.slow
 

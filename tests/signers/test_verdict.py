@@ -7,7 +7,7 @@ import pytest
 from signers.checks import verdict
 from signers.checks.node_snapshot import take_snapshot
 from signers.errors import RefusalError
-from signers.store.shares import Quarantine
+from signers.store.tables.shares import Quarantine
 from tests.chains.evm_builders import PAYEE, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.builders import vault_policy
@@ -18,7 +18,7 @@ from tests.signers.test_spending_limits import ETH, make_batch
 from tests.signers.test_weaker_protection import freeze
 from tests.signers.vault_history import VaultHistory
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
 
@@ -158,5 +158,5 @@ def test_no_share_leaves_after_the_node_has_learned_something_against_it(keyed: 
 def test_requests_with_high_ids_do_not_push_a_running_ceremony_out_of_the_history(
     keyed: World, monkeypatch
 ) -> None:
-    monkeypatch.setattr("signers.store.history.MAX_HISTORY_PER_VAULT", 1)
+    monkeypatch.setattr("signers.store.tables.history.MAX_HISTORY_PER_VAULT", 1)
     keyed.run(keyed.ask.refresh(request_id="0"))

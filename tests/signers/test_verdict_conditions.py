@@ -15,8 +15,8 @@ from signers.checks.requesters import VerifiedRequester
 from signers.checks.rule_input import RuleInput
 from signers.checks.vote_counting import Exclusions
 from signers.errors import RefusalError
-from signers.store.pending_changes import PendingChange
-from signers.store.shares import Quarantine
+from signers.store.tables.pending_changes import PendingChange
+from signers.store.tables.shares import Quarantine
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, abi_call, transaction
 from tests.chains.library_transactions import library_batch
 from tests.chains.test_effects import SAFE, safe_exec_call
@@ -34,11 +34,11 @@ from tests.wire.builders import (
     reference,
     rosters,
 )
-from wire.address_book import AddressBook, NamedContract
-from wire.freeze import SignedFreeze
-from wire.intent import NAMED_FREEZES_SINCE, REQUEST_TYPES
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.intent import NAMED_FREEZES_SINCE, REQUEST_TYPES
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedContract
 from wire.summaries.documents import VaultContext
+from wire.votes.freeze import SignedFreeze
 
 POLICY = policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")), export_approvals=2)
 STRICTER = replace(POLICY, required_approvals=3)

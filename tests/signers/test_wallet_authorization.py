@@ -14,15 +14,15 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from signers.errors import NodeError, RefusalError
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import NodeDatabase, PerThreadDatabase, open_database
-from signers.store.encryption import DataKey
-from signers.store.schema import migrate
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase, open_database
+from signers.store.engine.encryption import DataKey
+from signers.store.engine.schema import migrate
 from signers.wallets.authorization import authorize_ceremony
 from signers.wallets.device import DeviceParams, WalletDevice
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules
 from signers.wallets.sync_messages import WalletCeremonyRequest
-from wire.wallet_order import DOMAIN, RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.wallet_order import DOMAIN, RoomInvitation, WalletOperation, WalletOrder
 
 ENVIRONMENT, WALLET, SET = str(uuid4()), str(uuid4()), "ab" * 32
 NOW = int(time.time())

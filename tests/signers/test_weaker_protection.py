@@ -20,7 +20,7 @@ from tests.signers.test_backup import PASSWORD, back_up, contents, restore_from
 from tests.signers.test_notifier import submit_code, text_to_sign
 from tests.signers.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.world import ASK_POLICY, DAY, VAULT, World, now_ms
-from wire.intent import EXPORT, SIGN
+from wire.intents.intent import EXPORT, SIGN
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 

@@ -23,18 +23,18 @@ from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
 from signers.errors import RefusalError
-from signers.store.database import open_database
-from signers.store.encryption import DataKey, KdfCost, Keyring, UnlockSecret
-from signers.store.held_keys import expected_keys
+from signers.store.engine.database import open_database
+from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.identity import NodeIdentity
-from signers.store.pins import Pin
-from signers.store.requests import ASK, OPERATOR, RequestRecord
 from signers.store.store import NodeStore
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.pins import Pin
+from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.workflow.node import SignerNode
-from wire.approval import APPROVE, NodeApproval
-from wire.ceremony_context import allowed_protocols, session_context
-from wire.holder_card import HolderCard
-from wire.intent import (
+from wire.ceremonies.ceremony_context import allowed_protocols, session_context
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     CURVES,
     ERASE,
     EXPORT,
@@ -55,11 +55,11 @@ from wire.intent import (
     NodeReplacement,
     RetiredSets,
 )
-from wire.key_import_export import Importer
-from wire.manifest import Manifest
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.key_import_export import Importer
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.vault_policy import CREATORS, VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import CREATORS, VaultPolicy
+from wire.votes.approval import APPROVE, NodeApproval
 
 ORGANISATION, VAULT = "org-1", "vault-1"
 MAIN, SIGNING, SPARE = "main-1", "signing-1", "recovery-1"

@@ -10,11 +10,11 @@ from typing import Any
 from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
-from signers.store.database import open_database
-from signers.store.encryption import KdfCost, UnlockSecret
-from signers.store.pins import Pin
-from signers.store.requests import REFUSED
+from signers.store.engine.database import open_database
+from signers.store.engine.encryption import KdfCost, UnlockSecret
 from signers.store.store import NodeStore
+from signers.store.tables.pins import Pin
+from signers.store.tables.requests import REFUSED
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests.signers.builders import (
     DAY,
@@ -27,10 +27,10 @@ from tests.signers.builders import (
     vault_policy,
 )
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
-from wire.holder_card import HolderCard
-from wire.intent import REQUEST_TYPES
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import REQUEST_TYPES
+from wire.policy.vault_policy import VaultPolicy
 
 __all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
 

@@ -15,9 +15,9 @@ from django.utils import timezone
 
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.session import SessionContext
-from signers.store.held_keys import open_share
-from signers.store.requests import AUTO, SUCCEEDED, RequestRecord
-from signers.store.shares import ERASED, FINAL, ShareRecord, share_associated_data
+from signers.store.tables.held_keys import open_share
+from signers.store.tables.requests import AUTO, SUCCEEDED, RequestRecord
+from signers.store.tables.shares import ERASED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
 from tests.signers.world import now_ms
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -40,12 +40,12 @@ from tss.models import (
 from tss.sync import proof_cache
 from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
-from wire.approval import NodeApproval as SignedApproval
-from wire.canonical_json import canonical_bytes
-from wire.intent import Intent, RetiredSets
-from wire.manifest import Manifest
-from wire.share_set_statement import SignedSetStatement as SignedStatement
-from wire.vault_policy import VaultPolicy
+from wire.ceremonies.share_set_statement import SignedSetStatement as SignedStatement
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent, RetiredSets
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import NodeApproval as SignedApproval
 
 
 def main_group() -> Group:

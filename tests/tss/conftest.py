@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.audit import throttle
-from quorate.runtime import pubsub
+from foundation.audit import throttle
+from foundation.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.tss.push_network import PushNetwork, text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes

@@ -1,8 +1,8 @@
 """A consistency check of a request's four records: its row, its timeline, the outbox and the audit log."""
 
-from quorate.audit import services as audit
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit import services as audit
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.tss.simulation import reload_request
 from tss.models import RequestEvent, TssRequest
 

@@ -9,8 +9,8 @@ from typing import Any
 from django.test import AsyncClient
 
 from tests.tss.simulation import SimulatedSigner
-from wire.canonical_json import canonical_bytes
-from wire.node_request_signature import sign_request
+from wire.codec.canonical_json import canonical_bytes
+from wire.node_api.node_request_signature import sign_request
 
 SYNC, ENROL, PEERS = "/node/v1/sync", "/node/v1/enrol", "/node/v1/peers"
 

@@ -6,8 +6,8 @@ from benchmarks.sign_throughput import hash_of
 from signers.coordinator.responses import StreamEvent
 from signers.workflow.node import SignerNode
 from tests.tss.real_nodes import CoordinatorWithRealNodes
-from wire.canonical_json import parse_json
-from wire.sign_batch import BatchItem, SignBatch
+from wire.codec.canonical_json import parse_json
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 
 class PushNetwork:

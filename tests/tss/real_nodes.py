@@ -35,7 +35,7 @@ from signers.coordinator.transport import (
     TransportError,
 )
 from signers.store.identity import NodeIdentity
-from signers.store.pins import Pin
+from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
@@ -51,12 +51,12 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, Organisation, Vault
 from vaults.services import HolderChoice
-from wire.canonical_json import Json, canonical_bytes, parse_json
-from wire.introduction import SignedIntroduction
-from wire.node_request_signature import sign_request
-from wire.pairing import PairingMessage, PairingProposal
-from wire.policy_statement import SignedPolicyStatement
-from wire.setup_report import SetupReport
+from wire.codec.canonical_json import Json, canonical_bytes, parse_json
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.pairing import PairingMessage, PairingProposal
+from wire.node_api.node_request_signature import sign_request
+from wire.node_api.setup_report import SetupReport
+from wire.policy.policy_statement import SignedPolicyStatement
 
 NAMES = ("Alice", "Bob", "Carol")
 

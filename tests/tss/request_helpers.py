@@ -15,9 +15,9 @@ from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, Member, Node, Vault
 from vaults.policies import store_attachments
-from wire.address_book import AddressBook
-from wire.intent import Intent
-from wire.vault_policy import VaultPolicy, serialize_book
+from wire.intents.intent import Intent
+from wire.policy.address_book import AddressBook
+from wire.policy.vault_policy import VaultPolicy, serialize_book
 
 SOURCE = "source_key_share_holder_group.key_share_holder_group_id"
 SOURCE_NODES = "source_key_share_holder_group.tss_node_ids"

@@ -29,12 +29,12 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
 from vaults.services import HolderChoice
-from wire.abort import Abort
-from wire.approval import NodeApproval
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
-from wire.holder_card import HolderCard
-from wire.passkey_approval import PasskeyApproval
-from wire.share_set_statement import SignedSetStatement
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.ceremonies.share_set_statement import SignedSetStatement
+from wire.holders.holder_card import HolderCard
+from wire.votes.approval import NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval
 
 SYSTEM = Actor.system("test")
 

@@ -14,8 +14,8 @@ from tss.models import Ceremony, TssRequest
 from tss.nodes import handlers
 from tss.nodes.handlers import NodeRequest
 from tss.nodes.http_views import build_node_request
-from wire.canonical_json import canonical_bytes
-from wire.node_request_signature import sign_request
+from wire.codec.canonical_json import canonical_bytes
+from wire.node_api.node_request_signature import sign_request
 
 
 def items_request(

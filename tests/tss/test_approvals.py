@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
 from tss import job_queue
 from tss.errors import ItemRefused
@@ -16,7 +16,7 @@ from tss.job_queue import JobKind
 from tss.models import Approval, Refusal, RequestEvent, TssRequest
 from tss.representation import milliseconds, serialize_request
 from tss.voting import node_decisions
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 pytestmark = pytest.mark.embedded
 

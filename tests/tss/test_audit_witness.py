@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from nacl.signing import SigningKey
 
-from quorate.audit import selectors, throttle
-from quorate.audit import services as audit
-from quorate.audit.models import AuditCheckpoint, CheckpointWitness
-from quorate.audit.sequencer import current_rows
+from foundation.audit import selectors, throttle
+from foundation.audit import services as audit
+from foundation.audit.models import AuditCheckpoint, CheckpointWitness
+from foundation.audit.sequencer import current_rows
 from tests.tss.node_api_client import sync
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
 from wire.audit_checkpoint import FORK, SEEN, WENT_BACK, Checkpoint, WitnessStatement, compare_checkpoints

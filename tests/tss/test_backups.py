@@ -11,8 +11,8 @@ from django.urls import reverse
 from django.utils import timezone
 from django.utils.html import strip_tags
 
-from quorate.audit import throttle
-from quorate.audit.sequencer import current_rows
+from foundation.audit import throttle
+from foundation.audit.sequencer import current_rows
 from tests.quorate.dashboard.conftest import browser_of
 from tests.tss.node_api_client import sync
 from tests.tss.request_helpers import assign_nodes, create_member

@@ -4,10 +4,10 @@ from base64 import b64decode
 
 from django.db import transaction
 
+from foundation.audit import throttle
+from foundation.audit.sequencer import current_rows
 from mpc.certificate import Certificate
 from mpc.succession import check_succession
-from quorate.audit import throttle
-from quorate.audit.sequencer import current_rows
 from tests.tss.request_helpers import replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet

@@ -8,7 +8,7 @@ from django.db import connection
 from django.db.models import F
 from pytest_django import Settings
 
-from quorate.runtime import db_clock
+from foundation.runtime import db_clock
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import job_queue
 from tss.job_queue import JobKind

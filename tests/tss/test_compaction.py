@@ -9,8 +9,8 @@ from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 from django.utils import timezone
 
-from quorate.dashboard.ceremony_progress import load_progress
-from quorate.runtime import task_queue
+from foundation.runtime import task_queue
+from quorate.dashboard.requests.ceremony_progress import load_progress
 from tests.tss.simulation import reload_request
 from tests.tss.test_signing import sign_params
 from tss import compaction, services, tasks

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from signers.store import attachments as attachment_store
+from signers.store.tables import attachments as attachment_store
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
 from signers.workflow import request_status, restore_upload
@@ -38,9 +38,9 @@ from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Node, PolicyAttachment, Vault
 from vaults.services import create_vault
-from wire import address_book
-from wire.contract_descriptors import ContractDescriptors
-from wire.intent import Intent
+from wire.intents.intent import Intent
+from wire.policy import address_book
+from wire.policy.contract_descriptors import ContractDescriptors
 from wire.summaries.facts import NO_PROOF
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
 from tss.models import State, TssRequest

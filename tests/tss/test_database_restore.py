@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from django.db import transaction
 
+from foundation.audit import services as audit
+from foundation.audit import throttle
+from foundation.audit.sequencer import current_rows
 from mpc.certificate import Certificate
-from quorate.audit import services as audit
-from quorate.audit import throttle
-from quorate.audit.sequencer import current_rows
 from signers.coordinator.responses import HistoryDocuments
 from signers.coordinator.transport import TransportError
 from signers.workflow.policy_sync import PolicySync
@@ -27,11 +27,11 @@ from tss.reports.explanation import explain_request
 from vaults import services as vaults
 from vaults.models import Group, Node
 from vaults.services import HolderChoice
-from wire.approval import APPROVE, REJECT, NodeApproval
-from wire.intent import Intent
-from wire.manifest import Manifest
-from wire.sign_batch import BatchItem, SignBatch
-from wire.vault_policy import VaultPolicy
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from quorate.runtime import pubsub
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
+from foundation.runtime import pubsub
 from tests.tss.consistency import assert_records_agree
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tests.tss.test_signing import sign_params
@@ -16,7 +16,7 @@ from tss.models import Approval, State, TssRequest
 from tss.requests.lifecycle import end_wakeup_key, lock_and_retry, transition
 from tss.voting import node_decisions
 from vaults.errors import ErrorCode, ServiceError
-from wire.ceremony_context import MAX_ATTEMPTS
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
 pytestmark = pytest.mark.embedded
 

@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks.sign_throughput import verify
 from mpc.signing import EARLY
-from signers.store.undelivered import REFUSAL
+from signers.store.tables.undelivered import REFUSAL
 from signers.workflow import signing_sessions as node_signing
 from signers.workflow.node import SignerNode
 from tests.signers.world import ASK_POLICY
@@ -19,8 +19,8 @@ from tests.tss.real_nodes import NAMES, InProcessTransport
 from tss.ceremonies import early_round, signatures
 from tss.documents import build_signing_context, parse_intent
 from tss.models import Approval, Ceremony, TssRequest
-from wire.ceremony_context import early_signer_sets
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.ceremony_context import early_signer_sets
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 EventJson = dict[str, Any]

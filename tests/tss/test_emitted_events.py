@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_governance_changes import apply_change
 from tss.models import Ceremony

@@ -9,14 +9,14 @@ import pytest
 from django.contrib.auth.models import User
 from django.db import transaction
 
+from foundation.audit import throttle
+from foundation.events.models import OutboxEvent
 from mpc import key_proof
-from quorate.audit import throttle
-from quorate.webhooks.models import OutboxEvent
 from signers.backups.snapshot import take_snapshot
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure
 from signers.errors import RefusalError
 from signers.store import store as node_store
-from signers.store.shares import ERASED, FINAL
+from signers.store.tables.shares import ERASED, FINAL
 from signers.workflow import request_status as node_standing
 from tests import fixture_cache
 from tests.quorate.dashboard.conftest import browser_of
@@ -41,9 +41,9 @@ from tss.services.guarded_group_changes import delete_group
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault
-from wire.erase_proof import PROOF_LIFETIME_MS
-from wire.freeze import SignedFreeze
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.erase_proof import PROOF_LIFETIME_MS
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.votes.freeze import SignedFreeze
 
 pytestmark = pytest.mark.slow
 

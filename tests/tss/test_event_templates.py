@@ -10,8 +10,9 @@ from django.apps import apps
 from django.db import connection
 from django.utils import timezone
 
-from quorate.webhooks import event_feed, models, outbox, representation
-from quorate.webhooks.models import EventTemplate, OutboxEvent
+from foundation.events import event_feed, models, outbox
+from foundation.events.models import EventTemplate, OutboxEvent
+from quorate.webhooks import representation
 from tests.tss.test_signing import sign_params
 from tss import retention
 
@@ -99,7 +100,7 @@ def test_a_template_is_deleted_after_the_last_event_that_uses_it(keyed, emitted,
 def test_a_rollback_stores_the_complete_data_again(keyed, emitted):
     sign(keyed)
     expected = [read_data(event) for event, _ in emitted]
-    migration = import_module("quorate.webhooks.migrations.0003_event_templates")
+    migration = import_module("foundation.events.migrations.0003_event_templates")
     with connection.cursor() as cursor:
         migration.merge_templates(apps, SimpleNamespace(connection=connection, execute=cursor.execute))
     assert [json.dumps(stored_data(event)) for event, _ in emitted] == expected

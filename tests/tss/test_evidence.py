@@ -4,14 +4,14 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.ceremonies import evidence
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, RequestEvent
 from tss.proofs import to_base64
-from wire.envelope import ABORT, EnvelopeError
-from wire.fields import WireError
+from wire.ceremonies.envelope import ABORT, EnvelopeError
+from wire.codec.fields import WireError
 
 
 @pytest.fixture

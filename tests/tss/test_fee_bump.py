@@ -15,8 +15,8 @@ from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
 from tss.services import cancel_request, replace_request
 from vaults.errors import ErrorCode, ServiceError
-from wire.conflict_keys import conflict_keys, is_replaced
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.signing.conflict_keys import conflict_keys, is_replaced
 from wire.summaries.effects import summarize_effects
 
 PATH = (44, 60, 0, 0, 0)

@@ -10,7 +10,7 @@ from tss import services
 from tss.models import Freeze
 from tss.representation import milliseconds
 from vaults.errors import ErrorCode, ServiceError
-from wire.freeze import SignedFreeze
+from wire.votes.freeze import SignedFreeze
 
 
 @pytest.mark.parametrize(

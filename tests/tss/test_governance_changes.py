@@ -20,7 +20,7 @@ from tss.job_queue import JobKind
 from tss.models import Ceremony, RequestEvent, TssRequest
 from vaults.errors import ErrorCode
 from vaults.models import Group
-from wire.vault_policy import VaultPolicy
+from wire.policy.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.slow
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from signers.store.identity import NodeIdentity
-from signers.store.requests import REFUSED
-from signers.store.undelivered import INTRODUCTION
+from signers.store.tables.requests import REFUSED
+from signers.store.tables.undelivered import INTRODUCTION
 from signers.workflow.node import SignerNode
 from tests.signers.world import DEMO_POLICY
 from tests.tss.real_nodes import CoordinatorWithRealNodes

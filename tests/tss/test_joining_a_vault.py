@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
 from signers.workflow.anchor_fetch import anchor_from_origin

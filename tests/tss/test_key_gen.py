@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from pytest_django import Settings
 
+from foundation.audit import services as audit
 from mpc.dealing import Dealing
 from mpc.dealing_messages import Complaint, parse_deal
-from quorate.audit import services as audit
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,
@@ -24,8 +24,8 @@ from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
 from tss.voting import node_decisions
 from vaults.models import Group, KeyShareGroup, RootKey
-from wire.envelope import Envelope
-from wire.fields import WireError
+from wire.ceremonies.envelope import Envelope
+from wire.codec.fields import WireError
 
 pytestmark = pytest.mark.embedded
 

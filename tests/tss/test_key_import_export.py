@@ -30,9 +30,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node, NodeKind, Vault
 from vaults.representation import exported_at
-from wire.envelope import Envelope
-from wire.intent import ExpectedKey
-from wire.key_import_export import ExportRecipient, Importer
+from wire.ceremonies.envelope import Envelope
+from wire.intents.intent import ExpectedKey
+from wire.intents.key_import_export import ExportRecipient, Importer
 
 FOR_ONE_EXPORT = b"\x09" * 32
 PRIVATE_KEYS = {"secp256k1": b"\x05" * 32, "ed25519": b"\x06" * 32}

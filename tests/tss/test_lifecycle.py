@@ -7,9 +7,9 @@ from django.db import connection
 from django.db.transaction import atomic
 from django.test.utils import CaptureQueriesContext
 
-from quorate.audit.sequencer import current_rows
-from quorate.db import batched_writes
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.db import batched_writes
+from foundation.events.models import OutboxEvent
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss import job_queue
 from tss.approval_cache import get_approvals
@@ -254,7 +254,7 @@ def test_audit_failure_undoes_the_transition(
     def fail(**_: object) -> None:
         raise RuntimeError("no space for audit rows")
 
-    monkeypatch.setattr("quorate.audit.services.record", fail)
+    monkeypatch.setattr("foundation.audit.services.record", fail)
     with pytest.raises(RuntimeError), atomic():
         transition(request=reload_request(request), to=State.CANCELLED, actor=SYSTEM)
     assert reload_request(request).state == "AwaitingApproval"

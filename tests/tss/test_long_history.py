@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from django.db import connection
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.policy_sync import PolicySync
 from tests.signers.world import CHEAP, SECRET
@@ -21,7 +21,7 @@ from tss.documents import parse_policy
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.sync import proof_cache
 from vaults.services import HolderChoice
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 

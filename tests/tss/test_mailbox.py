@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from foundation.audit.sequencer import current_rows
 from mpc.ecdsa_messages import SIGNED_SIZE
-from quorate.audit.sequencer import current_rows
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,
@@ -21,7 +21,7 @@ from tests.tss.simulation import (
 from tss.ceremonies import mailbox, rounds, supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message
-from wire.envelope import ABORT, MAX_BODY, MAX_ENVELOPE, Envelope, EnvelopeError
+from wire.ceremonies.envelope import ABORT, MAX_BODY, MAX_ENVELOPE, Envelope, EnvelopeError
 
 pytestmark = pytest.mark.embedded
 

@@ -11,7 +11,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from benchmarks.vault_seeding import seed_vaults
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.coordinator.transport import TransportError
 from signers.store import backup_records
 from signers.workflow.outbox import SyncOutbox
@@ -24,10 +24,10 @@ from tss.sync import node_capacity, reported_epochs
 from vaults.errors import ServiceError
 from vaults.models import Group, Vault
 from vaults.services import HolderChoice
-from wire import open_request_limits
-from wire.node_request_signature import sign_request
-from wire.sign_batch import BatchItem, SignBatch
-from wire.state_changes import StateChanges
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.node_api import open_request_limits
+from wire.node_api.node_request_signature import sign_request
+from wire.node_api.state_changes import StateChanges
 
 pytestmark = pytest.mark.slow
 

@@ -14,11 +14,11 @@ from embit.script import Script
 from embit.transaction import TransactionOutput
 
 from client.payloads import sign_request
+from foundation.audit import throttle
+from foundation.events.models import OutboxEvent
 from mpc.base58 import b58decode
 from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
-from quorate.audit import throttle
-from quorate.webhooks.models import OutboxEvent
 from tests.chains.call_builders import batch_of, user_operation
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import usdc_transfer

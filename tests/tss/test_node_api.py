@@ -12,8 +12,8 @@ from django.test import AsyncClient
 
 from config.asgi import application
 from config.celery import app
-from quorate.audit.sequencer import current_rows
-from quorate.runtime import long_poll, pubsub
+from foundation.audit.sequencer import current_rows
+from foundation.runtime import long_poll, pubsub
 from signers.store.identity import NodeIdentity
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.tss.node_api_client import (
@@ -41,9 +41,9 @@ from tss.models import Ceremony, Message
 from tss.nodes import sync_response
 from vaults import services as vaults
 from vaults.models import Node
-from wire.canonical_json import canonical_bytes
-from wire.node_request_signature import sign_request
-from wire.passkey_credential import RS256
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.passkey_credential import RS256
+from wire.node_api.node_request_signature import sign_request
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 

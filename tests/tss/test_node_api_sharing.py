@@ -8,8 +8,8 @@ from tss import services
 from tss.job_queue import JobKind
 from tss.models import ShareSet
 from tss.services import guarded_group_changes
-from wire.abort import Abort
-from wire.envelope import ABORT
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT
 
 pytestmark = [pytest.mark.django_db(transaction=True)]
 

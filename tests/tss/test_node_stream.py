@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 from django.test import AsyncClient
 
-from quorate.runtime import pubsub, shutdown
+from foundation.runtime import pubsub, shutdown
 from tests.tss.node_api_client import SYNC, post_as_node, sync_body
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, closing_connection
 from tss.models import Approval, TssRequest
 from tss.nodes import stream
 from tss.sync import push_events
-from wire.canonical_json import canonical_bytes
-from wire.node_request_signature import sign_request
+from wire.codec.canonical_json import canonical_bytes
+from wire.node_api.node_request_signature import sign_request
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 

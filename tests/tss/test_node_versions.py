@@ -8,7 +8,7 @@ from django.utils import timezone
 from pytest_django import Settings
 
 from mpc.signing import SCHEMES
-from quorate.dashboard.summaries import load_documents
+from quorate.dashboard.requests.summaries import load_documents
 from tests.chains import call_builders
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction, usdc_transfer
@@ -26,14 +26,14 @@ from tss.representation import milliseconds
 from tss.services import freeze_vault
 from vaults.models import Node
 from verifier import quorate_verify
-from wire.canonical_json import Json
-from wire.ceremony_context import DEALING_PROTOCOLS, allowed_protocols
-from wire.freeze import SignedFreeze
-from wire.intent import REQUEST_TYPES
-from wire.passkey_credential import RS256
-from wire.sign_batch import SignBatch, SignPayload
+from wire.ceremonies.ceremony_context import DEALING_PROTOCOLS, allowed_protocols
+from wire.codec.canonical_json import Json
+from wire.holders.passkey_credential import RS256
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.policy.vault_policy import SpendingTier
 from wire.summaries.changes import list_changes
-from wire.vault_policy import SpendingTier
+from wire.votes.freeze import SignedFreeze
 
 OLD, NEW = "sign-bip340/1", "sign-bip340/99"
 

@@ -15,8 +15,8 @@ from tss.models import TssRequest
 from tss.reports.explanation import explain_request
 from tss.services import cancel_request
 from vaults.services import create_vault
-from wire import open_request_limits as limits
-from wire.node_api_limits import MAX_KNOWN_REQUESTS
+from wire.node_api import open_request_limits as limits
+from wire.node_api.node_api_limits import MAX_KNOWN_REQUESTS
 
 
 def full_nodes(request):

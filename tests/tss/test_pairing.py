@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.coordinator.transport import PEERS_PATH
 from signers.errors import NodeError
 from signers.workflow.pairing import PairingRun, fetch_proposals
@@ -17,7 +17,7 @@ from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import Group, Node
 from vaults.services import HolderChoice
-from wire.pairing import PairingMessage
+from wire.holders.pairing import PairingMessage
 
 
 @pytest.fixture

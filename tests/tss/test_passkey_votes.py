@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
-from quorate.runtime import pubsub
+from foundation.audit.sequencer import current_rows
+from foundation.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.tss.node_api_client import non_empty_fields, sync
@@ -297,7 +297,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     def down(*args: object, **kwargs: object) -> None:
         raise OSError("the log's disk is full")
 
-    monkeypatch.setattr("quorate.audit.services.insert_sql", down)
+    monkeypatch.setattr("foundation.audit.services.insert_sql", down)
     with pytest.raises(OSError, match="disk is full"):
         alice.touch(request)
     assert reload_request(request).version == version

@@ -8,12 +8,12 @@ import pytest
 from django.db import transaction
 
 from chains.addresses import evm_account
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
 from signers.checks.requesters import load_requester
 from signers.coordinator.responses import RequestDocuments, UploadedRequest
 from signers.coordinator.transport import TransportError
-from signers.store import attachments as attachment_store
+from signers.store.tables import attachments as attachment_store
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
 from signers.workflow import request_status
@@ -40,9 +40,9 @@ from vaults.errors import ServiceError
 from vaults.models import Node, PolicyAttachment, Vault
 from vaults.services import create_vault
 from verifier.quorate_verify import verify
-from wire.address_book import AddressBook, NamedRecipient
-from wire.attachments import MAX_ATTACHMENT_BYTES
-from wire.intent import Intent
+from wire.intents.intent import Intent
+from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from signers.workflow import governance_status
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tss.models import PolicyStatement

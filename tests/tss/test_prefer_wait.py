@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorate.runtime import long_poll, prefer_wait, pubsub
+from foundation.runtime import long_poll, prefer_wait, pubsub
 from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.vaults.client import ApiReply, Client, SignedApiRequest

@@ -9,8 +9,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from quorate.audit import throttle
-from quorate.db.raw_sql import SEPARATOR
+from foundation.audit import throttle
+from foundation.db.raw_sql import SEPARATOR
 from tests.tss.simulation import SimulatedCoordinator
 from tss import job_queue, selectors, tasks
 from tss.models import Ceremony, TssRequest

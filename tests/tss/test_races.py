@@ -13,7 +13,7 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from quorate.audit import services as audit
+from foundation.audit import services as audit
 from tests.tss.consistency import assert_records_agree
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.simulation import (

@@ -22,7 +22,7 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
-from wire.vault_policy import VaultPolicy
+from wire.policy.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.embedded
 

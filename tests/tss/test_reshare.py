@@ -2,8 +2,8 @@
 
 import pytest
 
+from foundation.audit import services as audit
 from mpc.certificate import Certificate
-from quorate.audit import services as audit
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
 from tss import proofs
 from tss.documents import get_dealing_context, parse_intent, parse_manifest

@@ -10,9 +10,9 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from quorate.runtime import pruning
-from quorate.webhooks import event_feed
-from quorate.webhooks.models import OutboxEvent
+from foundation.events import event_feed
+from foundation.events.models import OutboxEvent
+from foundation.runtime import pruning
 from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SimulatedCoordinator, reload_request, submit_envelope
 from tests.tss.test_key_import_export import ALLOWED, export_params

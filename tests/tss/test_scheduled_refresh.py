@@ -7,7 +7,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.tss.request_helpers import intent, overwrite_policy
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss import tasks

@@ -34,7 +34,7 @@ from tss.voting import node_decisions
 from vaults.actors import Actor
 from vaults.errors import ErrorCode
 from vaults.models import Group
-from wire.sign_batch import PROTOCOLS, BatchItem, SignBatch
+from wire.intents.sign_batch import PROTOCOLS, BatchItem, SignBatch
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 

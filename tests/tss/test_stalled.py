@@ -7,7 +7,7 @@ import pytest
 from django.utils import timezone
 from pytest_django import Settings
 
-from quorate.audit import services as audit
+from foundation.audit import services as audit
 from tests.fixture_cache import cached_setup
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import TARGET, replace_holder, request_error

@@ -2,12 +2,12 @@
 
 import pytest
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator
 from tss.ceremonies import share_statements
 from tss.errors import ItemRefused
 from tss.models import Ceremony, SetStatement
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 
 @pytest.fixture

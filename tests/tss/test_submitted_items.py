@@ -10,7 +10,7 @@ import pytest
 from django.db import OperationalError, connection
 from django.utils import timezone
 
-from quorate.runtime import pubsub
+from foundation.runtime import pubsub
 from tests.tss.consistency import assert_records_agree
 from tests.tss.node_api_client import base64
 from tests.tss.simulation import (
@@ -30,9 +30,9 @@ from tss.requests import lifecycle
 from tss.voting import apply_decision, node_decisions
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
-from wire.abort import Abort
-from wire.envelope import ABORT
-from wire.fields import WireError
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT
+from wire.codec.fields import WireError
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.db import connections
 
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tests.vaults.client import ApiReply
 from tests.vaults.conftest import Tenant
 from tss.models import TssRequest

@@ -20,7 +20,7 @@ from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node
 from vaults.services import HolderChoice
-from wire.freeze import SignedFreeze
+from wire.votes.freeze import SignedFreeze
 
 pytestmark = pytest.mark.slow
 

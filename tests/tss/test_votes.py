@@ -8,7 +8,7 @@ from django.utils import timezone
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
@@ -20,10 +20,10 @@ from tss.models import Approval, TssRequest
 from tss.representation import serialize_request
 from vaults.actors import Actor
 from vaults.models import Group
-from wire.approval import NodeApproval as WireApproval
-from wire.canonical_json import canonical_bytes
-from wire.fields import WireError
-from wire.intent import intent_digest
+from wire.codec.canonical_json import canonical_bytes
+from wire.codec.fields import WireError
+from wire.intents.intent import intent_digest
+from wire.votes.approval import NodeApproval as WireApproval
 
 # The order of the group of Ed25519: adding it to s gives another encoding of the same signature.
 _L = 2**252 + 27742317777372353535851937790883648493

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tests.fixture_cache import cached_setup
 from tests.vaults.client import Client
 from tests.wire.builders import card

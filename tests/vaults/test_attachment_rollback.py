@@ -10,9 +10,9 @@ from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT
 from tests.tss.simulation import SYSTEM
 from tests.wire.builders import many_recipients, policy
 from vaults import services as vaults
-from wire.address_book import AddressBook
-from wire.transfer_request import EvmCall
-from wire.vault_policy import VaultPolicy
+from wire.policy.address_book import AddressBook
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.transfer_request import EvmCall
 
 LARGE = AddressBook(many_recipients(101))
 

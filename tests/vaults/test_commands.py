@@ -8,7 +8,7 @@ import pytest
 from django.contrib.auth import authenticate
 from django.core.management import CommandError, call_command
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.vaults.client import Client, now_ms
 from tests.vaults.conftest import Tenant
 from tests.wire.builders import card

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tests.wire.builders import card
 from vaults import services

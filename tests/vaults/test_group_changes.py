@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.vaults.client import ApiReply
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tests.vaults.test_replay import in_parallel

@@ -4,11 +4,11 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tests.vaults.conftest import Tenant, enrol
 from vaults import representation, selectors
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organisation, Vault
-from wire.manifest import Manifest
+from wire.holders.manifest import Manifest
 
 
 def groups_path(vault_id: str) -> str:

@@ -9,8 +9,8 @@ from importlib import import_module
 import pytest
 from django.apps import apps
 
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.vaults.client import now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_replay import in_parallel

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.vaults.client import Client, SignedApiRequest, now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, enrol
 from tests.vaults.test_replay import in_parallel

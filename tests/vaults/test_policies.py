@@ -8,7 +8,7 @@ import pytest
 from django.conf import settings
 
 from bin._bootstrap import ROOT
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.chains.evm_builders import BOOK
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
@@ -20,9 +20,9 @@ from vaults import selectors, services
 from vaults.errors import ServiceError
 from vaults.models import PolicyAttachment, RootKey, Vault
 from vaults.scopes import READ_SCOPES
-from wire.address_book import AddressBook
-from wire.intent import REQUEST_TYPES
-from wire.vault_policy import VaultPolicy
+from wire.intents.intent import REQUEST_TYPES
+from wire.policy.address_book import AddressBook
+from wire.policy.vault_policy import VaultPolicy
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.slow

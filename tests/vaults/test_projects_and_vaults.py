@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from quorate.webhooks.models import OutboxEvent
+from foundation.events.models import OutboxEvent
 from tests.vaults.conftest import Tenant
 from vaults.models import Organisation, RootKey, Vault
 

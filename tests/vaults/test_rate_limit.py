@@ -9,7 +9,7 @@ import pytest
 import redis
 from django.conf import LazySettings
 
-from quorate.runtime import rate_limiter
+from foundation.runtime import rate_limiter
 from tests.services.server import free_port
 from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant, make_tenant

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 from django.db import connections
 
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tests.vaults.conftest import ACTOR, Tenant
 from tss.retention import prune

@@ -6,7 +6,7 @@ import pytest
 from coincurve import PrivateKey
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.vaults.client import Client, SignedApiRequest, double_sha256, now_ms, send
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from tests.vaults.client import ApiReply, Client, SignedApiRequest, send
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document

@@ -10,10 +10,10 @@ import pytest
 from django.urls import URLPattern, URLResolver, get_resolver
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
-from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document, resolve_reference
 from tss.models import TssRequest

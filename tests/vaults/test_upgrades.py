@@ -11,9 +11,9 @@ from django.db import connection, migrations, models
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
+from foundation.audit.sequencer import current_rows
 from product import VERSION
 from quorate.accounts.services import recovery
-from quorate.audit.sequencer import current_rows
 from quorate.dashboard import tasks
 from quorate.setup.initial_accounts import invite_holders
 from tests.campaigns.releases import TODAY

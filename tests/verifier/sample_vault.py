@@ -26,8 +26,9 @@ from tests.wire.builders import (
     reference,
     signer,
 )
-from wire.ceremony_context import dealing_source, session_context, signing_context
-from wire.intent import (
+from wire.ceremonies.ceremony_context import dealing_source, session_context, signing_context
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     KEY_GEN,
     REQUEST_TYPES,
     ExpectedKey,
@@ -36,10 +37,9 @@ from wire.intent import (
     NodeReplacement,
     RetiredSets,
 )
-from wire.manifest import Manifest
-from wire.required_approvals import all_voters, required_votes
+from wire.policy.required_approvals import all_voters, required_votes
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import VaultPolicy
 
 NAMES = {
     card(name).node_id: name

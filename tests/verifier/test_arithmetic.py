@@ -49,8 +49,8 @@ from verifier.quorate_verify import (
     sponge,
     tagged,
 )
-from wire.canonical_json import CanonicalError, canonical_bytes
-from wire.signed_record import verify_signature
+from wire.codec.canonical_json import CanonicalError, canonical_bytes
+from wire.codec.signed_record import verify_signature
 
 # RFC 8032, 7.1: tests 1 to 3 (public key, message, signature).
 RFC_8032 = [

@@ -61,12 +61,12 @@ from verifier.quorate_verify import (
     sign_shape,
     string,
 )
-from wire.canonical_json import canonical_bytes
-from wire.intent import REQUEST_TYPES, intent_digest
-from wire.passkey_credential import EDDSA
-from wire.required_approvals import required_votes as votes
-from wire.sign_batch import BatchItem, SignBatch
-from wire.vault_policy import SpendingTier
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.passkey_credential import EDDSA
+from wire.intents.intent import REQUEST_TYPES, intent_digest
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.required_approvals import required_votes as votes
+from wire.policy.vault_policy import SpendingTier
 
 ROSTER, WANTED = main_group(), intent("KeyGen")
 ALICE = card("alice").node_id

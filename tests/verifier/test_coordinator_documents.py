@@ -12,9 +12,9 @@ from tss.reports import verification_documents
 from tss.services import guarded_group_changes
 from vaults.models import Holder, RootKey
 from verifier.quorate_verify import verify
-from wire.canonical_json import canonical_bytes
-from wire.intent import ExpectedKey, Intent
-from wire.sign_batch import BatchItem, SignBatch
+from wire.codec.canonical_json import canonical_bytes
+from wire.intents.intent import ExpectedKey, Intent
+from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.trust_anchor import TrustAnchor
 
 pytestmark = pytest.mark.slow

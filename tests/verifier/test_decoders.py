@@ -57,10 +57,10 @@ from tests.wire.builders import policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
 from verifier.quorate_verify import ExtendedKey
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.payloads import DecodedPsbt
+from wire.intents.payloads import DecodedPsbt
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
-from wire.vault_policy import SpendingTier
 
 RULES = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
 NAMES = reader.Book.of(RULES.to_json())

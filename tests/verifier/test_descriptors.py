@@ -15,7 +15,7 @@ from tss.models import TssRequest
 from tss.reports.verification_documents import build_receipt
 from verifier import quorate_read
 from verifier.quorate_verify import verify
-from wire.contract_descriptors import ContractDescriptors
+from wire.policy.contract_descriptors import ContractDescriptors
 
 site = test_policy_attachments.site
 

@@ -16,8 +16,8 @@ from mpc.session import SessionContext
 from tests.verifier.sample_vault import NAMES, Document, GroupState, Vault, approvals, b64, node_id, vault
 from tests.verifier.test_mutations import check, copy_of_document, fault_of
 from tests.wire.builders import approval, card, intent, manifest, policy, reference, signer
-from wire.intent import Intent
-from wire.manifest import Manifest
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
 
 pytestmark = pytest.mark.slow
 

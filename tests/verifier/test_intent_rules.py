@@ -16,8 +16,8 @@ from verifier.quorate_verify import (
     check_request,
     intent_shape,
 )
-from wire.canonical_json import canonical_bytes
-from wire.intent import REQUEST_TYPES, intent_digest
+from wire.codec.canonical_json import canonical_bytes
+from wire.intents.intent import REQUEST_TYPES, intent_digest
 
 SOURCE = intent("Refresh").to_json()["source"]
 REMAINING = {"remaining_recovery": "ab" * 32}

@@ -25,11 +25,11 @@ from verifier.quorate_verify import (
     verify,
 )
 from verifier.quorate_verify import Participant as Member
-from wire.canonical_json import canonical_bytes
-from wire.intent import CURVES, Intent, intent_digest
-from wire.manifest import Manifest
-from wire.sign_batch import SignBatch
-from wire.vault_policy import VaultPolicy
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.manifest import Manifest
+from wire.intents.intent import CURVES, Intent, intent_digest
+from wire.intents.sign_batch import SignBatch
+from wire.policy.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import pytest
 from tests.wire.builders import NOW, approval, card, intent, main_group, policy, reference
 from tests.wire.test_passkeys import authenticator, with_passkeys
 from verifier.quorate_verify import Fault, VerificationReport, check_request
-from wire.passkey_credential import ALGORITHMS, ES256
+from wire.holders.passkey_credential import ALGORITHMS, ES256
 
 
 def report(algorithm: str, **changes: Any) -> VerificationReport:

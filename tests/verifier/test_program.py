@@ -21,8 +21,8 @@ from tests.verifier.test_receipts import PAID, receipt
 from tests.wire.builders import EXPECTED
 from verifier import quorate_read, quorate_verify
 from verifier.quorate_verify import addresses
-from wire.payloads import complete_new_batch
-from wire.sign_batch import SignBatch, SignPayload
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import SignBatch, SignPayload
 from wire.trust_anchor import TrustAnchor
 
 SOURCE, READER = Path(quorate_verify.__file__), Path(quorate_read.__file__)

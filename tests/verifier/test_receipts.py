@@ -39,8 +39,8 @@ from verifier.quorate_verify import (
     extended_root,
     verify,
 )
-from wire.payloads import complete_new_batch, decode_payloads
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.payloads import complete_new_batch, decode_payloads
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 
 PAYMENT = transaction(PAYEE, value=10**18)
 PAID = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (44, 60, 0, 0, 0)),))

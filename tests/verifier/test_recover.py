@@ -22,7 +22,7 @@ from mpc.xprv import ExtendedPrivateKey
 from signers.backups import backup_restore, file_format
 from signers.backups.contents import BackupContents
 from signers.backups.file_format import BackupSet
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from tests.live.secret_search import SecretSearch
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
 from tests.signers.world import VAULT, World

@@ -14,12 +14,13 @@ from nacl.signing import SigningKey
 
 from chains.addresses import evm_checksum_address
 from mpc.signing import Tweak
-from wire.address_book import NamedRecipient
-from wire.approval import APPROVE, NodeApproval
 from wire.audit_checkpoint import SEEN, Checkpoint, WitnessStatement
-from wire.ceremony_context import allowed_protocols
-from wire.holder_card import HolderCard
-from wire.intent import (
+from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.ceremonies.share_set_statement import SignedSetStatement
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     CURVES,
     ERASE,
     EXPORT,
@@ -41,13 +42,12 @@ from wire.intent import (
     NodeReplacement,
     RetiredSets,
 )
-from wire.introduction import SignedIntroduction
-from wire.key_import_export import ExportRecipient, Importer
-from wire.manifest import Manifest
-from wire.share_set_statement import SignedSetStatement
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.key_import_export import ExportRecipient, Importer
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import NamedRecipient
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import VaultPolicy
+from wire.votes.approval import APPROVE, NodeApproval
 
 NOW = 1_700_000_000_000
 # The key that signs audit log checkpoints, and the key of the node that countersigns them.

@@ -6,8 +6,8 @@ from chains.addresses import evm_checksum_address
 from mpc.encoding import tagged_hash
 from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import BOOK, USDC_TEXT, transaction
-from wire.address_book import NamedContract
-from wire.contract_descriptors import ContractDescriptors
+from wire.policy.address_book import NamedContract
+from wire.policy.contract_descriptors import ContractDescriptors
 
 SIGNATURE = "swap(address token,uint256 amount,address receiver,uint256 deadline)"
 AMOUNT = {"path": "amount", "label": "Send", "format": "tokenAmount", "params": {"tokenPath": "token"}}

@@ -6,7 +6,7 @@ from hashlib import sha256
 from coincurve import PrivateKey
 from nacl.signing import SigningKey
 
-from wire.signed_request import SignedHttpRequest, SignedRequestChain
+from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
 
 
 class ApiClient:

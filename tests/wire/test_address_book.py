@@ -20,9 +20,9 @@ from tests.chains.evm_builders import (
     transaction,
     usdc_transfer,
 )
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient, NamedToken
-from wire.fields import WireError
-from wire.spending import total_spent
+from wire.codec.fields import WireError
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient, NamedToken
+from wire.policy.spending import total_spent
 from wire.summaries.effects import describe_effect, summarize_effects
 
 FEE = "Pay a fee of at most 0.004 ETH."

@@ -17,7 +17,7 @@ from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from signers import hd_keys
 from wire.address_list import MAX_COUNT, AddressQuery, list_addresses
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 ED_ROOT = ExtendedPublicKey("ed25519", ED25519.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)

@@ -20,16 +20,16 @@ from tests.chains.evm_builders import BOOK as LEGACY_BOOK
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
 from tests.wire import test_passkeys as passkeys
 from tests.wire.builders import card, policy
-from wire.address_book import AddressBook, NamedContract, NamedRecipient
-from wire.allowed_calls import AllowedCall, apply_allowlist, read_call
-from wire.attachments import AttachmentLoader, attachment_hash
-from wire.fields import FieldReader, WireError
-from wire.operations import operation_asset
-from wire.quorum_overlap import overlap_warning
-from wire.required_approvals import check_can_be_changed, check_enough_holders
-from wire.required_memos import explain_wrong_memo, has_wrong_memo
-from wire.spending import amounts_codec, total_spent
-from wire.vault_policy import VaultPolicy, list_attachment_hashes
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.quorum_overlap import overlap_warning
+from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient
+from wire.policy.allowed_calls import AllowedCall, apply_allowlist, read_call
+from wire.policy.attachments import AttachmentLoader, attachment_hash
+from wire.policy.operations import operation_asset
+from wire.policy.required_approvals import check_can_be_changed, check_enough_holders
+from wire.policy.required_memos import explain_wrong_memo, has_wrong_memo
+from wire.policy.spending import amounts_codec, total_spent
+from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes
 
 CHAIN, UNIT = "chain 1", 10**36
 USDC = Asset(CHAIN, USDC_TEXT)

@@ -27,10 +27,10 @@ from tests.chains.evm_builders import (
 from tests.chains.misdecoded_transactions import BTC, amino, bitcoin_batch, single_item_batch
 from tests.chains.psbt_builders import Coin
 from tests.wire.builders import BATCH, EXPECTED, card, intent, policy, rosters
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.intent import REQUEST_TYPES
-from wire.payloads import complete_new_batch
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.facts import Fact

@@ -6,12 +6,17 @@ import pytest
 
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.wire.builders import many_recipients, policy
-from wire.address_book import MAX_RECIPIENTS, AddressBook, NamedRecipient
-from wire.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, MissingAttachmentError, attachment_hash
-from wire.canonical_json import canonical_bytes
-from wire.fields import WireError
-from wire.recipient_names import MAX_NAME_LENGTH
-from wire.vault_policy import SpendingTier, VaultPolicy
+from wire.codec.canonical_json import canonical_bytes
+from wire.codec.fields import WireError
+from wire.policy.address_book import MAX_RECIPIENTS, AddressBook, NamedRecipient
+from wire.policy.attachments import (
+    MAX_ATTACHMENT_BYTES,
+    AttachmentLoader,
+    MissingAttachmentError,
+    attachment_hash,
+)
+from wire.policy.recipient_names import MAX_NAME_LENGTH
+from wire.policy.vault_policy import SpendingTier, VaultPolicy
 
 LARGE = AddressBook(many_recipients(101))
 

@@ -15,8 +15,8 @@ from wire.audit_checkpoint import (
     extend_hash_chain,
     parse_checkpoint,
 )
-from wire.canonical_json import CanonicalError, canonical_bytes
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError, canonical_bytes
+from wire.codec.fields import WireError
 
 
 @pytest.mark.parametrize("made", [checkpoint(), checkpoint(8, bytes([1]) * 32)])

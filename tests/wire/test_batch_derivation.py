@@ -9,9 +9,9 @@ from tests.chains.misdecoded_transactions import BTC, MULTI_SEND_150, multi_send
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_effects import SAFE, TO, multi_send_entry
 from tests.wire.builders import EXPECTED
-from wire.fields import WireError
-from wire.payloads import complete_new_batch, decode_batch
-from wire.sign_batch import EVM, EVM_TYPED, PSBT, RAW, SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.payloads import complete_new_batch, decode_batch
+from wire.intents.sign_batch import EVM, EVM_TYPED, PSBT, RAW, SignBatch, SignPayload
 
 ROOT = EXPECTED[0].extended()
 STEP = multi_send_entry(0, TO, 5, b"")

@@ -8,7 +8,7 @@ import rfc8785
 from hypothesis import given
 from hypothesis import strategies as st
 
-from wire.canonical_json import CanonicalError, canonical_bytes, parse_canonical, parse_json
+from wire.codec.canonical_json import CanonicalError, canonical_bytes, parse_canonical, parse_json
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 
 from mpc.session import SessionContext
 from tests.wire.builders import intent, node_ids, rosters
-from wire.ceremony_context import (
+from wire.ceremonies.ceremony_context import (
     IMPORT_PROTOCOL,
     KEYGEN_PROTOCOL,
     RESHARE_PROTOCOL,
@@ -17,9 +17,9 @@ from wire.ceremony_context import (
     choose_dealers,
     session_context,
 )
-from wire.fields import WireError
-from wire.intent import SHARING_TYPES
-from wire.key_import_export import Importer
+from wire.codec.fields import WireError
+from wire.intents.intent import SHARING_TYPES
+from wire.intents.key_import_export import Importer
 
 MAIN = node_ids("alice", "bob", "carol")
 

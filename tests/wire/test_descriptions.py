@@ -24,10 +24,10 @@ from tests.wire.contract_builders import (
     swap_data,
 )
 from tests.wire.test_approval_summary import SENDER, UNKNOWN, evm_batch, rows, summarize, typed_batch
-from wire.address_book import AddressBook, NamedContract
-from wire.attachments import AttachmentLoader
-from wire.contract_descriptors import ContractDescriptors
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook, NamedContract
+from wire.policy.attachments import AttachmentLoader
+from wire.policy.contract_descriptors import ContractDescriptors
 from wire.summaries import descriptions as descriptions_module
 from wire.summaries.descriptor_previews import add_previews, outline_descriptors, preview_lines
 from wire.summaries.documents import ChangeRow

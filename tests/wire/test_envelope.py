@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.wire.builders import card, signing_key
-from wire.envelope import ABORT, MAX_BODY, ROUND_MESSAGE, Envelope, EnvelopeError
+from wire.ceremonies.envelope import ABORT, MAX_BODY, ROUND_MESSAGE, Envelope, EnvelopeError
 
 KEY = card("alice").signing_key
 

@@ -11,11 +11,17 @@ from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
 from tests.chains.psbt_builders import Coin, payment
 from tests.wire.builders import EXPECTED, intent
 from tests.wire.test_transfer_request import EMPTY, PAYMENT, SENDER
-from wire.conflict_keys import conflict_keys, evm_payments, is_replaced
-from wire.fee_bump import MAX_RISE, build_replacement_batch, can_be_replaced, is_empty_transaction, raise_fees
-from wire.fields import WireError
-from wire.payloads import derive_items
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.payloads import derive_items
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.signing.conflict_keys import conflict_keys, evm_payments, is_replaced
+from wire.signing.fee_bump import (
+    MAX_RISE,
+    build_replacement_batch,
+    can_be_replaced,
+    is_empty_transaction,
+    raise_fees,
+)
 
 BLOB = replace(PAYMENT, type=3, blob_price=5, blobs=(b"\1" + bytes(31),))
 SET_CODE = replace(PAYMENT, type=4, authorizations=((b"\1", PAYEE, b"", b"", b"\1", b"\1"),))

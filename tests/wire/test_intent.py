@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 
 from tests.wire.builders import EXPECTED, VAULT, card, intent, main_group, recipient, set_hash
-from wire.canonical_json import CanonicalError, canonical_bytes
-from wire.fields import WireError
-from wire.intent import (
+from wire.codec.canonical_json import CanonicalError, canonical_bytes
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.intents.intent import (
     GOVERNANCE_TYPES,
     KEY_CREATION_TYPES,
     REQUEST_TYPES,
@@ -21,8 +22,7 @@ from wire.intent import (
     Intent,
     intent_digest,
 )
-from wire.manifest import Manifest
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 Path = tuple[str | int, ...]
 INTENTS = {type: intent(type).to_json() for type in REQUEST_TYPES}

@@ -12,12 +12,12 @@ from tests.wire.builders import intent, policy
 from tests.wire.test_approval_summary import evm_batch
 from verifier import quorate_read as reader
 from verifier import quorate_verify
-from wire.address_book import AddressBook, AttachedAddressBook, NamedToken
-from wire.fields import WireError
-from wire.required_approvals import source_approvals_needed
-from wire.transfer_request import find_asset
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook, AttachedAddressBook, NamedToken
+from wire.policy.required_approvals import source_approvals_needed
+from wire.policy.vault_policy import SpendingTier, VaultPolicy
+from wire.signing.transfer_request import find_asset
 from wire.typed_input import parse_chain
-from wire.vault_policy import SpendingTier, VaultPolicy
 
 LINEA, MANTLE, SEPOLIA, HOODI = 59144, 5000, 11155111, 560048
 

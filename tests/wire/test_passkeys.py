@@ -13,13 +13,13 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
 from tests.quorate.accounts.authenticator import PRESENT, VERIFIED, Authenticator
 from tests.wire.builders import NOW, approval, card, intent, main_group, signer
-from wire.fields import WireError
-from wire.holder_card import HolderCard
-from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey_approval
-from wire.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, PasskeyCredential
-from wire.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.holders.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, PasskeyCredential
+from wire.votes.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 INTENT = intent()
 DIGEST = INTENT.digest()

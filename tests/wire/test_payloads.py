@@ -12,11 +12,11 @@ from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.chains.test_signed_output import SIGNED as SIGNED_HEX
 from tests.chains.test_solana import TRANSFER
 from tests.wire.builders import EXPECTED, intent
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.payloads import complete_new_batch
-from wire.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect
 
 ROOT = EXPECTED[0].extended()

@@ -11,8 +11,8 @@ from mpc.base58 import b58encode
 from signers.errors import sanitize
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
 from tests.wire.builders import many_recipients
-from wire.address_book import AddressBook, NamedRecipient, NamedToken
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.summaries.policy_changes import LOOKALIKE, MAX_ADDRESS_BOOK_ROWS, address_book_changes
 from wire.typed_input import normalize_name
 

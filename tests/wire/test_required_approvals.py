@@ -8,11 +8,11 @@ import pytest
 
 from tests.chains.evm_builders import BOOK, PAYEE, USDC, transaction, usdc_transfer
 from tests.wire.builders import intent, node_ids, policy, rosters
-from wire.intent import REQUEST_TYPES
-from wire.manifest import Manifest
-from wire.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
-from wire.sign_batch import BatchItem, SignBatch
-from wire.vault_policy import SpendingTier, VaultPolicy
+from wire.holders.manifest import Manifest
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
+from wire.policy.vault_policy import SpendingTier, VaultPolicy
 
 MAIN = node_ids("alice", "bob", "carol")
 SIGNING = node_ids("dave", "erin")

@@ -6,8 +6,8 @@ from tests.chains.evm_builders import PAYEE_TEXT
 from tests.chains.library_transactions import COSMOS, HUB, SOLANA
 from vaults.policy_input import normalize_rules
 from verifier import quorate_verify
-from wire.address_book import AddressBook
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook
 from wire.summaries.policy_changes import address_book_changes
 
 PLAIN = {"name": "Exchange", "chain": "Solana", "address": SOLANA["exchange"]}

@@ -20,17 +20,17 @@ from tests.wire.builders import (
     set_hash,
     set_statement,
 )
-from wire.approval import DECISIONS, NodeApproval
-from wire.canonical_json import CanonicalError, canonical_bytes
-from wire.ceremony_handshake import MAX_SETS, HandshakeNotes, ShareSetNote
-from wire.fields import WireError
-from wire.holder_card import HolderCard, node_id
-from wire.intent import Intent
-from wire.introduction import SignedIntroduction
-from wire.manifest import Manifest
-from wire.share_set_statement import STATES, SignedSetStatement
+from wire.ceremonies.ceremony_handshake import MAX_SETS, HandshakeNotes, ShareSetNote
+from wire.ceremonies.share_set_statement import STATES, SignedSetStatement
+from wire.codec.canonical_json import CanonicalError, canonical_bytes
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard, node_id
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent
+from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
-from wire.vault_policy import VaultPolicy
+from wire.votes.approval import DECISIONS, NodeApproval
 
 ROSTER = main_group()
 DIGEST = intent().digest()

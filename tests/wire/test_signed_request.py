@@ -11,13 +11,13 @@ from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
 from tests.chains.psbt_builders import Coin, payment
 from tests.wire.builders import intent
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.batch_input import parse_batch_input, resolve_batch
-from wire.fee_bump import build_replacement_batch
-from wire.fields import WireError
-from wire.intent import IntentRequester
-from wire.quorum_overlap import overlap_warning
-from wire.sign_batch import BatchItem, SignBatch
-from wire.signed_request import MAX_CREATION_DELAY_MS, verify
+from wire.codec.fields import WireError
+from wire.holders.quorum_overlap import overlap_warning
+from wire.intents.intent import IntentRequester
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.signing.batch_input import parse_batch_input, resolve_batch
+from wire.signing.fee_bump import build_replacement_batch
+from wire.signing.signed_request import MAX_CREATION_DELAY_MS, verify
 
 CLIENT, PAYMENT = ApiClient(), transaction(PAYEE, value=5)
 BATCH = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (0, 1)),))

@@ -4,7 +4,7 @@ import pytest
 
 from tests.wire.builders import intent, manifest, policy, reference
 from verifier import quorate_verify
-from wire.required_approvals import required_votes
+from wire.policy.required_approvals import required_votes
 
 
 @pytest.mark.parametrize(("type", "needed"), [("RoleChange", 2), ("KeyGenFromKeyGroup", 3)])

@@ -10,12 +10,12 @@ from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, 
 from tests.wire.builders import EXPECTED, policy
 from tests.wire.signed_requests import evm_body, forwarded
 from tests.wire.test_signed_request import BATCH, CLIENT, CREATED, INTENT, NOW, PATH, REPLACE
-from wire.address_book import AddressBook, NamedToken
-from wire.fee_bump import build_replacement_batch
-from wire.fields import WireError
-from wire.sign_batch import BatchItem
-from wire.signed_request import verify
-from wire.transfer_request import (
+from wire.codec.fields import WireError
+from wire.intents.sign_batch import BatchItem
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.fee_bump import build_replacement_batch
+from wire.signing.signed_request import verify
+from wire.signing.transfer_request import (
     MAX_UINT256,
     EvmCall,
     FeeChoice,

@@ -8,9 +8,9 @@ import pytest
 
 from tests.chains.evm_builders import BOOK
 from tests.wire.builders import DAY, policy
-from wire.canonical_json import canonical_bytes
-from wire.fields import WireError
-from wire.vault_policy import MAX_GRACE_MS, SpendingTier, VaultPolicy
+from wire.codec.canonical_json import canonical_bytes
+from wire.codec.fields import WireError
+from wire.policy.vault_policy import MAX_GRACE_MS, SpendingTier, VaultPolicy
 
 
 def test_round_trips() -> None:

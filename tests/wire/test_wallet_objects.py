@@ -10,10 +10,10 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
-from wire.canonical_json import CanonicalError, canonical_bytes, parse_json
-from wire.fields import WireError
-from wire.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
-from wire.wallet_order import RoomInvitation, WalletOperation, WalletOrder
+from wire.codec.canonical_json import CanonicalError, canonical_bytes, parse_json
+from wire.codec.fields import WireError
+from wire.wallets.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
+from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
 NOW = 1_800_000_000
 CLAIMS: dict[str, Any] = {"iss": "shop", "sub": "alice", "jti": "1", "exp": NOW + 60, "environment_id": "e"}

@@ -45,12 +45,12 @@ from tests.wire.builders import (
 from tests.wire.builders import signing_key as identity_key
 from tests.wire.test_passkeys import authenticator, vote, with_passkeys
 from wire.audit_checkpoint import link_hash
-from wire.canonical_json import Json, canonical_bytes
-from wire.ceremony_context import session_context, signing_context
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.erase_proof import is_proved
-from wire.holder_card import fingerprint_words
-from wire.intent import ERASE, REQUEST_TYPES
+from wire.ceremonies.ceremony_context import session_context, signing_context
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.codec.canonical_json import Json, canonical_bytes
+from wire.holders.holder_card import fingerprint_words
+from wire.intents.erase_proof import is_proved
+from wire.intents.intent import ERASE, REQUEST_TYPES
 
 FILE = Path(__file__).resolve().parents[2] / "docs" / "vectors.json"
 DIGEST = intent().digest()

@@ -10,7 +10,7 @@ from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
 from vaults.responses import AddressList
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, AddressQuery
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 
 class AddressListView(ApiView):

@@ -14,7 +14,7 @@ from vaults.errors import invalid, missing
 from vaults.responses import Page
 from vaults.selectors import get_group, parse_id
 from vaults.text_validation import check_text
-from wire.manifest import MAX_PARTICIPANTS
+from wire.holders.manifest import MAX_PARTICIPANTS
 
 MAX_DESCRIPTION = 1000
 

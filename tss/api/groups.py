@@ -12,7 +12,7 @@ from vaults.api.views import require_group, require_vault
 from vaults.errors import invalid
 from vaults.models import GroupStatus
 from vaults.responses import KeyShareHolderGroup, Policy
-from wire.intent import CONVERTED, RETIRED
+from wire.intents.intent import CONVERTED, RETIRED
 
 _UPGRADE_ACTION = "UpgradeToMainGroup"
 _HANDLINGS = {"Invalidate": RETIRED, "ConvertToSigningGroup": CONVERTED}

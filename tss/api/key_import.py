@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from tss.builders.params import ImportedKeys
-from wire.fields import FieldReader, WireError
-from wire.intent import CURVES, ExpectedKey
-from wire.key_import_export import Importer
-from wire.record import list_of
+from wire.codec.fields import FieldReader, WireError
+from wire.codec.record import list_of
+from wire.intents.intent import CURVES, ExpectedKey
+from wire.intents.key_import_export import Importer
 
 
 @dataclass(frozen=True)

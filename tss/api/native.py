@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
 
-from quorate.db import BoundQuery, preload
+from foundation.db import BoundQuery, preload
 from tss import responses, selectors, services
 from tss.api import filters
 from tss.api.cobo_compatible import parse_description
@@ -27,12 +27,12 @@ from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid
 from vaults.selectors import get_vault, vault_queries
 from vaults.services import HolderChoice
-from wire.batch_input import parse_batch_input
-from wire.client_fields import read_external_id
-from wire.key_import_export import ExportRecipient
-from wire.manifest import MAX_PARTICIPANTS
-from wire.record import Record, text
-from wire.sign_batch import SignBatch
+from wire.codec.client_fields import read_external_id
+from wire.codec.record import Record, text
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.intents.key_import_export import ExportRecipient
+from wire.intents.sign_batch import SignBatch
+from wire.signing.batch_input import parse_batch_input
 from wire.summaries import transaction_expiry
 
 _READ_SCOPE = "mpc_key_group.read"

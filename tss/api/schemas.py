@@ -23,11 +23,11 @@ from vaults.api.operations import (
 )
 from vaults.api.schemas import PAGE_PARAMETERS, PARTICIPANTS, POLICY_CHANGES
 from vaults.api.timestamps import MAX_TIMESTAMP
-from wire.fee_bump import MAX_RISE, MIN_RISE
-from wire.intent import CURVES
-from wire.manifest import MAX_PARTICIPANTS
-from wire.sign_batch import PAYLOAD_KINDS, PROTOCOLS
-from wire.signed_request import EXPECTED_GROUP
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.intents.intent import CURVES
+from wire.intents.sign_batch import PAYLOAD_KINDS, PROTOCOLS
+from wire.signing.fee_bump import MAX_RISE, MIN_RISE
+from wire.signing.signed_request import EXPECTED_GROUP
 
 _TYPE = choice(*RequestType.values)
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 
 from tss.models import ShareSet
 from vaults.models import Group, Holder
-from wire.intent import ExpectedKey, GroupReference, LiftedFreeze, NodeReplacement, RetiredSets
-from wire.manifest import Manifest
-from wire.sign_batch import SignBatch
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ExpectedKey, GroupReference, LiftedFreeze, NodeReplacement, RetiredSets
+from wire.intents.sign_batch import SignBatch
 
 
 @dataclass(frozen=True)

@@ -13,9 +13,9 @@ from tss.builders.source_holders import get_expected_keys, require_active_set, s
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
-from wire.fields import WireError
-from wire.intent import CONVERTED, RETIRED
-from wire.required_approvals import check_can_be_changed
+from wire.codec.fields import WireError
+from wire.intents.intent import CONVERTED, RETIRED
+from wire.policy.required_approvals import check_can_be_changed
 
 
 def build_role_change(params: RequestParams) -> Draft:

@@ -21,7 +21,7 @@ from tss.builders.source_holders import (
 )
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, RootKey
-from wire.intent import NodeReplacement
+from wire.intents.intent import NodeReplacement
 
 
 def build_key_gen(params: RequestParams) -> Draft:

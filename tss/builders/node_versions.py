@@ -26,12 +26,13 @@ from vaults import upgrades
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Holder, HolderStatus, Node, Vault
 from vaults.policies import current_policy
-from wire.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
-from wire.intent import ERASE, NAMED_FREEZES_SINCE
-from wire.manifest import Manifest
-from wire.passkey_credential import RS256
-from wire.payloads import DecodedPayload
-from wire.required_approvals import (
+from wire.ceremonies.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
+from wire.holders.manifest import Manifest
+from wire.holders.passkey_credential import RS256
+from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE
+from wire.intents.payloads import DecodedPayload
+from wire.intents.sign_batch import EVM_USER_OPERATION, SignBatch
+from wire.policy.required_approvals import (
     CORRECTED_DECODING_SINCE,
     DECODING_SINCE,
     RequiredVote,
@@ -39,9 +40,8 @@ from wire.required_approvals import (
     tier_approvals,
     tier_approvals_of_0_3,
 )
-from wire.sign_batch import EVM_USER_OPERATION, SignBatch
+from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
-from wire.vault_policy import VaultPolicy
 
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
 # This feature stands for a passkey whose id has more than `_SHORT_ID_SIZE` bytes.
@@ -131,7 +131,7 @@ def find_decoding_feature(
 
     Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
     as long as a holder runs such a node, and the request then collects their higher number
-    (`wire.required_approvals`).
+    (`wire.policy.required_approvals`).
     """
     current, legacy = tier_approvals(policy, payloads)
     # A tier has no effect if it requires no more approvals than every request needs.

@@ -11,12 +11,12 @@ from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import parse_id
 from vaults.services import HolderChoice
-from wire.canonical_json import Json
-from wire.intent import ExpectedKey
-from wire.key_import_export import ExportRecipient, Importer
-from wire.sign_batch import SignBatch
-from wire.signed_request import SignedHttpRequest
-from wire.vault_policy import VaultPolicy
+from wire.codec.canonical_json import Json
+from wire.intents.intent import ExpectedKey
+from wire.intents.key_import_export import ExportRecipient, Importer
+from wire.intents.sign_batch import SignBatch
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.signed_request import SignedHttpRequest
 
 
 @dataclass(frozen=True)

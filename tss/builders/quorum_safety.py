@@ -7,17 +7,17 @@ from typing import Any
 
 from django.db.models import Count, F, Q, QuerySet
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.builders.params import RequestParams
 from tss.documents import parse_manifest
 from tss.models import ShareSet
 from vaults.errors import invalid
 from vaults.models import Node, NodeKind, Vault
 from vaults.recovery_overlap import overlap_warning
-from wire.fields import WireError
-from wire.manifest import Manifest
-from wire.required_approvals import check_enough_holders
-from wire.share_set_statement import ERASED
+from wire.ceremonies.share_set_statement import ERASED
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.policy.required_approvals import check_enough_holders
 
 _SERVICE = "service"
 

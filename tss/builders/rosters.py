@@ -16,9 +16,9 @@ from vaults.services import HolderChoice
 from vaults.services.groups import is_usable
 from vaults.services.holder_names import unique_holder_names
 from vaults.services.vaults import check_threshold
-from wire.holder_card import HolderCard
-from wire.intent import NodeReplacement
-from wire.manifest import MAX_PARTICIPANTS, Manifest
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
+from wire.intents.intent import NodeReplacement
 
 
 def get_holder_info(group: Group) -> dict[str, HolderInfo]:

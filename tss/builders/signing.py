@@ -2,9 +2,9 @@
 
 import uuid
 
+from foundation.db import BoundQuery, CompiledQuery, preload
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
-from quorate.db import BoundQuery, CompiledQuery, preload
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
 from tss.builders.rosters import get_holder_info
@@ -17,10 +17,10 @@ from tss.builders.source_holders import (
 from tss.documents import parse_certificate
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType
-from wire.batch_input import find_root_key, resolve_batch
-from wire.ceremony_context import hash_batch_items
-from wire.payloads import decode_batch
-from wire.sign_batch import SignBatch
+from wire.ceremonies.ceremony_context import hash_batch_items
+from wire.intents.payloads import decode_batch
+from wire.intents.sign_batch import SignBatch
+from wire.signing.batch_input import find_root_key, resolve_batch
 
 _SIGNING_GROUPS = CompiledQuery(
     lambda vault: Group.objects.filter(

@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Sequence
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.builders.draft import ActiveShareSet, SourceHolders
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
@@ -13,9 +13,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intent import ExpectedKey
-from wire.payloads import DecodedPayload
-from wire.required_approvals import source_approvals_needed
+from wire.intents.intent import ExpectedKey
+from wire.intents.payloads import DecodedPayload
+from wire.policy.required_approvals import source_approvals_needed
 
 _ACTIVE_SET = CompiledQuery(lambda group: ShareSet.objects.filter(group=group, active=True))
 _HOLDERS = CompiledQuery(

@@ -13,7 +13,7 @@ from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, Decision, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.vote_tally import get_holder_decisions
-from wire.ceremony_context import MAX_ATTEMPTS, choose_dealers
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, choose_dealers
 
 # Further attempts need a manual retry, because an operator may know what is wrong with the nodes.
 MAX_AUTOMATIC_ATTEMPTS = 3

@@ -19,10 +19,10 @@ from tss.documents import (
     load_participant_names,
 )
 from tss.models import Ceremony, Message
-from wire.abort import Abort
-from wire.canonical_json import CanonicalError
-from wire.envelope import ABORT, Envelope
-from wire.fields import WireError
+from wire.ceremonies.abort import Abort
+from wire.ceremonies.envelope import ABORT, Envelope
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 
 @dataclass(frozen=True)

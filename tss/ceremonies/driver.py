@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from quorate.audit import log_context
+from foundation.audit import log_context
 from tss import job_queue
 from tss.ceremonies import startup, supervisor
 from tss.job_queue import JobKind

@@ -1,9 +1,9 @@
 """The early round: first-round signing messages that nodes send together with their approvals.
 
 A node whose rule approves automatically attaches its first messages for each of the few likely signer sets
-(`wire.ceremony_context.early_signer_sets`). The messages are stored with the approval. If those of one signer
-set are complete at the last approval, the ceremony starts in its second round. Otherwise it starts normally
-with a different session id, and the early messages are never used.
+(`wire.ceremonies.ceremony_context.early_signer_sets`). The messages are stored with the approval. If those of
+one signer set are complete at the last approval, the ceremony starts in its second round. Otherwise it starts
+normally with a different session id, and the early messages are never used.
 """
 
 from collections.abc import Sequence
@@ -20,8 +20,8 @@ from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Decision, TssRequest
 from tss.proofs import from_base64
 from tss.vote_tally import get_holder_decisions
-from wire.ceremony_context import early_signer_sets
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.ceremony_context import early_signer_sets
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 # Nodes hold the secret state of their early messages for one minute, and lose it when they restart.
 _MAX_AGE = timedelta(seconds=20)

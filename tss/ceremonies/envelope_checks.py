@@ -4,7 +4,7 @@ from mpc.session import SessionContext
 from mpc.signing import RoundDelivery, SigningContext
 from tss.ceremonies.rounds import DELIVERIES
 from tss.errors import ItemRefused
-from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 
 class ForeignEnvelopeError(ItemRefused):

@@ -4,10 +4,10 @@ Evidence is stored permanently and shown with the request. Anybody who has the r
 node decides for itself how to react.
 """
 
+from foundation.audit import throttle
 from mpc.encoding import HASH_SIZE
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
-from quorate.audit import throttle
 from tss.archive import list_participants
 from tss.documents import get_ceremony_context, load_participant_names
 from tss.errors import ItemRefused
@@ -16,9 +16,9 @@ from tss.proofs import from_base64
 from tss.requests.lifecycle import record_event, retry_on_conflict
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.canonical_json import Json
-from wire.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope
-from wire.fields import FieldReader
+from wire.ceremonies.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader
 
 # With this kind, a participant reports one message as it received it. The message is evidence if the mailbox
 # holds a different message in the same slot.

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from foundation.audit import throttle
 from mpc.signing import KEY_PROOF
-from quorate.audit import throttle
 from tss import job_queue
 from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
@@ -12,7 +12,7 @@ from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Ceremony, CeremonyState, Message
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.envelope import ABORT, Envelope, EnvelopeError
+from wire.ceremonies.envelope import ABORT, Envelope, EnvelopeError
 
 
 def accept_messages(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from django.conf import settings
 from django.utils import timezone
 
-from quorate.runtime import db_clock
+from foundation.runtime import db_clock
 from tss.approval_cache import get_approvals
 from tss.ceremonies import attempts, rounds
 from tss.documents import load_participant_ids, parse_intent, parse_manifest

@@ -6,15 +6,15 @@ from typing import NamedTuple
 
 from django.db import connection
 
+from foundation.db import BinarySql, CompiledQuery, RawSql, execute_batch, insert_if_sql
+from foundation.runtime import db_clock
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, RoundDelivery
-from quorate.db import BinarySql, CompiledQuery, RawSql, execute_batch, insert_if_sql
-from quorate.runtime import db_clock
 from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.sync import notify_nodes, push_events
-from wire.ceremony_context import DEALING_PROTOCOLS
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.node_api_limits import MAX_PUSHED_ROUND_BYTES
+from wire.ceremonies.ceremony_context import DEALING_PROTOCOLS
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.node_api.node_api_limits import MAX_PUSHED_ROUND_BYTES
 
 # For each protocol, this lists whether each round is broadcast or pairwise. Secret parts of a broadcast are
 # encrypted for their recipient.

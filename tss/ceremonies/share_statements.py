@@ -10,9 +10,9 @@ from tss.errors import ItemRefused
 from tss.models import Ceremony, CeremonyState, Message, Participant, SetStatement, ShareSet
 from vaults.actors import Actor
 from vaults.models import Node
-from wire import share_set_statement
-from wire.canonical_json import Json
-from wire.envelope import ROUND_MESSAGE
+from wire.ceremonies import share_set_statement
+from wire.ceremonies.envelope import ROUND_MESSAGE
+from wire.codec.canonical_json import Json
 
 
 def accept_share_statement(*, node: Node, value: Json) -> None:

@@ -4,16 +4,16 @@ from typing import cast
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
+from foundation.db import BoundQuery, CompiledQuery
 from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
-from quorate.db import BoundQuery, CompiledQuery
 from tss import responses
 from tss.ceremonies import rounds
 from tss.documents import get_signing_context, load_source_statement, parse_intent
 from tss.models import Ceremony, SigningResult, State, TssRequest
 from tss.requests.lifecycle import defer_insert
-from wire.fields import WireError
+from wire.codec.fields import WireError
 
 _RESULT = CompiledQuery(lambda request: SigningResult.objects.filter(request=request))
 

@@ -14,9 +14,9 @@ from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.db.models import Q
 
+from foundation.db import BoundQuery, CompiledQuery, preload
+from foundation.runtime import db_clock
 from mpc.signing import EARLY
-from quorate.db import BoundQuery, CompiledQuery, preload
-from quorate.runtime import db_clock
 from tss import job_queue, proofs
 from tss.approval_cache import get_approvals, get_voters, voters_queries
 from tss.ceremonies import presence, rounds
@@ -39,10 +39,10 @@ from tss.sync import notify_nodes, push_events, reported_epochs
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Vault
-from wire.canonical_json import CanonicalError
-from wire.ceremony_context import MAX_ATTEMPTS
-from wire.fields import WireError
-from wire.intent import Intent
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
 
 _DRIVER = Actor.system("driver")
 # An approved request waits this long between checks while another ceremony of its vault runs, or while the

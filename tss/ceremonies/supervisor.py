@@ -13,12 +13,12 @@ from django.conf import settings
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.db import RawSql
+from foundation.runtime import db_clock
 from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import KEY_PROOF, RoundDelivery, Signature
-from quorate.db import RawSql
-from quorate.runtime import db_clock
 from tss import job_queue
 from tss.approval_cache import get_voters, voters_queries
 from tss.ceremonies import attempts, blame, certificates, presence, publish, rounds, signatures
@@ -39,8 +39,8 @@ from tss.requests.lifecycle import (
 from tss.sync import notify_nodes, push_events
 from vaults import services as vaults
 from vaults.actors import Actor
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 logger = logging.getLogger(__name__)
 

@@ -90,7 +90,7 @@ class Ceremony(models.Model):
 
 
 class Participant(models.Model):
-    """A node in a ceremony. `index` is its position among the participants (`wire.ceremony_context`).
+    """A node in a ceremony. `index` is its position among the participants.
 
     The successful ceremony of an old Sign request has no rows. See `tss.archive.list_participants`.
     """

@@ -8,8 +8,8 @@ from django.utils import timezone
 
 from tss.models.share_sets import ShareSet
 from vaults.models import Group, Node, Vault
-from wire.setup_report import trust_tag
-from wire.state_changes import MAX_POSITION
+from wire.node_api.setup_report import trust_tag
+from wire.node_api.state_changes import MAX_POSITION
 
 
 class ReportedSet(models.Model):
@@ -35,7 +35,7 @@ class ReportedSet(models.Model):
 
 
 class NodeReport(models.Model):
-    """How far the coordinator has a node's epochs and backups (`wire.state_changes`).
+    """How far the coordinator has a node's epochs and backups (`wire.node_api.state_changes`).
 
     `epochs_digest` is the node's hex digest of the epochs that its `NodeEpoch` rows copy. `backups_position`
     is the node's own note of how far it has reported its backups. From `backups_retry_at` on, the node is
@@ -99,7 +99,7 @@ class ProvedSet(models.Model):
 
 
 class Freeze(models.Model):
-    """A holder's latest freeze of a vault (`wire.freeze`), which lasts until the Main group votes to lift it.
+    """A holder's latest freeze of a vault, which lasts until the Main group votes to lift it.
 
     The field `word` holds the signed statement.
     """
@@ -123,7 +123,7 @@ class Freeze(models.Model):
 
 
 class PolicyStatement(models.Model):
-    """A node's latest signed statement of the policy that it enforces (`wire.policy_statement`).
+    """A node's latest signed statement of the policy that it enforces (`wire.policy.policy_statement`).
 
     `statement` is null until the node has sent one. `has_news` is true if the vault has a governance change
     or a statement that the node has not fetched.
@@ -145,7 +145,7 @@ class PolicyStatement(models.Model):
 
 
 class NodeSetup(models.Model):
-    """A node's latest report of its setup state (`wire.setup_report`). Only the web console reads it."""
+    """A node's latest report of its setup state. Only the web console reads it."""
 
     node = models.OneToOneField(Node, primary_key=True, on_delete=models.CASCADE, related_name="setup")
     software = models.CharField(max_length=32)
@@ -161,7 +161,7 @@ class NodeSetup(models.Model):
 
 
 class PairingSlot(models.Model):
-    """A node's message in its latest pairing run (`wire.pairing`). All values are public, and in hex."""
+    """A node's message in its latest pairing run. All values are public, and in hex."""
 
     node = models.OneToOneField(Node, primary_key=True, on_delete=models.CASCADE, related_name="+")
     proposal = models.CharField(max_length=64, db_index=True)

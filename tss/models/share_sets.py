@@ -84,7 +84,7 @@ class SetStatement(models.Model):
 
 
 class Erasure(models.Model):
-    """The Main group's proof of a successful Erase (`wire.erase_proof`), accepted until `valid_until`."""
+    """The Main group's proof of a successful Erase, accepted until `valid_until`."""
 
     request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, related_name="erasure")
     group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="erasures")

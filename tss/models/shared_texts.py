@@ -13,7 +13,7 @@ from django.db import models
 from django.db.models import Expression, OuterRef, Subquery, lookups
 from django.db.models.functions import Coalesce, Length
 
-from quorate.db import CompiledQuery
+from foundation.db import CompiledQuery
 from tss.models import packing
 
 if TYPE_CHECKING:

@@ -118,7 +118,7 @@ class Refusal(models.Model):
 
 
 class Introduction(models.Model):
-    """A holder's signed statement that its operator has pinned another node (`wire.introduction`).
+    """A holder's signed statement that its operator has pinned another node (`wire.holders.introduction`).
 
     It is relayed to nodes that accept introductions. The field `word` holds the signed statement.
     """

@@ -1,12 +1,12 @@
-"""The endpoint from which nodes download the attachments of a vault policy (`wire.attachments`)."""
+"""The endpoint from which nodes download the attachments of a vault policy (`wire.policy.attachments`)."""
 
 from tss.models import Voter
 from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Holder, Node, PolicyAttachment
 from vaults.selectors import parse_id
-from wire.canonical_json import Json
-from wire.fields import FieldReader, WireError
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
 
 
 def handle_attachment(request: NodeRequest) -> dict[str, Json]:

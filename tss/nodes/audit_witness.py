@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.audit import selectors, throttle
-from quorate.audit import services as audit
+from foundation.audit import selectors, throttle
+from foundation.audit import services as audit
 from tss.errors import ItemRefused
 from vaults.models import Node
 from wire.audit_checkpoint import WitnessStatement
-from wire.canonical_json import Json
-from wire.fields import FieldReader
-from wire.node_api_limits import MAX_WITNESS_STATEMENTS
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader
+from wire.node_api.node_api_limits import MAX_WITNESS_STATEMENTS
 
 
 @dataclass(frozen=True)

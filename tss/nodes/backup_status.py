@@ -18,18 +18,18 @@ from django.db import transaction
 from django.db.models import Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery
 from django.utils import timezone
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tss.models import NodeReport, ShareBackup, ShareSet
 from tss.representation import milliseconds
 from tss.responses import GroupBackups, HolderBackup, VaultBackups
 from vaults.actors import Actor
 from vaults.models import Group, Holder, Node, Vault
 from vaults.selectors import groups_in_use
-from wire.fields import FieldReader
-from wire.manifest import MAX_PARTICIPANTS, Manifest
-from wire.node_api_limits import MAX_BACKED_UP
-from wire.node_request_signature import MAX_SKEW_MS
-from wire.state_changes import StateChanges
+from wire.codec.fields import FieldReader
+from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
+from wire.node_api.node_api_limits import MAX_BACKED_UP
+from wire.node_api.node_request_signature import MAX_SKEW_MS
+from wire.node_api.state_changes import StateChanges
 
 # A set may be published or restored just after a node has reported its backup, so the node is asked again.
 _RETRY_INTERVAL = timedelta(minutes=1)

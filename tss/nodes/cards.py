@@ -7,8 +7,8 @@ from tss.models import TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from vaults import services as vaults
 from vaults.models import Node, Vault
-from wire.canonical_json import Json
-from wire.holder_card import HolderCard
+from wire.codec.canonical_json import Json
+from wire.holders.holder_card import HolderCard
 
 
 def accept_new_card(*, node: Node, value: Json) -> None:

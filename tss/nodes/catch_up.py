@@ -14,7 +14,7 @@ from tss.proofs import load_certificate_chain
 from tss.sync.proof_cache import MAX_CERTIFICATES
 from vaults.models import Node
 from vaults.selectors import parse_id
-from wire.node_api_limits import MAX_EPOCHS
+from wire.node_api.node_api_limits import MAX_EPOCHS
 
 # This limits the missing sets in one response, because each set comes with its certificate chain.
 _MAX_SETS = 16

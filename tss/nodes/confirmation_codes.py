@@ -12,11 +12,11 @@ import redis
 from django.conf import settings
 from redis.exceptions import RedisError
 
-from quorate.runtime import pubsub
-from quorate.runtime.redis_client import redis_client
+from foundation.runtime import pubsub
+from foundation.runtime.redis_client import redis_client
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Node
-from wire.passkey_approval import PasskeyApproval
+from wire.votes.passkey_approval import PasskeyApproval
 
 _TTL_S = 60
 _PREFIX = "quorate:code:"

@@ -11,15 +11,15 @@ from typing import Any
 from django.db.models import Exists, OuterRef, Q, Subquery
 from django.utils import timezone
 
-from quorate.audit import throttle
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.audit import throttle
+from foundation.db import BoundQuery, CompiledQuery
 from tss import proofs
 from tss.builders.node_versions import supports_erase
 from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
 from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
-from wire.node_api_limits import MAX_EPOCHS
-from wire.share_set_statement import ERASED
+from wire.ceremonies.share_set_statement import ERASED
+from wire.node_api.node_api_limits import MAX_EPOCHS
 
 # This query runs in every sync request with a full report. The table has one row for each Erase, so the query
 # is cheap.

@@ -11,9 +11,9 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
-from quorate.audit import log_context, throttle
-from quorate.audit import services as audit
-from quorate.db import CompiledQuery
+from foundation.audit import log_context, throttle
+from foundation.audit import services as audit
+from foundation.db import CompiledQuery
 from tss import services
 from tss.builders.node_versions import can_parse_card
 from tss.ceremonies import evidence, mailbox, share_statements
@@ -31,14 +31,14 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node
-from wire.canonical_json import CanonicalError, Json, parse_json
-from wire.envelope import MAX_ENVELOPE, EnvelopeError
-from wire.fields import FieldReader, WireError
-from wire.freeze import SignedFreeze
-from wire.holder_card import HolderCard
-from wire.node_api_limits import MAX_SYNC_ITEMS, MAX_WAIT_MS
-from wire.node_request_signature import MAX_PEERS, verify_request
+from wire.ceremonies.envelope import MAX_ENVELOPE, EnvelopeError
+from wire.codec.canonical_json import CanonicalError, Json, parse_json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.holder_card import HolderCard
+from wire.node_api.node_api_limits import MAX_SYNC_ITEMS, MAX_WAIT_MS
+from wire.node_api.node_request_signature import MAX_PEERS, verify_request
 from wire.software_version import parse_version
+from wire.votes.freeze import SignedFreeze
 
 # Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
 _AUDITED_ITEMS = ("statements", "audit.words")

@@ -7,9 +7,9 @@ from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from tss.restore import rebuild, verification
 from vaults.errors import invalid
 from vaults.models import Node
-from wire.canonical_json import CanonicalError, Json
-from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
+from wire.codec.canonical_json import CanonicalError, Json
+from wire.codec.fields import FieldReader, WireError
+from wire.node_api.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
 
 logger = logging.getLogger(__name__)
 

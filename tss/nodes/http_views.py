@@ -16,13 +16,13 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
-from quorate.runtime import long_poll, pubsub
-from quorate.runtime.coalescer import Coalescer
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import long_poll, pubsub
+from foundation.runtime.coalescer import Coalescer
+from foundation.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers, sync_response
 from tss.nodes.handlers import NodeRequest
 from vaults.errors import ErrorCode, ServiceError
-from wire import node_request_signature
+from wire.node_api import node_request_signature
 
 logger = logging.getLogger(__name__)
 View: TypeAlias = Callable[[HttpRequest], Coroutine[Any, Any, HttpResponse]]

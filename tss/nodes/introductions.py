@@ -1,6 +1,7 @@
 """The endpoint that relays introductions: signed statements that an operator has pinned a node.
 
-Users can view them and nodes verify them (`wire.introduction`). The coordinator bases no decision on them.
+Users can view them and nodes verify them (`wire.holders.introduction`). The coordinator bases no decision on
+them.
 """
 
 import logging
@@ -13,10 +14,10 @@ from tss.voting.node_decisions import require_voter, require_voter_card
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node
-from wire import introduction
-from wire.canonical_json import Json
-from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN_REQUESTS
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders import introduction
+from wire.node_api.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN_REQUESTS
 
 logger = logging.getLogger(__name__)
 

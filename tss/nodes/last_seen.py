@@ -5,7 +5,7 @@ from datetime import timedelta
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.runtime import db_clock
+from foundation.runtime import db_clock
 from tss import job_queue
 from vaults.models import Node
 from vaults.representation import is_online

@@ -1,4 +1,4 @@
-"""The endpoints that propose groups for pairing and relay its messages (`wire.pairing`).
+"""The endpoints that propose groups for pairing and relay its messages (`wire.holders.pairing`).
 
 Nodes trust none of this: their holders verify it by comparing a code.
 """
@@ -15,16 +15,16 @@ from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, pa
 from vaults.errors import invalid
 from vaults.models import Group, GroupStatus, Node, Vault
 from vaults.services import lock_vault
-from wire.canonical_json import Json
-from wire.fields import FieldReader, WireError
-from wire.holder_card import HolderCard
-from wire.intent import KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
-from wire.manifest import MAX_PARTICIPANTS, Manifest
-from wire.pairing import MAX_PROPOSALS, PairingEntry, PairingMessage, PairingProposal
-from wire.required_approvals import required_votes
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
+from wire.holders.pairing import MAX_PROPOSALS, PairingEntry, PairingMessage, PairingProposal
+from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
+from wire.policy.required_approvals import required_votes
+from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
 from wire.trust_anchor import vault_fingerprint_hash
-from wire.vault_policy import VaultPolicy
 
 _PAIRING_SINCE = (0, 4, 0)
 # A waiting node asks every few seconds, but browsers slow a background tab down to once a minute.

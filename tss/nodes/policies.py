@@ -1,4 +1,4 @@
-"""The endpoint that relays policy statements (`wire.policy_statement`) and delivers governance changes.
+"""The endpoint that relays policy statements and delivers governance changes.
 
 The coordinator only relays here: every node verifies the response against its own trust anchor.
 """
@@ -18,10 +18,10 @@ from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node, Vault
 from vaults.selectors import parse_id
-from wire import policy_statement
-from wire.canonical_json import Json
-from wire.fields import FieldReader, WireError
-from wire.intent import POLICY_CHANGE
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
+from wire.intents.intent import POLICY_CHANGE
+from wire.policy import policy_statement
 
 # A node that is further behind sends a new statement, and gets the next page.
 _MAX_CHANGES = 256

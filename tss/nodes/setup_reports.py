@@ -1,11 +1,11 @@
-"""The endpoint that stores a node's report of its setup state (`wire.setup_report`)."""
+"""The endpoint that stores a node's report of its setup state (`wire.node_api.setup_report`)."""
 
 from tss.models import NodeSetup
 from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from vaults.errors import invalid
-from wire.canonical_json import Json
-from wire.fields import WireError
-from wire.setup_report import SetupReport
+from wire.codec.canonical_json import Json
+from wire.codec.fields import WireError
+from wire.node_api.setup_report import SetupReport
 
 
 def handle_setup(request: NodeRequest) -> dict[str, Json]:

@@ -5,11 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tss.nodes import catch_up, erase_delivery
 from tss.sync import epoch_copies, reported_epochs
 from vaults.models import Node
-from wire.node_api_limits import MAX_EPOCHS
+from wire.node_api.node_api_limits import MAX_EPOCHS
 
 
 @dataclass(frozen=True)

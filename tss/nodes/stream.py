@@ -15,8 +15,8 @@ from django.http import HttpRequest, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from django.views.decorators.csrf import csrf_exempt
 
-from quorate.runtime import pubsub, shutdown
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import pubsub, shutdown
+from foundation.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers
 from tss.nodes.http_views import build_error_response, parse_node_request
 from tss.sync import push_events

@@ -12,9 +12,9 @@ from typing import Any
 from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.utils import timezone
 
+from foundation.audit import throttle
+from foundation.db import BoundQuery, CompiledQuery, preload
 from mpc.dealing_messages import ROUND_PREPARED
-from quorate.audit import throttle
-from quorate.db import BoundQuery, CompiledQuery, preload
 from tss import approval_cache, freezes, proofs
 from tss.approval_cache import load_approvals
 from tss.builders.node_versions import can_parse_card
@@ -36,11 +36,16 @@ from tss.nodes import confirmation_codes, erase_delivery, share_updates
 from tss.proofs import to_base64
 from tss.sync import epoch_copies, node_capacity, policy_updates, proof_cache, push_events
 from vaults.models import Node
-from wire.envelope import ABORT, ROUND_MESSAGE
-from wire.fields import FieldReader, WireError
-from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN_REQUESTS, MAX_PRESENTED_REQUESTS
+from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE
+from wire.codec.fields import FieldReader, WireError
+from wire.node_api.node_api_limits import (
+    MAX_CEREMONIES,
+    MAX_EPOCHS,
+    MAX_KNOWN_REQUESTS,
+    MAX_PRESENTED_REQUESTS,
+)
+from wire.node_api.state_changes import StateChanges
 from wire.software_version import parse_version
-from wire.state_changes import StateChanges
 
 _MAX_EPOCH = 2**32 - 1
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)

@@ -5,7 +5,7 @@ from tss.models import RequestType, SetStatement, ShareSet, State, TssRequest
 from tss.responses import ErasureProgress, NodeMembership
 from vaults.representation import membership
 from vaults.selectors import memberships_elsewhere
-from wire.share_set_statement import ERASED
+from wire.ceremonies.share_set_statement import ERASED
 
 
 def list_erasure_progress(request: TssRequest) -> list[ErasureProgress]:

@@ -21,10 +21,10 @@ from tss.sync import node_capacity, reported_epochs
 from tss.vote_tally import find_missing_signatures
 from vaults.models import Node
 from vaults.representation import is_online
-from wire.canonical_json import CanonicalError
-from wire.ceremony_context import MAX_ATTEMPTS
-from wire.erase_proof import valid_until
-from wire.fields import WireError
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.erase_proof import valid_until
 from wire.software_version import parse_version
 
 _NEW_REQUEST = "Create a new request if you still need it."

@@ -10,8 +10,8 @@ from tss.models import OPEN_STATES, Decision, TssRequest
 from tss.responses import Notice
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
 
 
 def list_review_flags(request: TssRequest) -> list[Notice]:

@@ -8,7 +8,7 @@ from tss.models import Erasure, Message, RequestType, SetStatement, State, TssRe
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds
 from tss.responses import Timeline, TimelineEntry
-from wire.envelope import ROUND_MESSAGE
+from wire.ceremonies.envelope import ROUND_MESSAGE
 
 _NODE = "node:"
 

@@ -28,10 +28,10 @@ from vaults.models import ApiKey, GroupType, PolicyAttachment, Vault
 from vaults.policies import parse_policy
 from vaults.responses import AddressAttestation
 from vaults.selectors import groups_in_use
-from wire.envelope import ROUND_MESSAGE
-from wire.fields import WireError
+from wire.ceremonies.envelope import ROUND_MESSAGE
+from wire.codec.fields import WireError
+from wire.policy.vault_policy import list_attachment_hashes
 from wire.summaries.descriptions import Describer
-from wire.vault_policy import list_attachment_hashes
 
 
 def build_intent_documents(request: TssRequest) -> responses.IntentDossier:

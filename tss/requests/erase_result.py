@@ -12,7 +12,7 @@ from tss.sync import epoch_copies, notify_nodes
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Group
-from wire.erase_proof import valid_until
+from wire.intents.erase_proof import valid_until
 
 
 def apply_erase(request: TssRequest, proof: bytes, actor: Actor) -> None:

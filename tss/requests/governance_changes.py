@@ -12,7 +12,7 @@ from tss.models import RequestType, ShareSet, TssRequest
 from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.models import Group, GroupStatus, GroupType, Vault
-from wire.intent import CONVERTED
+from wire.intents.intent import CONVERTED
 
 
 def apply_governance_change(request: TssRequest) -> None:

@@ -16,7 +16,7 @@ from django.db import transaction
 from django.db.models import Model
 from django.utils import timezone
 
-from quorate.db import (
+from foundation.db import (
     BoundQuery,
     CompiledQuery,
     RawSql,
@@ -28,8 +28,8 @@ from quorate.db import (
     preload,
     update_sql,
 )
-from quorate.runtime import pubsub
-from quorate.webhooks import outbox
+from foundation.events import outbox
+from foundation.runtime import pubsub
 from tss import approval_cache, job_queue, signals
 from tss.errors import StaleRowError
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
@@ -37,7 +37,7 @@ from tss.representation import compatible_status, serialize_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
-from wire.ceremony_context import MAX_ATTEMPTS
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
 __all__ = [
     "CANCELLABLE_STATES",
@@ -157,7 +157,7 @@ def transition(
 
 
 def end_wakeup_key(request_id: str) -> str:
-    """Return the wake-up key (`quorate.runtime.pubsub`) that is notified when the request ends."""
+    """Return the wake-up key (`foundation.runtime.pubsub`) that is notified when the request ends."""
     return f"end:{request_id}"
 
 

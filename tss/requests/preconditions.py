@@ -2,17 +2,17 @@
 
 import uuid
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss import freezes
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.vote_tally import tally_votes
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey, Vault
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
-from wire.freeze import FROZEN_TYPES
-from wire.intent import Intent
-from wire.required_approvals import SOURCE
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.policy.required_approvals import SOURCE
+from wire.votes.freeze import FROZEN_TYPES
 
 # These are the group types that the source group may have, by request type.
 _SOURCE_GROUP_TYPES = {

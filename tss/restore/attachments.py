@@ -8,9 +8,9 @@ from tss.errors import ItemRefused
 from tss.restore.verification import HistoricRequest
 from vaults import policies
 from vaults.models import PolicyAttachment, Vault
-from wire.address_book import list_descriptor_hashes
-from wire.attachments import attachment_hash, is_attachment
-from wire.vault_policy import list_attachment_hashes
+from wire.policy.address_book import list_descriptor_hashes
+from wire.policy.attachments import attachment_hash, is_attachment
+from wire.policy.vault_policy import list_attachment_hashes
 
 
 def restore_attachments(vault: Vault, historic: HistoricRequest) -> bool:

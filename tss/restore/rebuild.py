@@ -44,9 +44,9 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupType, Holder, Member, Node, Vault
 from vaults.selectors import parse_id
-from wire.approval import APPROVE
-from wire.intent import Intent
-from wire.required_approvals import SOURCE, required_votes
+from wire.intents.intent import Intent
+from wire.policy.required_approvals import SOURCE, required_votes
+from wire.votes.approval import APPROVE
 
 _REASON = "restored from a holder's node, because the coordinator's database was out of date"
 # For each request type, these are the allowed types of the source group, and whether it is also the target.

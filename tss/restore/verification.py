@@ -17,20 +17,20 @@ from tss.models import SignedBy
 from tss.proofs import from_base64
 from vaults.policies import parse_policy
 from vaults.selectors import parse_id
-from wire.address_book import MAX_CONTRACTS
-from wire.approval import APPROVE, NodeApproval
-from wire.canonical_json import Json
-from wire.ceremony_context import session_context
-from wire.erase_proof import is_proved
-from wire.fields import FieldReader, WireError
-from wire.holder_card import HolderCard
-from wire.intent import ERASE, Intent
-from wire.manifest import Manifest
-from wire.passkey_approval import PasskeyApproval, is_passkey_approval
-from wire.required_approvals import required_votes
-from wire.vault_policy import VaultPolicy
-from wire.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.ceremonies.ceremony_context import session_context
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader, WireError
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.erase_proof import is_proved
+from wire.intents.intent import ERASE, Intent
+from wire.policy.address_book import MAX_CONTRACTS
+from wire.policy.required_approvals import required_votes
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import APPROVE, NodeApproval
+from wire.votes.passkey_approval import PasskeyApproval, is_passkey_approval
+from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 DOCUMENT_FIELDS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
 _MAX_TEXT = 1 << 20

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from django.db import transaction
 
-from quorate.db import RawSql, insert_sql, preload
+from foundation.db import RawSql, insert_sql, preload
 from tss import freezes
 from tss.approval_cache import cache_approvals, cache_voters, get_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
@@ -37,12 +37,12 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
-from wire.canonical_json import CanonicalError
-from wire.ceremony_context import allowed_protocols
-from wire.freeze import FROZEN_TYPES
-from wire.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
-from wire.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
+from wire.ceremonies.ceremony_context import allowed_protocols
+from wire.codec.canonical_json import CanonicalError
+from wire.intents.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
+from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
 from wire.software_version import parse_version
+from wire.votes.freeze import FROZEN_TYPES
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE_ACTOR = Actor.system("schedule")

@@ -8,8 +8,8 @@ from tss.services.creation import create_request
 from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, wrong_state
 from vaults.models import GroupStatus
-from wire.fee_bump import build_replacement_batch, can_be_replaced
-from wire.signed_request import SignedHttpRequest, SignedRequestChain
+from wire.signing.fee_bump import build_replacement_batch, can_be_replaced
+from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
 
 
 def replace_request(

@@ -1,11 +1,11 @@
-"""The service that freezes a vault on a holder's signed statement (`wire.freeze`)."""
+"""The service that freezes a vault on a holder's signed statement (`wire.votes.freeze`)."""
 
 from datetime import UTC, datetime, timedelta
 
 from django.db import transaction
 from django.utils import timezone
 
-from quorate.runtime import pubsub
+from foundation.runtime import pubsub
 from tss import freezes
 from tss.models import Freeze
 from tss.requests.expiry import recheck_requests
@@ -14,9 +14,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
-from wire.fields import WireError
-from wire.freeze import MAX_AHEAD_MS
-from wire.freeze import SignedFreeze as FreezeStatement
+from wire.codec.fields import WireError
+from wire.votes.freeze import MAX_AHEAD_MS
+from wire.votes.freeze import SignedFreeze as FreezeStatement
 
 # A freeze is submitted right after it is signed. This limit prevents the replay of an old statement.
 _MAX_AGE = timedelta(milliseconds=MAX_AHEAD_MS)

@@ -43,8 +43,8 @@ def upgrade_group(
 ) -> TssRequest:
     """Create the RoleChange that promotes the group to Main. Holders of both groups must approve (R16).
 
-    `original_main` is `wire.intent.RETIRED` or `CONVERTED`. Raises ServiceError 2029 unless the group is a
-    Signing group with shares, and otherwise like `create_request`.
+    `original_main` is `wire.intents.intent.RETIRED` or `CONVERTED`. Raises ServiceError 2029 unless the group
+    is a Signing group with shares, and otherwise like `create_request`.
     """
     if group.type != GroupType.SIGNING:
         raise wrong_state(f"Only a Signing group can become the Main group. This group is a {group.type}.")

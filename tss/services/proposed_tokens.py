@@ -8,8 +8,8 @@ from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Vault
 from vaults.policy_input import normalize_rules
-from wire.address_book import AddressBook
-from wire.fields import WireError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook
 
 
 def check_proposed_tokens(vault: Vault, changes: Mapping[str, Any] | None, path: str = "") -> list[str]:

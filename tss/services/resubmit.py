@@ -15,9 +15,9 @@ from vaults.errors import wrong_state
 from vaults.models import GroupType
 from vaults.policies import parse_policy
 from vaults.services import HolderChoice
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.canonical_json import CanonicalError
-from wire.fields import WireError
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 
 # Requests of these types are resubmitted with their source group, which differs from their target group.
 _TYPES_WITH_OTHER_SOURCE = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)

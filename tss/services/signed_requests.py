@@ -2,7 +2,7 @@
 
 from tss.builders import RequestParams
 from tss.documents import parse_intent
-from wire.signed_request import MAX_HTTP_REQUESTS, SignedHttpRequest, SignedRequestChain
+from wire.signing.signed_request import MAX_HTTP_REQUESTS, SignedHttpRequest, SignedRequestChain
 
 
 def encode_signed_request(params: RequestParams) -> str:

@@ -1,4 +1,4 @@
-"""The coordinator's copy of each node's epochs, which the node's changes keep current (`wire.state_changes`).
+"""The coordinator's copy of each node's epochs, which the node's changes keep current.
 
 A group is compared with the database when the node's epoch or the group's share sets change, and then once a
 minute for as long as they disagree. A sync request therefore does not read the groups that are settled.
@@ -12,12 +12,12 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 from django.utils import timezone
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.models import NodeEpoch, NodeReport, ShareSet
 from vaults.models import Group, Holder, Node
 from vaults.selectors import parse_id
-from wire.node_api_limits import MAX_EPOCHS
-from wire.state_changes import StateChanges
+from wire.node_api.node_api_limits import MAX_EPOCHS
+from wire.node_api.state_changes import StateChanges
 
 # This time is due by the clock of every host.
 _AT_ONCE = datetime(2000, 1, 1, tzinfo=UTC)

@@ -1,4 +1,4 @@
-"""The choice of requests for a node that is near its limit of open requests (`wire/open_request_limits.py`).
+"""The choice of requests for a node that is near its limit of open requests.
 
 The requests for which the node has no room wait at the coordinator until older requests have ended.
 """
@@ -13,12 +13,12 @@ from django.db.models import Case, Expression, Q, QuerySet, When
 from django.db.models.functions import Length
 from django.utils import timezone
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tss.models import OPEN_STATES, NodeBacklog, RequestType, State, TssRequest
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import whole_length
 from vaults.models import Node
-from wire import open_request_limits as limits
+from wire.node_api import open_request_limits as limits
 from wire.software_version import parse_version
 
 _RESERVES_SINCE = (0, 3, 0)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
-from quorate.runtime import pubsub
+from foundation.runtime import pubsub
 from tss.approval_cache import get_voters
 from tss.models import Ceremony, TssRequest
 

@@ -2,7 +2,7 @@
 
 import uuid
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.models import PolicyStatement
 from tss.sync import notify_nodes
 from vaults.models import Holder, Node

@@ -13,7 +13,7 @@ from typing import Any
 
 from django.db.models import Exists, Q, QuerySet
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from tss.documents import parse_intent
 from tss.models import Decision, Proofs, ProvedSet, ShareSet, State, TssRequest, Voter
 from tss.proofs import NOTHING_VERIFIED, VerifiedHistory, build_documents

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.db import BoundQuery
+from foundation.db import BoundQuery
 from tss import proofs
 from tss.approval_cache import get_voters
 from tss.models import Ceremony, CeremonyState, Proofs, TssRequest
@@ -17,7 +17,7 @@ from tss.proofs import VerifiedHistory, to_base64
 from tss.sync import proof_cache
 from vaults.models import Node
 from vaults.representation import is_online
-from wire.envelope import Envelope
+from wire.ceremonies.envelope import Envelope
 
 # A node fetches a request with a longer certificate chain, in Base64 characters, with a sync request.
 _MAX_PUSHED_CERTIFICATES = 1 << 17

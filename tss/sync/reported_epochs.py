@@ -15,14 +15,14 @@ from typing import Any
 from django.db.models import Exists, F, Max, OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce
 
-from quorate.audit import throttle
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.audit import throttle
+from foundation.db import BoundQuery, CompiledQuery
 from tss.models import Ceremony, CeremonyState, ReportedSet
 from tss.sync import proof_cache
 from vaults.actors import Actor
 from vaults.models import Group, Holder, HolderStatus, Node
 from vaults.selectors import parse_id
-from wire.node_api_limits import MAX_EPOCHS
+from wire.node_api.node_api_limits import MAX_EPOCHS
 
 
 def missing_sets_query(vault_id: uuid.UUID) -> BoundQuery:

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.db import batched_writes
+from foundation.db import batched_writes
 from tss import job_queue, webhook_events
 from tss.approval_cache import cache_approvals, get_approvals
 from tss.ceremonies import startup
@@ -31,7 +31,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit
 from tss.sync import notify_nodes, push_events
 from tss.vote_tally import tally_votes
 from vaults.actors import Actor
-from wire.node_request_signature import MAX_SKEW_MS
+from wire.node_api.node_request_signature import MAX_SKEW_MS
 
 T = TypeVar("T")
 logger = logging.getLogger(__name__)

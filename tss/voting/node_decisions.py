@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from django.utils import timezone
 
-from quorate.audit import throttle
-from quorate.db import CompiledQuery, execute_batch
+from foundation.audit import throttle
+from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_approvals, cache_voters, get_voters
 from tss.ceremonies import supervisor
 from tss.documents import get_holder_cards
@@ -28,11 +28,11 @@ from tss.sync import proof_cache
 from tss.voting.apply_decision import VerifiedDecision, count_decisions
 from vaults.actors import Actor
 from vaults.models import Node
-from wire import approval as wire_approval
-from wire.canonical_json import Json
-from wire.fields import FieldReader
-from wire.holder_card import HolderCard
-from wire.node_api_limits import MAX_CODE, MAX_REASON
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader
+from wire.holders.holder_card import HolderCard
+from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON
+from wire.votes import approval as wire_approval
 
 # A node may change its refusal while its operator fixes the problem, but it must not fill the log.
 _MAX_REFUSALS = 20

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from django.utils import timezone
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tss.documents import get_holder_cards, parse_intent
 from tss.errors import ItemRefused
 from tss.models import SignedBy, TssRequest, Voter
@@ -14,11 +14,11 @@ from tss.voting.apply_decision import VerifiedDecision, count_decision
 from tss.voting.node_decisions import record_voter_audit_event, require_voter
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.canonical_json import Json
-from wire.holder_card import HolderCard
-from wire.passkey_approval import PasskeyApproval
-from wire.vote_checks import verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.codec.canonical_json import Json
+from wire.holders.holder_card import HolderCard
+from wire.votes.passkey_approval import PasskeyApproval
+from wire.votes.vote_checks import verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 # This many of a holder's newest requests are searched for the request to which a wrong signature belongs.
 _MAX_CANDIDATES = 20

@@ -17,13 +17,13 @@ from django.utils import timezone
 from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 
-from quorate.db import BoundQuery, CompiledQuery
+from foundation.db import BoundQuery, CompiledQuery
 from vaults.actors import Actor
 from vaults.api import denial_audit
 from vaults.api.signatures import SignedRequestParts, find_signed_message
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey
-from wire.signed_request import SignedHttpRequest
+from wire.signing.signed_request import SignedHttpRequest
 
 KEY_HEADER = "BIZ-API-KEY"
 NONCE_HEADER = "BIZ-API-NONCE"

@@ -8,8 +8,8 @@ from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from quorate.db import BoundQuery, preload
-from quorate.runtime import prefer_wait
+from foundation.db import BoundQuery, preload
+from foundation.runtime import prefer_wait
 from vaults.actors import Actor
 from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit
 from vaults.api.authentication import get_asgi_request, get_credential

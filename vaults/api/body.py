@@ -8,10 +8,10 @@ meaning of the request.
 from typing import Any, TypeVar
 
 from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, missing
-from wire.canonical_json import MAX_SAFE_INTEGER, Json
-from wire.client_fields import ClientFields
-from wire.fields import FieldReader
-from wire.record import Record
+from wire.codec.canonical_json import MAX_SAFE_INTEGER, Json
+from wire.codec.client_fields import ClientFields
+from wire.codec.fields import FieldReader
+from wire.codec.record import Record
 
 R = TypeVar("R", bound=Record)
 

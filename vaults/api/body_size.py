@@ -2,8 +2,8 @@
 
 import re
 
-from wire.canonical_json import Json
-from wire.intent import POLICY_CHANGE
+from wire.codec.canonical_json import Json
+from wire.intents.intent import POLICY_CHANGE
 
 _POLICY_PATH = re.compile(r"/v2/vaults/[^/]+/(?:policy|requests)$")
 

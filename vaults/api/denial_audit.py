@@ -3,7 +3,7 @@
 from django.core.handlers.asgi import ASGIRequest
 from django.db import transaction
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey

@@ -17,7 +17,7 @@ from rest_framework import exceptions
 from vaults.api.converters import is_id
 from vaults.errors import ErrorCode, RateLimitError, ServiceError
 from vaults.responses import Error
-from wire.canonical_json import CanonicalError
+from wire.codec.canonical_json import CanonicalError
 
 logger = logging.getLogger("quorate.api")
 

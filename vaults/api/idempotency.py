@@ -19,14 +19,14 @@ from django.core.handlers.asgi import ASGIRequest
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.db import BoundQuery, execute_deferred, insert_sql, preload, update_sql
 from mpc.encoding import tagged_hash
-from quorate.db import BoundQuery, execute_deferred, insert_sql, preload, update_sql
 from vaults.api import denial_audit
 from vaults.api.authentication import ApiCredential
 from vaults.api.errors import SerializedResponse, as_service_error, describe_request, serialize_error
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
-from wire.signed_request import EXPECTED_GROUP
+from wire.signing.signed_request import EXPECTED_GROUP
 
 logger = logging.getLogger("quorate.api")
 

@@ -7,7 +7,7 @@ from django.conf import settings
 from rest_framework.parsers import BaseParser
 
 from vaults.api.body_size import has_address_book, may_have_address_book
-from wire.canonical_json import CanonicalError, parse_json
+from wire.codec.canonical_json import CanonicalError, parse_json
 
 
 class StrictJsonParser(BaseParser):

@@ -2,7 +2,7 @@
 
 from django.conf import settings
 
-from quorate.runtime import rate_limiter
+from foundation.runtime import rate_limiter
 from vaults.errors import RateLimitError
 from vaults.models import ApiKey
 

@@ -17,9 +17,9 @@ from vaults.api.operations import (
 from vaults.api.pagination import DEFAULT_LIMIT, MAX_LIMIT
 from vaults.models import GroupType, VaultType
 from vaults.policies import RULES
-from wire.intent import REQUEST_TYPES
-from wire.manifest import MAX_PARTICIPANTS
-from wire.vault_policy import CREATORS, MAX_GRACE_MS, MIN_APPROVALS
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.intents.intent import REQUEST_TYPES
+from wire.policy.vault_policy import CREATORS, MAX_GRACE_MS, MIN_APPROVALS
 
 _NAME = {"type": "string", "minLength": 1, "maxLength": 100}
 PARTICIPANTS: Schema = {"type": "integer", "minimum": 2, "maximum": MAX_PARTICIPANTS}

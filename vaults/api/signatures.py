@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nacl.signing import SigningKey
 
-from wire.api_signature import double_sha256, is_signed_by
+from wire.signing.api_signature import double_sha256, is_signed_by
 
 # Cobo's SDK sends this body if all optional fields are unset, but signs it as an empty body.
 _EMPTY_OBJECT = b"{}"

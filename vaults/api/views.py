@@ -9,7 +9,7 @@ from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupType, Project, Vault, VaultType
 from vaults.recovery_overlap import overlap_warning_for_group
-from wire.manifest import MAX_PARTICIPANTS
+from wire.holders.manifest import MAX_PARTICIPANTS
 
 _MAX_GROUP_IDS = 50
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from django.db import transaction
 
-from quorate.webhooks import outbox
+from foundation.events import outbox
 from vaults import policies, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
@@ -14,10 +14,10 @@ from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind,
 from vaults.representation import holder_type
 from vaults.services.holder_names import unique_holder_names
 from vaults.services.vaults import check_threshold, lock_vault
-from wire.canonical_json import Json
-from wire.holder_card import HolderCard
-from wire.manifest import Manifest
-from wire.policy_statement import MAX_GROUPS
+from wire.codec.canonical_json import Json
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.policy.policy_statement import MAX_GROUPS
 
 _ROLE = {GroupType.MAIN: "main", GroupType.SIGNING: "signing", GroupType.RECOVERY: "recovery"}
 _HOLDER_TYPES = ("API", "Cobo", "Mobile")

@@ -7,14 +7,14 @@ from hashlib import sha256
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from quorate.webhooks import outbox
+from foundation.events import outbox
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Node, NodeKind, Organisation
 from vaults.text_validation import validate_name
-from wire.canonical_json import Json
-from wire.fields import WireError
-from wire.holder_card import HolderCard
+from wire.codec.canonical_json import Json
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
 
 _CODE_LIFETIME_S = 7 * 24 * 3600
 # A node that `restore_node` recreated has a name with this prefix until it enrols again.

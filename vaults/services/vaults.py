@@ -7,14 +7,14 @@ from django.db import IntegrityError, connection, transaction
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.db import RawSql, execute_batch
-from quorate.webhooks import outbox
+from foundation.db import RawSql, execute_batch
+from foundation.events import outbox
 from vaults import policies, representation, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
-from wire.manifest import MAX_PARTICIPANTS
+from wire.holders.manifest import MAX_PARTICIPANTS
 
 _MAX_PROJECT_NAME = 100
 _MAX_VAULT_NAME = 30

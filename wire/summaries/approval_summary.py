@@ -6,7 +6,7 @@ It comes from the signed documents. The caller supplies only the names of the re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from wire.intent import Intent
+from wire.intents.intent import Intent
 from wire.summaries.changes import JOINS, LEAVES, list_changes, member_changes
 from wire.summaries.descriptor_previews import MAX_SUMMARY_PREVIEWS, add_previews
 from wire.summaries.documents import ChangeRow, ParsedDocuments

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from wire.intent import (
+from wire.intents.intent import (
     ERASE,
     EXPORT,
     IMPORT,

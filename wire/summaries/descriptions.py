@@ -24,9 +24,9 @@ from chains.erc7730.descriptor import Descriptor
 from chains.erc7730.formats import format_raw
 from chains.erc7730.rendering import Container, Description, describe_call, describe_message
 from chains.evm_networks import labelled_name
-from wire.address_book import AddressBook, NamedContract
-from wire.fields import WireError
-from wire.payloads import DecodedMessage, DecodedPayload, DecodedTypedData
+from wire.codec.fields import WireError
+from wire.intents.payloads import DecodedMessage, DecodedPayload, DecodedTypedData
+from wire.policy.address_book import AddressBook, NamedContract
 from wire.summaries.effects import is_fee
 from wire.summaries.facts import NOT_IN_BOOK, CallDescription, DescriptionRow
 from wire.summaries.senders import THIS_VAULT

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from chains.erc7730.budget import Budget
 from chains.erc7730.outline import FormatOutline, outline_descriptor
-from wire.attachments import AttachmentLoader
-from wire.contract_descriptors import ContractDescriptors
+from wire.policy.attachments import AttachmentLoader
+from wire.policy.contract_descriptors import ContractDescriptors
 from wire.summaries.documents import ChangeRow
 
 # A summary has the previews of this many descriptors. The list of all changes has the others too.

@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from chains.erc7730.outline import FormatOutline
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook
-from wire.fields import WireError
-from wire.intent import REFRESH, RESHARE, Intent
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.intents.intent import REFRESH, RESHARE, Intent
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)

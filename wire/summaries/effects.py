@@ -29,9 +29,9 @@ from chains.decoders.effects import (
     account_kind,
 )
 from chains.lost_payments import pays_own_contract, pays_zero_address
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook
-from wire.operations import operation_asset
-from wire.required_memos import explain_wrong_memo, has_wrong_memo
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.operations import operation_asset
+from wire.policy.required_memos import explain_wrong_memo, has_wrong_memo
 
 # The maximum number of phrases in a summary. The full list of effects is shown beside the messages.
 MAX_SUMMARY_PHRASES = 8

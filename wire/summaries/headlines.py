@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from wire.intent import (
+from wire.intents.intent import (
     CONVERTED,
     ERASE,
     EXPORT,

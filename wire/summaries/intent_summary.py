@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from wire.intent import Intent
+from wire.intents.intent import Intent
 from wire.summaries.changes import MemberChange, list_changes, list_guarantees, member_changes
 from wire.summaries.documents import ChangeRow, ParsedDocuments
 from wire.summaries.headlines import describe_intent

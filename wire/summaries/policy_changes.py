@@ -6,12 +6,12 @@ from operator import itemgetter
 
 from chains import evm_networks
 from chains.amounts import format_amounts, is_within
-from wire.address_book import AddressBook, NamedRecipient
-from wire.canonical_json import Json
-from wire.intent import POLICY_CHANGE
-from wire.recipient_names import name_appearances
+from wire.codec.canonical_json import Json
+from wire.intents.intent import POLICY_CHANGE
+from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.recipient_names import name_appearances
+from wire.policy.vault_policy import SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
-from wire.vault_policy import SpendingTier, VaultPolicy
 
 # This text marks a recipient whose address resembles a known address.
 LOOKALIKE = "WARNING: this address resembles"

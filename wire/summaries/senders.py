@@ -20,9 +20,9 @@ from chains.schemes import ECDSA
 from mpc.base58 import b58encode
 from mpc.bip445 import tweaked_key
 from mpc.xpub import path_text
-from wire.intent import ExpectedKey
-from wire.payloads import DecodedMessage, DecodedPayload
-from wire.sign_batch import SignBatch
+from wire.intents.intent import ExpectedKey
+from wire.intents.payloads import DecodedMessage, DecodedPayload
+from wire.intents.sign_batch import SignBatch
 from wire.summaries.facts import Fact
 
 THIS_VAULT = "This vault"

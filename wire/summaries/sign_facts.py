@@ -21,11 +21,11 @@ from chains.decoders.effects import (
     account_kind,
 )
 from chains.decoders.evm_contracts import native_coin
-from wire.address_book import AddressBook
-from wire.intent import Intent
-from wire.payloads import DecodedPayload, DecodedTypedData, DecodedUserOperation
-from wire.required_memos import explain_wrong_memo
-from wire.spending import total_spent
+from wire.intents.intent import Intent
+from wire.intents.payloads import DecodedPayload, DecodedTypedData, DecodedUserOperation
+from wire.policy.address_book import AddressBook
+from wire.policy.required_memos import explain_wrong_memo
+from wire.policy.spending import total_spent
 from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.effects import format_amount, format_operation, format_time, is_fee, is_fully_decoded
 from wire.summaries.facts import NOT_IN_BOOK, CallDescription, Fact, FactSection

@@ -20,14 +20,14 @@ from chains.decoders.effects import (
     TextEffect,
     UnknownEffect,
 )
-from wire import intent as intents
-from wire.address_book import AddressBook
-from wire.conflict_keys import evm_payments
-from wire.intent import Intent
-from wire.spending import total_spent
+from wire.intents import intent as intents
+from wire.intents.intent import Intent
+from wire.policy.address_book import AddressBook
+from wire.policy.spending import total_spent
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.conflict_keys import evm_payments
 from wire.summaries.documents import ROLE_NAMES, keeps_policy, verified_book
 from wire.summaries.effects import format_amount, format_operation, is_fee
-from wire.vault_policy import VaultPolicy
 
 TYPE_TITLES: Mapping[str, str] = {
     intents.KEY_GEN: "Generate key",

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from chains.decoders import registry, solana
 from chains.schemes import ED25519, ED25519_COBO
-from wire.sign_batch import SignBatch
+from wire.intents.sign_batch import SignBatch
 
 BLOCKHASH_EXPIRY_WARNING = (
     "The transaction uses a recent blockhash, which expires on Solana after about a minute, so it will"

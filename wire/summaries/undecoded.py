@@ -9,8 +9,8 @@ from chains.decoders.effects import UnknownEffect
 from chains.decoders.evm_contracts import native_coin
 from chains.decoders.evm_lookalikes import guess_transaction
 from chains.decoders.registry import parse_transaction
-from wire.address_book import AddressBook
-from wire.payloads import DecodedMessage, DecodedPayload
+from wire.intents.payloads import DecodedMessage, DecodedPayload
+from wire.policy.address_book import AddressBook
 from wire.summaries.effects import format_amount
 from wire.summaries.facts import Fact
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from wire.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN
+from wire.intents.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN
 from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
 from wire.summaries.documents import ParsedDocuments

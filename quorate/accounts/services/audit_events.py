@@ -5,7 +5,7 @@ from unicodedata import normalize
 
 from django.contrib.auth.models import User
 
-from quorate.audit import services as audit
+from foundation.audit import services as audit
 
 
 def record_account_event(user: User, act: str, **detail: Any) -> None:

@@ -1,4 +1,4 @@
-"""Emergency freeze of a vault with a passkey, from any device. `wire.freeze` defines the signed statement."""
+"""Emergency freeze of a vault with a passkey, from any device."""
 
 import time
 from dataclasses import replace
@@ -16,13 +16,13 @@ from vaults.actors import Actor
 from vaults.errors import HTTP_STATUS, ServiceError
 from vaults.models import Member, Node, Vault
 from vaults.scopes import VOTING_ROLES
-from wire.approval import APPROVE
-from wire.canonical_json import Json
-from wire.freeze import SignedFreeze
-from wire.holder_card import HolderCard
-from wire.passkey_approval import PasskeyApproval, build_challenge
-from wire.vote_checks import verify_passkey
-from wire.webauthn_assertion import PasskeyError
+from wire.codec.canonical_json import Json
+from wire.holders.holder_card import HolderCard
+from wire.votes.approval import APPROVE
+from wire.votes.freeze import SignedFreeze
+from wire.votes.passkey_approval import PasskeyApproval, build_challenge
+from wire.votes.vote_checks import verify_passkey
+from wire.votes.webauthn_assertion import PasskeyError
 
 
 def assertion_options(*, user: User, vault_id: str) -> dict[str, Any]:

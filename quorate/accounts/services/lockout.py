@@ -6,10 +6,10 @@ from django.db import IntegrityError, transaction
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import LoginTries
 from quorate.accounts.services.audit_events import record_denied_login
-from quorate.audit import throttle
 
 WINDOW = timedelta(minutes=15)
 MAX_ATTEMPTS_PER_USERNAME, MAX_ATTEMPTS_PER_IP = 5, 30

@@ -6,14 +6,14 @@ from django.contrib.auth import authenticate
 from django.contrib.auth.models import User
 from django.db import transaction
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import OneTimeCodes, Passkey
 from quorate.accounts.services import challenges, lockout, passkeys, totp, webauthn
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
-from quorate.audit import throttle
-from wire.canonical_json import Json
-from wire.passkey_credential import PasskeyCredential
-from wire.webauthn_assertion import PasskeyError, verify_assertion
+from wire.codec.canonical_json import Json
+from wire.holders.passkey_credential import PasskeyCredential
+from wire.votes.webauthn_assertion import PasskeyError, verify_assertion
 
 _WRONG_CREDENTIALS_MESSAGE = (
     "The username, password or code is incorrect. "

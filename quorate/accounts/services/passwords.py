@@ -5,10 +5,10 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import transaction
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import lockout
 from quorate.accounts.services.audit_events import record_account_event
-from quorate.audit import throttle
 
 
 def validate_new_password(user: User, password: str) -> None:

@@ -12,11 +12,11 @@ from django.contrib.auth.models import User
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import Invitation, OneTimeCodes, Passkey, ProviderAccount, RecoveryCode
 from quorate.accounts.services import lockout, passwords
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
-from quorate.audit import throttle
 from vaults.actors import Actor
 
 LIFETIME = timedelta(hours=1)

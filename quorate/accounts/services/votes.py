@@ -8,11 +8,11 @@ from django.conf import settings
 from django.contrib.auth.models import User
 from nacl.signing import SigningKey
 
+from foundation.audit import throttle
 from mpc.encoding import tagged_hash
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import passkeys, webauthn
-from quorate.audit import throttle
 from tss.documents import get_holder_cards, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Approval, Decision, SignedBy, TssRequest
@@ -22,12 +22,12 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Member, Node
 from vaults.scopes import VOTING_ROLES
-from wire.canonical_json import CanonicalError, Json, canonical_bytes, check_value
-from wire.fields import WireError
-from wire.holder_card import HolderCard
-from wire.passkey_approval import MAX_REASON, PasskeyApproval, build_challenge
-from wire.vote_checks import verify_passkey_for_intent
-from wire.webauthn_assertion import PasskeyError
+from wire.codec.canonical_json import CanonicalError, Json, canonical_bytes, check_value
+from wire.codec.fields import WireError
+from wire.holders.holder_card import HolderCard
+from wire.votes.passkey_approval import MAX_REASON, PasskeyApproval, build_challenge
+from wire.votes.vote_checks import verify_passkey_for_intent
+from wire.votes.webauthn_assertion import PasskeyError
 
 # The length of the confirmation code that a node sends to its holder (R33).
 CODE_DIGITS = 6

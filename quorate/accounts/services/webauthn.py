@@ -12,9 +12,9 @@ from fido2.server import Fido2Server
 from fido2.webauthn import PublicKeyCredentialRpEntity, RegistrationResponse
 
 from quorate.accounts.errors import field_error
-from wire.canonical_json import CanonicalError, Json, parse_json
-from wire.fields import WireError
-from wire.passkey_credential import EDDSA, ES256, MAX_ID_SIZE, RS256, RSA_EXPONENT, PasskeyCredential
+from wire.codec.canonical_json import CanonicalError, Json, parse_json
+from wire.codec.fields import WireError
+from wire.holders.passkey_credential import EDDSA, ES256, MAX_ID_SIZE, RS256, RSA_EXPONENT, PasskeyCredential
 
 # The COSE identifiers of ES256, EdDSA and RS256, in order of preference.
 ALGORITHMS = (-7, -8, -257)

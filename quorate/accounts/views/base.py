@@ -14,8 +14,8 @@ from django.utils.http import url_has_allowed_host_and_scheme
 from quorate.accounts import sessions
 from quorate.accounts.errors import AccountError
 from quorate.accounts.services import lockout
-from wire.canonical_json import CanonicalError, parse_json
-from wire.fields import FieldReader, WireError
+from wire.codec.canonical_json import CanonicalError, parse_json
+from wire.codec.fields import FieldReader, WireError
 
 View = Callable[..., HttpResponse]
 _MAX_BODY = 16_384

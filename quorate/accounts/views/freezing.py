@@ -5,7 +5,7 @@ from django.views.decorators.http import require_POST
 
 from quorate.accounts.services import freezing
 from quorate.accounts.views.base import json_view, optional_text, parse_json_body, require_login
-from wire.passkey_credential import MAX_ID_SIZE
+from wire.holders.passkey_credential import MAX_ID_SIZE
 
 
 @json_view

@@ -21,8 +21,8 @@ from quorate.accounts.views.base import (
     require_recent_login,
 )
 from vaults.models import Node
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code
-from wire.passkey_credential import PasskeyCredential
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.passkey_credential import PasskeyCredential
 
 
 @html_view

@@ -11,8 +11,8 @@ from django.views.decorators.http import require_http_methods, require_POST
 from quorate.accounts import sessions
 from quorate.accounts.services import votes
 from quorate.accounts.views.base import json_view, optional_text, parse_json_body, require_login
-from wire.approval import DECISIONS
-from wire.passkey_credential import MAX_ID_SIZE
+from wire.holders.passkey_credential import MAX_ID_SIZE
+from wire.votes.approval import DECISIONS
 
 
 @json_view

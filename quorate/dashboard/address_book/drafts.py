@@ -20,8 +20,8 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import Member, Vault
-from wire.address_book import AddressBook, NamedToken
-from wire.vault_policy import MAX_SPENDING_TIERS
+from wire.policy.address_book import AddressBook, NamedToken
+from wire.policy.vault_policy import MAX_SPENDING_TIERS
 
 OUTDATED = (
     "The draft or the vault policy has changed since you opened the page, so nothing was submitted. Check the"

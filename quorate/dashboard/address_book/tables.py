@@ -10,7 +10,9 @@ from typing import Any, NamedTuple
 
 from chains.amounts import MAX_DECIMALS, format_decimal
 from quorate.dashboard.address_book import presets
-from wire.address_book import (
+from wire.codec.fields import WireError
+from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.policy.address_book import (
     MAX_CONTRACTS,
     MAX_RECIPIENTS,
     MAX_TOKENS,
@@ -18,9 +20,8 @@ from wire.address_book import (
     NamedRecipient,
     NamedToken,
 )
-from wire.fields import WireError
-from wire.manifest import MAX_PARTICIPANTS
-from wire.recipient_names import find_lookalike_names
+from wire.policy.recipient_names import find_lookalike_names
+from wire.policy.vault_policy import MAX_SPENDING_TIERS, MIN_APPROVALS, VaultPolicy
 from wire.typed_input import (
     chain_name,
     evm_chain_id,
@@ -31,7 +32,6 @@ from wire.typed_input import (
     parse_symbol,
 )
 from wire.user_input import UserInputError
-from wire.vault_policy import MAX_SPENDING_TIERS, MIN_APPROVALS, VaultPolicy
 
 # A row has one value for each column of its table, spelled as the policy spells it. It ends before an
 # optional column in which it has no value.

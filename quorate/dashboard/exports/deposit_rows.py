@@ -12,7 +12,7 @@ from django.utils import timezone
 from chains.evm_networks import display_name
 from mpc.xpub import path_text
 from quorate.dashboard.exports.csv_writer import format_id, read_newest_first
-from quorate.dashboard.payment_status import DEPOSIT_STATUSES
+from quorate.dashboard.payments.payment_status import DEPOSIT_STATUSES
 from quorate.deposits.models import AddressBalance, Deposit, DepositState
 from quorate.deposits.representation import format_signed
 from quorate.deposits.selectors import select_deposits

@@ -13,25 +13,25 @@ from django.utils import timezone
 from chains import evm_networks
 from chains.decoders.effects import NETWORK, DetailEffect, Effect, PaymentEffect
 from mpc.xpub import path_text
-from quorate.dashboard import payment_status
+from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.exports import deposit_rows
 from quorate.dashboard.exports.csv_writer import csv_response, format_id, read_newest_first
 from quorate.dashboard.forms.base import form_view, require_member
-from quorate.dashboard.labels import label_for
-from quorate.dashboard.transfer_details import coin_symbol
+from quorate.dashboard.payments import payment_status
+from quorate.dashboard.payments.transfer_details import coin_symbol
 from quorate.payments.models import Attempt
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest
 from vaults.models import Organisation
-from wire.address_book import AddressBook
-from wire.canonical_json import CanonicalError
-from wire.conflict_keys import evm_payments, payload_conflict_keys
-from wire.fields import WireError
-from wire.intent import Intent
-from wire.payloads import DecodedPayload
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.intents.payloads import DecodedPayload
+from wire.policy.address_book import AddressBook
+from wire.signing.conflict_keys import evm_payments, payload_conflict_keys
+from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 from wire.summaries.effects import describe_effect
-from wire.transfer_request import COIN_DECIMALS, format_amount
 
 # Spreadsheets refer to columns by position, so new columns go at the end.
 _COLUMNS = (

@@ -8,9 +8,9 @@ from typing import Any
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 
 from quorate.dashboard import selectors
-from quorate.dashboard.deposit_addresses import address_choices, parse_address_query
+from quorate.dashboard.deposits.deposit_addresses import address_choices, parse_address_query
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.sign_details import FILE_EXTENSIONS, load_message_details
+from quorate.dashboard.requests.sign_details import FILE_EXTENSIONS, load_message_details
 from quorate.dashboard.views import get_request_or_404, get_vault_or_404
 from tss.reports import verification_documents
 from vaults import representation

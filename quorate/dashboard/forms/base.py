@@ -21,7 +21,7 @@ from django.views.decorators.http import require_http_methods
 
 from quorate.accounts import sessions
 from quorate.dashboard.account_urls import LOGIN
-from quorate.dashboard.labels import as_sentence, humanize_sentence
+from quorate.dashboard.display.labels import as_sentence, humanize_sentence
 from quorate.dashboard.permissions import Viewer, get_viewer
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError

@@ -9,8 +9,8 @@ from django.http import HttpResponse
 
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.forms.base import MemberContext
-from quorate.dashboard.forms.request_actions import preview_or_submit
-from quorate.dashboard.request_progress import Step, number_steps, work_steps
+from quorate.dashboard.requests.request_actions import preview_or_submit
+from quorate.dashboard.requests.request_progress import Step, number_steps, work_steps
 from tss.models import TssRequest
 
 BACK_UP = "Every holder who receives a share makes a new backup."

@@ -18,7 +18,7 @@ from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import service_nodes
 from vaults.services import HolderChoice
-from wire.manifest import MAX_PARTICIPANTS
+from wire.holders.manifest import MAX_PARTICIPANTS
 
 NOT_OFFERED = "This choice is not available, or is no longer available. Choose from the list below."
 

@@ -9,7 +9,7 @@ from django import forms
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from wire.address_book import NamedRecipient
+from wire.policy.address_book import NamedRecipient
 from wire.typed_input import chain_name, parse_amount
 from wire.user_input import UserInputError
 

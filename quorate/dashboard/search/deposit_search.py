@@ -16,7 +16,7 @@ from quorate.deposits.models import Deposit
 from quorate.payments.models import WatchedAddress
 from vaults.selectors import parse_id
 from wire import typed_input
-from wire.address_book import EMPTY_ADDRESS_BOOK, AddressBook
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook
 from wire.user_input import UserInputError
 
 _SHOWN = 10

@@ -10,9 +10,9 @@ from datetime import datetime
 
 from django.db.models import Q, QuerySet
 
-from quorate.audit import selectors as audit
-from quorate.audit.models import AuditRow, PendingEvent
-from quorate.audit.sequencer import append_pending
+from foundation.audit import selectors as audit
+from foundation.audit.models import AuditRow, PendingEvent
+from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.search.terms import request_terms
 from quorate.payments.models import Attempt

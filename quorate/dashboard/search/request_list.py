@@ -9,10 +9,10 @@ from django.db import connection
 from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
+from quorate.dashboard.display.labels import TYPE_LABELS
 from quorate.dashboard.forms.date_range import DateRangeForm
-from quorate.dashboard.labels import TYPE_LABELS
 from quorate.dashboard.models import SearchTerm
-from quorate.dashboard.payment_status import prefetch_transfers
+from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search import index
 from quorate.dashboard.search.query import term_conditions

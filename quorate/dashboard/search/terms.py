@@ -35,12 +35,12 @@ from chains.solana_token_account import TOKEN_ACCOUNT_LABEL
 from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from quorate.dashboard.models import MAX_TERM_LENGTH
-from quorate.dashboard.summaries import load_documents
+from quorate.dashboard.requests.summaries import load_documents
 from tss.ceremonies import signatures
 from tss.models import RequestType, TssRequest
-from wire.address_book import AddressBook
-from wire.conflict_keys import evm_payments
-from wire.intent import Intent
+from wire.intents.intent import Intent
+from wire.policy.address_book import AddressBook
+from wire.signing.conflict_keys import evm_payments
 from wire.typed_input import remove_invisible
 
 logger = logging.getLogger(__name__)

@@ -6,7 +6,7 @@ from django import template
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from quorate.dashboard.audit_events import Phrase
+from quorate.dashboard.audit.audit_events import Phrase
 from quorate.dashboard.templatetags.quorate import neutral
 
 register = template.Library()

@@ -7,8 +7,9 @@ from django import template
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
-from quorate.dashboard import labels, payment_status
-from quorate.dashboard.untrusted_text import SanitizedText, sanitize_text
+from quorate.dashboard.display import labels
+from quorate.dashboard.display.untrusted_text import SanitizedText, sanitize_text
+from quorate.dashboard.payments import payment_status
 from tss.models import TssRequest
 from vaults.representation import is_online
 

@@ -16,7 +16,7 @@ from vaults.api.pagination import CREATION_ORDER, paginate_without_total
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, not_found
 from vaults.selectors import parse_id
-from wire.client_fields import ClientFields
+from wire.codec.client_fields import ClientFields
 
 _DEPOSIT_SCOPE, _BALANCE_SCOPE, _TAG = "mpc_key_group.read", "mpc_vault.read", "Deposits"
 

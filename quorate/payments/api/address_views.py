@@ -13,7 +13,7 @@ from vaults.api.pagination import paginate_without_total
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors
-from wire.client_fields import ClientFields, read_external_id
+from wire.codec.client_fields import ClientFields, read_external_id
 
 _TAG = "Deposits"
 

@@ -18,8 +18,8 @@ from vaults.api.base import ApiRequest
 from vaults.errors import ServiceError, as_api_errors, invalid
 from vaults.models import Vault
 from vaults.text_validation import check_text
-from wire.client_fields import ClientFields
-from wire.transfer_request import TransferRequest, parse_address
+from wire.codec.client_fields import ClientFields
+from wire.signing.transfer_request import TransferRequest, parse_address
 
 _ROW_FIELDS = ("to", "asset", "amount", "external_id", "description")
 _MAX_DESCRIPTION = 1000

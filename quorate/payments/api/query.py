@@ -9,8 +9,8 @@ from tss.api import filters
 from vaults.api.base import ApiRequest
 from vaults.errors import as_api_errors, invalid
 from vaults.models import Vault
-from wire.canonical_json import MAX_SAFE_INTEGER
-from wire.transfer_request import parse_address
+from wire.codec.canonical_json import MAX_SAFE_INTEGER
+from wire.signing.transfer_request import parse_address
 
 
 def parse_chain_id(request: ApiRequest) -> int:

@@ -6,8 +6,8 @@ from quorate.payments.models import TransferState
 from quorate.payments.preparation import MAX_ROWS
 from vaults.api.operations import TEXT, TIME, UUID, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
-from wire.client_fields import MAX_EXTERNAL_ID
-from wire.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
+from wire.codec.client_fields import MAX_EXTERNAL_ID
+from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
 
 ADDRESS: Schema = {"type": "string", "pattern": "^0x[0-9a-fA-F]{40}$"}
 CHAIN_ID: Schema = {"type": "integer", "minimum": 1}

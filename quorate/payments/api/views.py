@@ -26,8 +26,8 @@ from vaults.api.views import require_vault
 from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid
 from vaults.scopes import has_scope
 from vaults.selectors import get_vault
-from wire.client_fields import ClientFields, read_external_id
-from wire.transfer_request import parse_address
+from wire.codec.client_fields import ClientFields, read_external_id
+from wire.signing.transfer_request import parse_address
 
 _READ_SCOPE, _WRITE_SCOPE, _TAG = "mpc_key_group.read", "mpc_key_group.create", "Transfers"
 _UNTIL_FINAL = "the transfer is final"

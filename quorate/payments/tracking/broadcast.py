@@ -11,11 +11,11 @@ from functools import partial
 
 from django.utils import timezone
 
+from foundation.runtime import db_clock
 from quorate.payments import accounts, lifecycle, queue
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.provider import RpcProvider, parse_hash
-from quorate.runtime import db_clock
 
 _FIRST_PAUSE, _MAX_PAUSE = timedelta(seconds=4), timedelta(minutes=1)
 # These are the words of geth, Erigon, Nethermind, Besu, anvil and Hardhat for a transaction that they have.

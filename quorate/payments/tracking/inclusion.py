@@ -25,7 +25,7 @@ from quorate.payments.tracking import broadcast, evidence, finality, outcomes
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.errors import ServiceError
-from wire.transfer_request import EvmCall
+from wire.signing.transfer_request import EvmCall
 
 # One step handles at most this many nonces, so that a long queue does not delay other accounts.
 STEP_SIZE = 50

@@ -14,7 +14,7 @@ from quorate.payments.provider import Block, RpcProvider
 from quorate.payments.tracking import evidence
 from quorate.payments.tracking.evidence import Verdict
 from vaults import upgrades
-from wire.transfer_request import format_amount
+from wire.signing.transfer_request import format_amount
 
 # A pass asks again about at most this many transfers without evidence. It asks about each in every pass at
 # first, and after the first interval once per interval.

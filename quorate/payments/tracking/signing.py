@@ -19,7 +19,7 @@ from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import State, TssRequest
 from tss.services import retry_request
 from vaults.errors import ServiceError
-from wire.conflict_keys import evm_payments
+from wire.signing.conflict_keys import evm_payments
 
 # The automatic attempts of a ceremony follow each other at once. This pause lets an offline node return.
 RETRY_DELAY = timedelta(minutes=5)

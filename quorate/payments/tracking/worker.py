@@ -11,16 +11,16 @@ from datetime import timedelta
 from django.conf import settings
 from django.db.models import Q, QuerySet
 
+from foundation.runtime import db_clock
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.leases import Lease, unleased
+from foundation.runtime.thread_pool import release_connection
 from quorate.payments import queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, AttemptState, TransferState
 from quorate.payments.provider import RpcProvider, has_provider
 from quorate.payments.tracking import broadcast, gaps, outcomes, signing
 from quorate.payments.tracking.inclusion import STEP_SIZE, BlockTracker
-from quorate.runtime import db_clock
-from quorate.runtime.keyed_pool import KeyedPool
-from quorate.runtime.leases import Lease, unleased
-from quorate.runtime.thread_pool import release_connection
 from tss.errors import StaleRowError
 
 _NOW = timedelta(0)

@@ -13,11 +13,11 @@ from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from tss.models.shared_texts import unpack_json
-from wire.address_book import EMPTY_ADDRESS_BOOK
-from wire.conflict_keys import EvmPayment, evm_payments
-from wire.intent import Intent
-from wire.transfer_request import COIN_DECIMALS, EvmCall, decode_token_transfer, list_assets
-from wire.vault_policy import VaultPolicy
+from wire.intents.intent import Intent
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.policy.vault_policy import VaultPolicy
+from wire.signing.conflict_keys import EvmPayment, evm_payments
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall, decode_token_transfer, list_assets
 
 # Younger blocks are verified again, because 0.2.0 never noticed a reorg. Providers may lack older receipts.
 _SURELY_FINAL = timedelta(days=1)

@@ -13,9 +13,9 @@ from django.utils.decorators import method_decorator
 from django.views import View
 from django.views.decorators.csrf import csrf_exempt
 
-from quorate.audit import throttle
-from quorate.runtime import rate_limiter
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.audit import throttle
+from foundation.runtime import rate_limiter
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.waas.api import ceremony_responses
 from quorate.waas.api.errors import error_response
 from quorate.waas.authentication import WalletCaller, authenticate, authenticate_backup
@@ -26,7 +26,7 @@ from quorate.waas.services.backups import CeremonyUnreportedError
 from vaults.api.body import RequestBody
 from vaults.api.errors import describe_request
 from vaults.errors import RateLimitError
-from wire.canonical_json import parse_json
+from wire.codec.canonical_json import parse_json
 
 _DENIALS = (403, 404)
 

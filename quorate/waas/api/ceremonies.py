@@ -11,9 +11,9 @@ from quorate.waas.selectors import get_active_share_set, get_ceremony, parse_uui
 from quorate.waas.services import outcomes, start_ceremony
 from quorate.waas.share_layouts import ShareLayout, layout_of
 from vaults.api.body import RequestBody
-from wire.fields import WireError
-from wire.node_api_limits import MAX_WALLET_MESSAGE
-from wire.room import parse_party_id
+from wire.codec.fields import WireError
+from wire.node_api.node_api_limits import MAX_WALLET_MESSAGE
+from wire.wallets.room import parse_party_id
 
 _MAX_IDS = 100
 _MAX_ROOMS = 20

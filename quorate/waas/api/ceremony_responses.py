@@ -16,15 +16,15 @@ from django.core.handlers.asgi import ASGIRequest
 from django.http import JsonResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from quorate.runtime import long_poll, pubsub
-from quorate.runtime.thread_pool import run_in_thread
+from foundation.runtime import long_poll, pubsub
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.waas.api.errors import error_body
 from quorate.waas.errors import WalletError
 from quorate.waas.models import Ceremony, CeremonyState
 from quorate.waas.representation import serialize_completion, serialize_room
 from quorate.waas.services.outcomes import RUNNING_STATES, ceremony_key, expire
 from vaults.api.stream_limit import StreamSlot
-from wire.wallet_order import WalletOperation
+from wire.wallets.wallet_order import WalletOperation
 
 # Dynamic's clients wait 5 seconds for a JSON response by default.
 _SIGNER_WAIT_S = 4.5

@@ -11,7 +11,7 @@ from quorate.relay.errors import RelayError
 from quorate.waas.errors import WalletError
 from vaults.api.errors import describe_request
 from vaults.errors import ErrorCode, RateLimitError, ServiceError
-from wire.canonical_json import CanonicalError
+from wire.codec.canonical_json import CanonicalError
 
 logger = logging.getLogger("quorate.api")
 

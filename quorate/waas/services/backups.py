@@ -7,14 +7,14 @@ from uuid import UUID
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.events import outbox
+from foundation.runtime import pubsub
 from quorate.relay import services as relay
-from quorate.runtime import pubsub
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
 from quorate.waas.services.outcomes import expire
 from quorate.waas.services.start_ceremony import signer_key
-from quorate.webhooks import outbox
 
 # The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
 _MAX_STORED = 100

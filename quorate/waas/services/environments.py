@@ -7,7 +7,7 @@ from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node, Organisation
 from vaults.text_validation import validate_name
-from wire.user_token import Issuer, TokenError
+from wire.wallets.user_token import Issuer, TokenError
 
 
 def create_environment(

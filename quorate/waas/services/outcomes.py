@@ -10,15 +10,15 @@ from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.runtime import db_clock, pruning, pubsub
 from mpc.certificate import Certificate, Statement
 from mpc.errors import MPCError
 from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
 from quorate.relay.errors import RelayError
-from quorate.runtime import db_clock, pruning, pubsub
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet
-from wire.room_session import is_bound_to_room
-from wire.wallet_order import DOMAIN, RoomInvitation, WalletOrder
+from wire.wallets.room_session import is_bound_to_room
+from wire.wallets.wallet_order import DOMAIN, RoomInvitation, WalletOrder
 
 RUNNING_STATES = (CeremonyState.WAITING, CeremonyState.OPEN)
 
@@ -117,7 +117,7 @@ def delete_old_ceremonies() -> None:
 
 
 def ceremony_key(ceremony: Ceremony) -> str:
-    """Return the key on which a ceremony's state changes are announced (`quorate.runtime.pubsub`)."""
+    """Return the key on which a ceremony's state changes are announced (`foundation.runtime.pubsub`)."""
     return f"wallet-ceremony:{ceremony.pk}"
 
 

@@ -11,18 +11,18 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from chains.wallet_chains import ChainError, get_wallet_chain
+from foundation.events import outbox
+from foundation.runtime import db_clock, pubsub
 from mpc.encoding import tagged_hash
 from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
-from quorate.runtime import db_clock, pubsub
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
 from quorate.waas.services.outcomes import RUNNING_STATES, expire, parse_order
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
-from quorate.webhooks import outbox
 from vaults.errors import RateLimitError
-from wire.wallet_order import WalletOperation, WalletOrder
+from wire.wallets.wallet_order import WalletOperation, WalletOrder
 
 _RETRY_S = 10
 
@@ -312,7 +312,7 @@ def _check_open_ceremony_limits(caller: WalletCaller, wallet: Wallet) -> None:
 
 
 def signer_key(node_id: str) -> str:
-    """Return the key on which new work for a wallet signer is announced (`quorate.runtime.pubsub`)."""
+    """Return the key on which new work for a wallet signer is announced (`foundation.runtime.pubsub`)."""
     return f"wallet-signer:{node_id}"
 
 

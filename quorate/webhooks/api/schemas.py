@@ -1,7 +1,7 @@
 """JSON schemas of the request bodies and query parameters for webhooks."""
 
-from quorate.webhooks.catalogue import EVENT_TYPES
-from quorate.webhooks.models import DeliveryStatus, EndpointStatus
+from foundation.events.catalogue import EVENT_TYPES
+from foundation.events.models import DeliveryStatus, EndpointStatus
 from quorate.webhooks.services import MAX_DESCRIPTION, MAX_OVERLAP_HOURS
 from quorate.webhooks.ssrf import MAX_URL
 from vaults.api.operations import BOOLEAN, TIME, Schema, array, body_object, choice

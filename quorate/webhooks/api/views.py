@@ -2,10 +2,10 @@
 
 from django.utils import timezone
 
+from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
+from foundation.events.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from quorate.webhooks import representation, responses, selectors, services, signing
 from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
-from quorate.webhooks.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
-from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import ApiOperation, QueryParameter, choice, ref
 from vaults.api.pagination import paginate

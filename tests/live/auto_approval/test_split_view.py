@@ -14,7 +14,7 @@ import pytest
 
 from tests.live.secret_search import unlock_node
 from tests.live.stack import Stack
-from wire.envelope import Envelope
+from wire.ceremonies.envelope import Envelope
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -14,7 +14,7 @@ import pytest
 from playwright.sync_api import expect
 
 from signers.backups import backup_restore, file_format
-from signers.store import encryption
+from signers.store.engine import encryption
 from tests.live.console.installation import new_installation
 from tests.live.console.people import Album, Person, pair_on_a_call
 from tests.live.console.reloads import without_reload

@@ -6,10 +6,10 @@ from collections import Counter
 import httpx2
 import urllib3
 
+from foundation.events.models import OutboxEvent
+from foundation.runtime import db_clock
 from quorate.deposits import worker
 from quorate.deposits.models import ChainCursor, VaultScan
-from quorate.runtime import db_clock
-from quorate.webhooks.models import OutboxEvent
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
 

@@ -14,9 +14,9 @@ from tests.chains.test_bitcoin import ROOT
 from tests.live.differential.oracle import DECODED, REJECTED, UNKNOWN, is_decoded, mutated
 from tests.verifier.test_decoders import decode_psbt_with_both
 from wire.address_list import AddressQuery, list_addresses
-from wire.fields import WireError
-from wire.payloads import complete_new_batch, decode_payloads
-from wire.sign_batch import SignBatch, SignPayload
+from wire.codec.fields import WireError
+from wire.intents.payloads import complete_new_batch, decode_payloads
+from wire.intents.sign_batch import SignBatch, SignPayload
 
 # Bitcoin Core's default keypool.
 LOOKAHEAD = 1000

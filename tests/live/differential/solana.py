@@ -60,8 +60,8 @@ from tests.live.differential.solana_accounts import (
     writable_meta,
 )
 from tests.verifier.test_decoders import SOLANA, decode_with_both
-from wire.address_book import AddressBook, NamedToken
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedToken
 from wire.summaries import transaction_expiry
 
 _WITHOUT_SYSVARS = ("stake", "delegate stake", "deactivate stake", "withdraw", "merge stake")

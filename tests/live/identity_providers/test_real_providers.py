@@ -6,8 +6,8 @@ from functools import cache
 
 import pytest
 
+from foundation.audit import throttle
 from quorate.accounts.models import ProviderSession
-from quorate.audit import throttle
 from tests.live.identity_providers.keycloak import Keycloak
 from tests.live.identity_providers.oidc_provider import OidcProvider
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, invite, pass_minutes

@@ -7,7 +7,7 @@ from tests.client.test_client import PAYMENT
 from tests.live.manual_approval.test_hostile_coordinator import approve
 from tests.live.manual_approval.test_signing import MEMBERS, vault_with_key
 from tests.wire.builders import many_recipients
-from wire.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import AddressBook, NamedRecipient
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.timeout(600)]
 

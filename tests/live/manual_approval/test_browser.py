@@ -10,7 +10,7 @@ from tests.live.browser_users import add_approver, open_account, origin
 from tests.live.stack import Stack
 from tests.services.browser import PHONE, chromium, tab
 from tests.signers.test_confirm_page_browser import confirm_page
-from wire.fingerprint import comparison_words, grouped_code
+from wire.holders.fingerprint import comparison_words, grouped_code
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -17,12 +17,12 @@ from signers.store.identity import Fingerprint
 from tests.live.stack import Stack
 from tests.wire.builders import card as attacker_card
 from tests.wire.builders import signing_key as attacker_key
-from wire.approval import NodeApproval
-from wire.canonical_json import canonical_bytes
-from wire.holder_card import HolderCard
-from wire.intent import Intent, intent_digest
-from wire.manifest import Manifest
-from wire.vault_policy import VaultPolicy
+from wire.codec.canonical_json import canonical_bytes
+from wire.holders.holder_card import HolderCard
+from wire.holders.manifest import Manifest
+from wire.intents.intent import Intent, intent_digest
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.approval import NodeApproval
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -9,7 +9,7 @@ from benchmarks.sign_throughput import hash_of, verify
 from mpc.xpub import ExtendedPublicKey, parse_path
 from tests.live.manual_approval.test_hostile_coordinator import approve
 from tests.live.stack import Stack
-from wire.envelope import Envelope
+from wire.ceremonies.envelope import Envelope
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -9,8 +9,8 @@ from signers.rooms.relay_client import HttpRelay
 from signers.wallets.device import DeviceParams
 from tests.live.wallets.test_wallets import assert_signs
 from tests.live.wallets.wallet_stack import Phone, WalletStack
-from wire.envelope import Envelope
-from wire.room import RoomRequest, RoomResponse
+from wire.ceremonies.envelope import Envelope
+from wire.wallets.room import RoomRequest, RoomResponse
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

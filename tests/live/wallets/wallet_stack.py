@@ -18,13 +18,13 @@ from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.database import PerThreadDatabase, open_database
-from signers.store.encryption import DataKey
-from signers.store.schema import migrate
+from signers.store.engine.database import PerThreadDatabase, open_database
+from signers.store.engine.encryption import DataKey
+from signers.store.engine.schema import migrate
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from tests.live.stack import poll_interval
 from tests.services.server import free_port
-from wire.wallet_order import DOMAIN
+from wire.wallets.wallet_order import DOMAIN
 
 _PATIENCE_S = 60.0
 

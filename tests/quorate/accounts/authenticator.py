@@ -17,8 +17,8 @@ from fido2.cose import RS256 as Rs256Key
 from fido2.cose import EdDSA
 from nacl.signing import SigningKey
 
-from wire.passkey_approval import PasskeyApproval, build_challenge
-from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, PasskeyCredential
+from wire.holders.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, PasskeyCredential
+from wire.votes.passkey_approval import PasskeyApproval, build_challenge
 
 ORIGIN, RP_ID = "http://localhost", "localhost"
 PRESENT, VERIFIED, ATTESTED = 0x01, 0x04, 0x40

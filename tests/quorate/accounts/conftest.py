@@ -8,9 +8,9 @@ from django.contrib.auth.models import User
 from django.test import Client
 from pytest_django import Settings
 
+from foundation.audit import throttle
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import recovery
-from quorate.audit import throttle
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import ORIGIN, RP_ID, Authenticator
 from tests.tss.request_helpers import assign_nodes, create_member

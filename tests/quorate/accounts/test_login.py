@@ -10,15 +10,15 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from quorate.accounts.models import LoginTries, OneTimeCodes, Passkey, PendingChallenge, RecoveryCode
 from quorate.accounts.services import lockout, recovery
-from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser, create_logged_in_user
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from vaults import services as vaults
-from wire.fingerprint import comparison_words, grouped_code
-from wire.passkey_credential import EDDSA, RS256
+from wire.holders.fingerprint import comparison_words, grouped_code
+from wire.holders.passkey_credential import EDDSA, RS256
 
 pytestmark = pytest.mark.slow
 

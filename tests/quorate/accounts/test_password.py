@@ -5,9 +5,9 @@ from django.contrib.auth.models import User
 from django.test import Client
 from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from quorate.accounts.models import LoginTries
 from quorate.accounts.services import lockout
-from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.conftest import PASSWORD, BrowserUser
 
 pytestmark = pytest.mark.slow

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from django.utils import timezone
 
-from quorate.audit import throttle
-from signers.store.pins import Pin
+from foundation.audit import throttle
+from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
 from tests.quorate.accounts.test_votes import vote
@@ -25,8 +25,8 @@ from vaults.errors import ServiceError
 from vaults.models import Group
 from vaults.models import Node as NodeRow
 from vaults.services import HolderChoice
-from wire.intent import RetiredSets
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.intent import RetiredSets
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 pytestmark = pytest.mark.slow
 

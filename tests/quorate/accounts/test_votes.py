@@ -10,9 +10,9 @@ from django.utils import timezone
 from nacl.signing import VerifyKey
 
 from config.middleware.response_signing import public_key
+from foundation.audit.sequencer import current_rows
 from mpc.encoding import tagged_hash
 from quorate.accounts.models import Passkey
-from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
 from tests.tss.request_helpers import assign_nodes
@@ -21,8 +21,8 @@ from tss.models import Approval, TssRequest
 from tss.nodes import confirmation_codes
 from vaults import services as vaults
 from vaults.models import Node
-from wire.canonical_json import canonical_bytes
-from wire.passkey_approval import PasskeyApproval
+from wire.codec.canonical_json import canonical_bytes
+from wire.votes.passkey_approval import PasskeyApproval
 
 pytestmark = pytest.mark.slow
 
@@ -280,7 +280,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     def down(*args: object, **kwargs: object) -> None:
         raise OSError("the log's disk is full")
 
-    monkeypatch.setattr("quorate.audit.services.insert_sql", down)
+    monkeypatch.setattr("foundation.audit.services.insert_sql", down)
     alice.client.raise_request_exception = False
     _, options = vote_options(alice, request)
     body = {

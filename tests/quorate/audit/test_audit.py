@@ -6,9 +6,9 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db import transaction
 
-from quorate.audit import services as audit
-from quorate.audit.sequencer import current_rows
-from quorate.webhooks.models import OutboxEvent
+from foundation.audit import services as audit
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import OutboxEvent
 from tests.vaults.conftest import Tenant
 from vaults.models import SignedRequest, Vault
 

@@ -9,9 +9,9 @@ import pytest
 from django.utils import timezone
 
 from config.middleware.response_signing import public_key
-from quorate.audit import services as audit
-from quorate.audit import throttle
-from quorate.audit.sequencer import current_rows
+from foundation.audit import services as audit
+from foundation.audit import throttle
+from foundation.audit.sequencer import current_rows
 from quorate.webhooks import services as webhooks
 from tests.tss.node_api_client import SYNC, post_as_node, sync, sync_body
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
@@ -22,7 +22,7 @@ from vaults import services
 from vaults.actors import Actor
 from vaults.models import Group, GroupStatus, Holder, Member, Organisation
 from wire.audit_checkpoint import SEEN, WitnessStatement
-from wire.freeze import SignedFreeze
+from wire.votes.freeze import SignedFreeze
 
 ACTOR = Actor.system("tests")
 

@@ -7,8 +7,8 @@ import pytest
 from django.db import DatabaseError, connection, transaction
 from django.test import Client
 
-from quorate.audit import services as audit
-from quorate.audit.sequencer import current_rows
+from foundation.audit import services as audit
+from foundation.audit.sequencer import current_rows
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import Approval, State
 

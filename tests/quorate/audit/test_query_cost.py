@@ -3,7 +3,7 @@
 import pytest
 from django.db import connection
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from quorate.dashboard import selectors
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_query_cost import analyse

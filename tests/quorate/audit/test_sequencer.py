@@ -11,10 +11,10 @@ from django.db import DatabaseError, connection, transaction
 from django.db.migrations.loader import MigrationLoader
 from django.test.utils import CaptureQueriesContext
 
-from quorate.audit import metrics, sequencer, services, tasks
-from quorate.audit.models import AuditRow, PendingEvent
+from foundation.audit import metrics, sequencer, services, tasks
+from foundation.audit.models import AuditRow, PendingEvent
 from tests.config.test_health_deadlines import other_session
-from wire.canonical_json import CanonicalError
+from wire.codec.canonical_json import CanonicalError
 
 pytestmark = pytest.mark.django_db
 on_both_databases = pytest.mark.embedded
@@ -168,7 +168,7 @@ def test_the_metric_shows_the_age_of_the_oldest_pending_event(monkeypatch):
 def rolled_back_migration():
     name = "0004_pending_events"
     before = MigrationLoader(None).project_state(("audit", name), at_end=False)
-    migration = import_module(f"quorate.audit.migrations.{name}").Migration(name, "audit")
+    migration = import_module(f"foundation.audit.migrations.{name}").Migration(name, "audit")
     with connection.schema_editor() as editor:
         migration.unapply(before.clone(), editor)
     with connection.cursor() as cursor:

@@ -15,12 +15,12 @@ from django.utils import timezone
 from nacl.signing import SigningKey
 from pytest_django import DjangoAssertNumQueries
 
-from quorate.audit import selectors
-from quorate.audit import services as audit
-from quorate.audit import tasks as audit_tasks
-from quorate.audit.hash_chain import GENESIS, BrokenChainError
-from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
-from quorate.audit.sequencer import append_pending, current_rows
+from foundation.audit import selectors
+from foundation.audit import services as audit
+from foundation.audit import tasks as audit_tasks
+from foundation.audit.hash_chain import GENESIS, BrokenChainError
+from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from foundation.audit.sequencer import append_pending, current_rows
 from wire.audit_checkpoint import FORK, SEEN, Checkpoint, WitnessStatement
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]

@@ -4,13 +4,13 @@ import ast
 
 from product import ROOT
 from tss.requests.lifecycle import TRANSITIONS
-from wire import share_set_statement
+from wire.ceremonies import share_set_statement
 
 # Each function that records an event, with the name and position of the argument that is the event's type,
 # and the prefix that the function adds. A name with a module applies only to the calls in that module.
 RECORDERS = {
     "audit.record": ("act", None, ""),
-    "quorate/audit/services.py:record": ("act", None, ""),
+    "foundation/audit/services.py:record": ("act", None, ""),
     "record_audit_event": ("act", 0, ""),
     "record_account_event": ("act", 1, ""),
     "record_voter_audit_event": ("act", 1, ""),
@@ -42,7 +42,7 @@ DEFAULTS = {"transfer.updated"}
 def recorded_actions():
     """Return every type of event. Raise KeyError for an argument whose values this scan cannot know."""
     actions = set(DEFAULTS)
-    for package in ("config", "quorate", "tss", "vaults"):
+    for package in ("config", "foundation", "quorate", "tss", "vaults"):
         for file in (ROOT / package).rglob("*.py"):
             source = file.read_text()
             if any(word in source for word in ("record", "announce", "change_transfer")):

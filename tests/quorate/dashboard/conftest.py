@@ -5,7 +5,7 @@ from django.conf import LazySettings
 from django.contrib.auth.models import User
 from django.test import Client as Browser
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from tests.tss.conftest import coordinator_for, keyed, recovery_group
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SimulatedCoordinator

@@ -36,8 +36,8 @@ from tss.models import TssRequest
 from vaults import services as vaults
 from vaults.models import Vault
 from vaults.services import HolderChoice
-from wire.intent import REQUEST_TYPES
-from wire.sign_batch import SignBatch, SignPayload
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.sign_batch import SignBatch, SignPayload
 
 T = TypeVar("T")
 

@@ -21,8 +21,8 @@ from tests.chains.library_transactions import SOLANA
 from tests.quorate.dashboard.forms.test_address_book import SEGWIT, USDC, address
 from vaults import policies
 from vaults.models import Vault
-from wire.address_book import AddressBook
-from wire.vault_policy import SpendingTier
+from wire.policy.address_book import AddressBook
+from wire.policy.vault_policy import SpendingTier
 
 A, B = address(1), address(2)
 POLICY = policies.initial_policy("6f1c1c1e-0000-4000-8000-000000000000")

@@ -18,7 +18,7 @@ from tests.tss.request_helpers import assign_nodes, create_member, overwrite_pol
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_signing import sign_params
 from tests.wire.test_approval_summary import STRANGER, evm_batch, token_transfer
-from wire.sign_batch import SignBatch, SignPayload
+from wire.intents.sign_batch import SignBatch, SignPayload
 
 
 def request_signature(coordinator, *messages, **changes):

@@ -11,10 +11,11 @@ from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
-from quorate.dashboard import approver_emails, tasks
+from foundation.audit.sequencer import current_rows
+from foundation.runtime import task_queue
+from quorate.dashboard import tasks
+from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter, LetterKind
-from quorate.runtime import task_queue
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest
@@ -22,7 +23,7 @@ from tss.services import cancel_request
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Member
-from wire.fingerprint import grouped_code
+from wire.holders.fingerprint import grouped_code
 
 pytestmark = pytest.mark.embedded
 

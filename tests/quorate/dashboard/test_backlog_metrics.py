@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from quorate.audit.sequencer import append_pending
+from foundation.audit.sequencer import append_pending
 from quorate.dashboard import metrics, retention
 from quorate.dashboard.models import Letter
 from quorate.dashboard.search import index

@@ -9,7 +9,7 @@ from django.test import Client as Browser
 from django.urls import reverse
 from django.utils import timezone
 
-from quorate.dashboard.deposit_addresses import CHOICES, PAGE_SIZE, SCRIPT_TYPE_LABELS
+from quorate.dashboard.deposits.deposit_addresses import CHOICES, PAGE_SIZE, SCRIPT_TYPE_LABELS
 from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import RootKey
 from vaults.representation import addresses

@@ -6,15 +6,15 @@ import pytest
 from django.test import Client as Browser
 from django.urls import reverse
 
-from quorate.dashboard.fingerprints import node_fingerprint
-from quorate.dashboard.labels import as_sentence, humanize_sentence, replace_ids_with_names
+from foundation.events.models import Delivery, EndpointStatus
+from quorate.dashboard.display.fingerprints import node_fingerprint
+from quorate.dashboard.display.labels import as_sentence, humanize_sentence, replace_ids_with_names
 from quorate.webhooks import services as webhooks
-from quorate.webhooks.models import Delivery, EndpointStatus
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 
 @pytest.mark.parametrize(

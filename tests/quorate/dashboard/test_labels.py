@@ -4,7 +4,7 @@ import pytest
 from django.test import Client as Browser
 from django.utils import timezone
 
-from quorate.dashboard.labels import label_for, request_title
+from quorate.dashboard.display.labels import label_for, request_title
 from quorate.dashboard.templatetags.quorate import named, plain
 from tests.chains.evm_builders import BOOK, PAYEE, transaction, usdc_transfer
 from tests.quorate.dashboard.test_pages import read_page
@@ -13,7 +13,7 @@ from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_signing import sign_params
 from tss.models import RequestType, State
 from vaults.models import GroupType, Node, Vault
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 
 @pytest.mark.parametrize("term", [*RequestType.values, *State.values, *GroupType.values])

@@ -5,8 +5,8 @@ from itertools import combinations
 import pytest
 from django.test import Client as Browser
 
-from quorate.dashboard import loss_tolerance
 from quorate.dashboard.selectors import vault_groups
+from quorate.dashboard.vaults import loss_tolerance
 from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import Group, Node, NodeKind

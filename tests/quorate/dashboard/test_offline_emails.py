@@ -7,7 +7,7 @@ from django.contrib.auth.models import User
 from django.db.models import F, Value
 from django.db.models.functions import Concat
 
-from quorate.dashboard import approver_emails
+from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter
 from tests.quorate.dashboard.test_onboarding import text_of
 from tests.tss.request_helpers import create_member, go_offline

@@ -23,8 +23,8 @@ from tss.models import Freeze, NodeSetup, Refusal, ShareBackup, ShareSet, TssReq
 from tss.services import freeze_vault
 from vaults import services as vaults
 from vaults.models import Member, Node
-from wire.freeze import SignedFreeze
-from wire.setup_report import trust_tag
+from wire.node_api.setup_report import trust_tag
+from wire.votes.freeze import SignedFreeze
 
 NODE_PAGE = "http://127.0.0.1:47113"
 

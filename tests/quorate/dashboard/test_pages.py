@@ -22,7 +22,7 @@ from django.urls import URLPattern, reverse
 from django.utils.html import strip_tags
 
 from config.middleware.csp import HEADER, POLICY
-from quorate.audit.sequencer import append_pending, current_rows
+from foundation.audit.sequencer import append_pending, current_rows
 from tests.quorate.dashboard.conftest import browser_of
 from tests.services.browser import LEAKED_REPR
 from tests.tss.request_helpers import create_member

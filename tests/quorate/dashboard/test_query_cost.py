@@ -10,7 +10,7 @@ from django.test import Client as Browser
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from quorate.dashboard import approver_emails
+from quorate.dashboard.emails import approver_emails
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_sign_request, create_transfers
@@ -23,7 +23,7 @@ from tests.tss.test_query_cost import analyse, copy, count_queries_and_scans
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults import services as vaults
-from wire.transfer_request import EvmCall, FeeChoice
+from wire.signing.transfer_request import EvmCall, FeeChoice
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -11,11 +11,11 @@ from django.test import Client as Browser
 from django.urls import reverse
 from django.utils import timezone
 
+from foundation.audit import tasks
+from foundation.events.models import WebhookEndpoint
 from product import VERSION
-from quorate.audit import tasks
-from quorate.dashboard import ceremony_progress
-from quorate.dashboard.labels import label_for
-from quorate.webhooks.models import WebhookEndpoint
+from quorate.dashboard.display.labels import label_for
+from quorate.dashboard.requests import ceremony_progress
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.health_tiles import health_tiles
@@ -29,7 +29,7 @@ from tss.services import cancel_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 
 def get_live_fragment(browser: Browser, request: TssRequest, name: str = "request_live") -> dict[str, Any]:

@@ -9,12 +9,12 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from embit.transaction import Transaction
 
+from foundation.audit.models import PendingEvent
+from foundation.audit.sequencer import append_pending, current_rows
 from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from quickstart import payments
-from quorate.audit.models import PendingEvent
-from quorate.audit.sequencer import append_pending, current_rows
 from quorate.dashboard import tasks
 from quorate.dashboard.models import SearchTerm
 from quorate.dashboard.search import index, request_list, terms
@@ -30,7 +30,7 @@ from tss.ceremonies import signatures
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from vaults import services as vaults
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 __all__ = ["olga"]
 

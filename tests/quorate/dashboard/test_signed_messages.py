@@ -13,7 +13,7 @@ from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.simulation import SimulatedCoordinator
 from tests.tss.test_fee_bump import PAYMENT, signed_payment
 from tss.models import SigningResult, TssRequest
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 READY = '>download the file</a></p>\n      <pre class="q-whole">'
 

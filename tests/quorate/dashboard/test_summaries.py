@@ -7,8 +7,8 @@ from django.contrib.auth.models import User
 from django.core import mail
 from django.test import Client as Browser
 
-from quorate.dashboard import summaries
-from quorate.dashboard.summaries import summarize_request
+from quorate.dashboard.requests import summaries
+from quorate.dashboard.requests.summaries import summarize_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, USDC_TEXT, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.conftest import browser_of
@@ -21,8 +21,8 @@ from tss.models import TssRequest
 from vaults import services as vaults
 from vaults.models import Group
 from vaults.services import HolderChoice
-from wire.fields import WireError
-from wire.sign_batch import BatchItem, SignBatch
+from wire.codec.fields import WireError
+from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.summaries.changes import JOINS, LEAVES, STAYS
 from wire.summaries.intent_summary import IntentSummary
 

@@ -4,7 +4,7 @@ import pytest
 from django.template import Context, Template
 from django.test import Client as Browser
 
-from quorate.dashboard.untrusted_text import MAX_SHOWN, sanitize_text
+from quorate.dashboard.display.untrusted_text import MAX_SHOWN, sanitize_text
 from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.simulation import SimulatedCoordinator
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.dashboard.vault_balances import shorten
+from quorate.dashboard.payments.vault_balances import shorten
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.urls import reverse
 from django.utils import timezone
 
-from quorate.dashboard import payment_history
+from quorate.dashboard.payments import payment_history
 from quorate.payments import accounts, balance_cache, tasks
 from quorate.payments.models import BalanceSnapshot, Transfer
 from quorate.payments.provider import display_host

@@ -7,7 +7,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
-from quorate.dashboard import payment_history, policy_overview
+from quorate.dashboard.payments import payment_history
+from quorate.dashboard.vaults import policy_overview
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.dashboard.forms.test_bitcoin_payments import build_psbt, mark_psbt_signed
 from tests.quorate.dashboard.forms.test_transfers import page, words
@@ -17,7 +18,7 @@ from tests.tss.test_signing import sign_params
 from tss.models import Freeze, ShareBackup, ShareSet
 from vaults import services as vaults
 from vaults.models import Node
-from wire.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 
 
 def sign(coordinator, message, **changes):

@@ -7,7 +7,7 @@ from django.db import connection, transaction
 from django.db.models import F, QuerySet
 from django.test.utils import CaptureQueriesContext
 
-from quorate.db import CompiledQuery, RawSql, execute_batch, execute_deferred, insert_sql, preload
+from foundation.db import CompiledQuery, RawSql, execute_batch, execute_deferred, insert_sql, preload
 from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest, Voter

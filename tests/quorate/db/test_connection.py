@@ -8,8 +8,8 @@ import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
-from quorate.db import BinarySql, RawSql, execute_batch, execute_deferred, insert_sql
-from quorate.db.connection import BatchingConnection
+from foundation.db import BinarySql, RawSql, execute_batch, execute_deferred, insert_sql
+from foundation.db.connection import BatchingConnection
 from tests.services import provide_pgbouncer
 from vaults.models import Organisation
 

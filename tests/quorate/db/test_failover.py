@@ -9,7 +9,7 @@ from django.db import OperationalError
 from django.db.utils import ConnectionHandler
 
 from config.database import postgres_settings
-from quorate.db.failover import FailoverConnection
+from foundation.db.failover import FailoverConnection
 from tests.services import provide_postgres
 from tests.services.tcp_link import link_to
 

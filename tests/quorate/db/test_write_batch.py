@@ -4,7 +4,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from quorate.db import RawSql, WriteQueue, WriteSteps, batched_writes
+from foundation.db import RawSql, WriteQueue, WriteSteps, batched_writes
 
 pytestmark = pytest.mark.embedded
 

@@ -6,12 +6,12 @@ import pytest
 from django.conf import settings
 from django.utils import timezone
 
+from foundation.events.models import OutboxEvent
 from quorate.deposits import metrics, tasks, worker
 from quorate.deposits.matching import deposit_id
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
 from quorate.deposits.reading.blocks import Movement
 from quorate.payments import addresses
-from quorate.webhooks.models import OutboxEvent
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

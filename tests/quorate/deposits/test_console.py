@@ -11,7 +11,8 @@ from django.http import QueryDict
 from django.urls import reverse
 from playwright.sync_api import expect
 
-from quorate.dashboard import payment_history, vault_balances, watched_addresses
+from quorate.dashboard.deposits import watched_addresses
+from quorate.dashboard.payments import payment_history, vault_balances
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.models import Deposit
 from quorate.payments import accounts, balance_cache

@@ -10,12 +10,12 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.audit import throttle
+from foundation.audit import throttle
+from foundation.events.models import OutboxEvent
+from foundation.runtime import db_clock
 from quorate.payments import accounts, metrics, provider, restore_guard
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.payments.tracking import worker
-from quorate.runtime import db_clock
-from quorate.webhooks.models import OutboxEvent
 from tests.fixture_cache import cached_setup
 from tests.quorate.payments.fake_chain import TOKEN, FakeChain
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request

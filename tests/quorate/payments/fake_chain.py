@@ -18,7 +18,7 @@ from chains.addresses import evm_account
 from chains.decoders import rlp
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
-from wire.transfer_request import EvmCall, decode_token_transfer
+from wire.signing.transfer_request import EvmCall, decode_token_transfer
 
 GWEI, ETHER = 10**9, 10**18
 TOKEN = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48"

@@ -16,9 +16,9 @@ from tss.models import TssRequest
 from tss.services import replace_request
 from vaults import policies
 from vaults.errors import ServiceError
-from wire.fee_limits import maximum_fee
-from wire.signed_request import verify
-from wire.transfer_request import EvmCall, format_amount
+from wire.policy.fee_limits import maximum_fee
+from wire.signing.signed_request import verify
+from wire.signing.transfer_request import EvmCall, format_amount
 
 pytestmark = pytest.mark.paired
 

@@ -11,7 +11,7 @@ from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI
 from tss.models import TssRequest
-from wire.transfer_request import EvmCall
+from wire.signing.transfer_request import EvmCall
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 

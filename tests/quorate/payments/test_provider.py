@@ -7,11 +7,11 @@ import pytest
 from django.conf import settings
 
 from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
+from foundation.runtime.keyed_pool import KeyedPool
 from quorate.payments import provider
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.provider import RpcProvider, parse_quantity
 from quorate.payments.receipts import read_receipt
-from quorate.runtime.keyed_pool import KeyedPool
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from tss.documents import parse_intent
 from vaults import policies
-from wire.conflict_keys import evm_payments
-from wire.signed_request import verify
+from wire.signing.conflict_keys import evm_payments
+from wire.signing.signed_request import verify
 
 GWEI = 10**9
 NAMED = {"nonce": 0, "gas": 50_000, "max_fee_per_gas": str(200 * GWEI), "max_priority_fee_per_gas": "7"}

@@ -14,7 +14,7 @@ from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure, SentTransaction
 from tss.errors import StaleRowError
 from tss.services import can_resubmit, replace_request, retry_request
-from wire.transfer_request import EvmCall
+from wire.signing.transfer_request import EvmCall
 
 pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 

@@ -3,8 +3,8 @@
 import httpx2
 import pytest
 
+from foundation.events.models import OutboxEvent
 from quorate.payments.models import Account, Transfer
-from quorate.webhooks.models import OutboxEvent
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import GWEI
 from tss.models import TssRequest

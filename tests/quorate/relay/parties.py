@@ -7,8 +7,8 @@ from django.test import AsyncClient
 from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.room import RoomRequest, make_ticket, party_id
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.wallets.room import RoomRequest, make_ticket, party_id
 
 CREATE = "/relay/v1/rooms"
 

@@ -11,13 +11,13 @@ import pytest
 from django.conf import LazySettings
 from django.utils import timezone
 
+from foundation.runtime import long_poll
+from foundation.runtime.thread_pool import run_in_thread
 from quorate.relay.errors import RelayError
 from quorate.relay.models import Message, Room
 from quorate.relay.services import create_room, set_room_purpose
-from quorate.runtime import long_poll
-from quorate.runtime.thread_pool import run_in_thread
 from tests.quorate.relay.parties import CREATE, RoomParty, post
-from wire.envelope import ABORT
+from wire.ceremonies.envelope import ABORT
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 

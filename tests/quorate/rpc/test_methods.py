@@ -12,8 +12,8 @@ from django.core.management import CommandError, call_command
 from django.db.models import F
 
 from chains.addresses import evm_checksum_address
+from foundation.audit.sequencer import current_rows
 from mpc.message_hash import hash_message
-from quorate.audit.sequencer import current_rows
 from quorate.rpc import rpc_keys
 from quorate.rpc.models import RpcKey
 from tests.chains.eip712_builders import encode_document, permit

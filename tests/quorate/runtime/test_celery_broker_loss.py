@@ -12,9 +12,9 @@ from celery import Celery
 from kombu import Connection
 from kombu.exceptions import OperationalError
 
+from foundation.runtime.celery_broker_loss import SurviveBrokerLossStep
+from foundation.runtime.redis_client import redis_client
 from quickstart.processes import ProcessSupervisor, python_command
-from quorate.runtime.celery_broker_loss import SurviveBrokerLossStep
-from quorate.runtime.redis_client import redis_client
 from tests.quorate.runtime import busy_task
 from tests.services import provide_redis
 from tests.services.tcp_link import link_to

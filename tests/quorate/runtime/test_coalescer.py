@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 from django.db import OperationalError
 
-from quorate.runtime import coalescer, thread_pool
-from quorate.runtime.coalescer import Coalescer
+from foundation.runtime import coalescer, thread_pool
+from foundation.runtime.coalescer import Coalescer
 
 PATIENCE = 10.0
 

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from quorate.runtime.concurrency_limit import MAX_CONCURRENT, run_limited
+from foundation.runtime.concurrency_limit import MAX_CONCURRENT, run_limited
 
 
 def test_a_burst_for_one_key_delays_no_other_key():

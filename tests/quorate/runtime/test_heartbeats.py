@@ -8,8 +8,8 @@ import pytest
 from django.db import connection
 from django.test import Client
 
+from foundation.runtime import heartbeats
 from quickstart.processes import ProcessSupervisor
-from quorate.runtime import heartbeats
 from tests.config.conftest import uncached_readiness
 from tests.live.stack import python_command
 from tests.services import provide_redis

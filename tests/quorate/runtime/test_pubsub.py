@@ -10,8 +10,8 @@ import redis
 from django.conf import settings
 from django.db import transaction
 
+from foundation.runtime import pubsub
 from quickstart.processes import python_command
-from quorate.runtime import pubsub
 from tests.tss.simulation import closing_connection
 
 PATIENCE = 5.0
@@ -82,7 +82,7 @@ def test_loop_ends_although_the_relay_is_just_connecting() -> None:
 @pytest.mark.slow
 def test_ring_of_another_process() -> None:
     code = (
-        "import django; django.setup(); from quorate.runtime import pubsub;"
+        "import django; django.setup(); from foundation.runtime import pubsub;"
         " pubsub._publish_now([('node', '')])"
     )
 

@@ -12,10 +12,10 @@ from redis.sentinel import MasterNotFoundError
 
 from config.settings.base import REDIS_TRANSPORT_OPTIONS
 from config.url_parsing import normalize_redis_url
+from foundation.runtime import heartbeats, pubsub, rate_limiter
+from foundation.runtime.redis_client import broker_settings, redis_client, subscriber_client
+from foundation.runtime.redis_sentinel import SentinelAddress
 from quickstart.processes import ProcessSupervisor, python_command
-from quorate.runtime import heartbeats, pubsub, rate_limiter
-from quorate.runtime.redis_client import broker_settings, redis_client, subscriber_client
-from quorate.runtime.redis_sentinel import SentinelAddress
 from quorate.setup import preflight
 from quorate.setup.errors import SetupError
 from tests.quorate.runtime import busy_task

@@ -8,10 +8,11 @@ import pytest
 import redis
 from kombu.exceptions import OperationalError
 
-from quorate.dashboard import approver_emails, tasks
-from quorate.runtime import circuit_breaker, heartbeats, pubsub, task_queue
-from quorate.runtime.circuit_breaker import CircuitBreaker
-from quorate.runtime.redis_client import redis_client
+from foundation.runtime import circuit_breaker, heartbeats, pubsub, task_queue
+from foundation.runtime.circuit_breaker import CircuitBreaker
+from foundation.runtime.redis_client import redis_client
+from quorate.dashboard import tasks
+from quorate.dashboard.emails import approver_emails
 from tests.services.tcp_link import link_to
 
 PATIENCE = 30

@@ -7,8 +7,8 @@ from contextvars import ContextVar
 import pytest
 from django.db import connection, transaction
 
-from quorate.runtime import thread_pool
-from quorate.runtime.thread_pool import LifoThreadPool, run_in_thread
+from foundation.runtime import thread_pool
+from foundation.runtime.thread_pool import LifoThreadPool, run_in_thread
 
 pytestmark = pytest.mark.django_db(transaction=True)
 postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite's stays with its thread")

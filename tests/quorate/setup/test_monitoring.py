@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from django.test import Client
 
+from foundation.audit import services as audit
 from product import ROOT
-from quorate.audit import services as audit
 from tests.config.conftest import uncached_readiness
 from tests.services import programs
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.audit import throttle
+from foundation.audit import throttle
 from quorate.waas.api import ceremony_responses
 from tests.fixture_cache import cached_setup
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment

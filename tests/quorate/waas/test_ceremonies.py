@@ -12,11 +12,11 @@ import pytest
 from django.db import connection
 from django.utils import timezone
 
+from foundation.events.models import OutboxEvent
 from mpc.certificate import Certificate
 from quorate.relay.models import Room
 from quorate.waas.models import Backup, Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import outcomes
-from quorate.webhooks.models import OutboxEvent
 from tests.quorate.waas.test_errors import status_and_code
 from tests.quorate.waas.test_refresh import active_share_set
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment, share_set_states

@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
 from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, ShareSet
 from quorate.waas.services import environments
@@ -18,7 +18,7 @@ from tests.quorate.waas.wallet_environment import ACTOR, SIGNER_PATH, WalletTest
 from tests.tss.node_api_client import post_as_node
 from tests.vaults.client import ApiReply, SignedApiRequest, send
 from vaults.models import Node
-from wire.canonical_json import canonical_bytes
+from wire.codec.canonical_json import canonical_bytes
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

@@ -24,9 +24,9 @@ from tests.vaults.client import ApiReply, SignedApiRequest, send
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Organisation
-from wire.canonical_json import canonical_bytes
-from wire.room_session import session_digest
-from wire.wallet_order import DOMAIN, ROLE, WalletOperation, WalletOrder
+from wire.codec.canonical_json import canonical_bytes
+from wire.wallets.room_session import session_digest
+from wire.wallets.wallet_order import DOMAIN, ROLE, WalletOperation, WalletOrder
 
 ACTOR = Actor.system("tests")
 SIGNER_PATH = "/node/v1/wallets"

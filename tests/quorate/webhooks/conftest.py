@@ -5,9 +5,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.audit import throttle
-from quorate.webhooks import delivery_worker, outbox, services
-from quorate.webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
+from foundation.audit import throttle
+from foundation.events import outbox
+from foundation.events.models import Delivery, OutboxEvent, WebhookEndpoint
+from quorate.webhooks import delivery_worker, services
 from tests.quorate.webhooks.receiver import Receiver
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, make_tenant
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from foundation.events.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
+from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.webhooks import selectors, services
-from quorate.webhooks.catalogue import COBO_EVENT_TYPES, EVENT_TYPES
-from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, emit
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.client import Client

@@ -14,10 +14,10 @@ from nacl.signing import VerifyKey
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from config.middleware.response_signing import public_key
-from quorate.audit.sequencer import current_rows
-from quorate.runtime import task_queue
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
+from foundation.runtime import task_queue
 from quorate.webhooks import delivery_worker, retries, services, signing, tasks
-from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverReply
 from tests.vaults.client import double_sha256

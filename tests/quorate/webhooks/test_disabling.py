@@ -8,9 +8,9 @@ import pytest
 from django.conf import settings as django_settings
 from django.utils import timezone
 
-from quorate.audit.sequencer import current_rows
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
 from quorate.webhooks import delivery_worker
-from quorate.webhooks.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.conftest import ACTOR, Tenant

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 import pytest
 from django.db import connection, transaction
 
-from quorate.webhooks import event_feed
-from quorate.webhooks.models import OutboxEvent
-from quorate.webhooks.outbox import emit
+from foundation.events import event_feed
+from foundation.events.models import OutboxEvent
+from foundation.events.outbox import emit
 
 # The numbers begin at 1 in each test: a read passes a window of them, and a process that ran many tests is
 # far beyond it.

@@ -15,8 +15,8 @@ import pytest
 import trustme
 from django.conf import settings as django_settings
 
+from foundation.events.models import Attempt, Delivery
 from quorate.webhooks import delivery_pool, http_client, signing, ssrf
-from quorate.webhooks.models import Attempt, Delivery
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import RawSocketServer, Receiver, ReceiverReply
 from tests.vaults.conftest import Tenant

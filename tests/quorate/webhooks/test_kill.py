@@ -19,10 +19,10 @@ from django.db import connection, transaction
 from kombu import Connection
 
 from config.celery import app
+from foundation.events.models import Delivery, WebhookEndpoint
+from foundation.runtime import task_queue
 from quickstart.processes import ROOT, python_command
-from quorate.runtime import task_queue
 from quorate.webhooks import tasks
-from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.quorate.webhooks.conftest import add_endpoint, emit
 from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverReply
 from tests.services import provide_redis

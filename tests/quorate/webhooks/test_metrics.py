@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
+from foundation.events.models import Attempt
 from quorate.webhooks import metrics
-from quorate.webhooks.models import Attempt
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, emit
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.vaults.conftest import Tenant

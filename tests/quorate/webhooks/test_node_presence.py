@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
+from foundation.events.models import NodePresence, OutboxEvent
 from quorate.webhooks import node_presence
-from quorate.webhooks.models import NodePresence, OutboxEvent
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from vaults import services as vaults
 from vaults.models import Node

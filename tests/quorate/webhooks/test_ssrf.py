@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from django.conf import settings as django_settings
 
+from foundation.events.models import Attempt, WebhookEndpoint
 from quorate.webhooks import ssrf
-from quorate.webhooks.models import Attempt, WebhookEndpoint
 from tests.quorate.webhooks.conftest import deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import Receiver
 from tests.vaults.conftest import VAULT_CREATED, Tenant

@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from signers.backups import backup_restore, file_format
 from signers.backups.password import generate_password
-from signers.store import encryption
+from signers.store.engine import encryption
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.computer import Computer, take_password, wait_for
 from tests.signers.test_join import enrolment_handler

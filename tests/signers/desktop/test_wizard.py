@@ -10,7 +10,7 @@ from signers.backups.automatic import AutomaticBackups
 from signers.desktop.launcher import Launcher
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError, RefusalError
-from signers.store import encryption
+from signers.store.engine import encryption
 from signers.web.backup_pages import MAX_PASSWORD_ATTEMPTS
 from tests.signers.desktop.pages import ORIGIN, Visitor, start_page
 from tests.signers.test_confirm_page import hidden_fields

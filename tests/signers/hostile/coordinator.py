@@ -10,12 +10,12 @@ from mpc import schemes
 from signers.coordinator.transport import HttpTransport
 from tests.signers.fake_coordinator import OPEN, Ceremony, Group, Request
 from tests.signers.world import VAULT, World
-from wire.approval import APPROVE, NodeApproval
-from wire.ceremony_context import session_context, signing_context
-from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.freeze import SignedFreeze
-from wire.policy_statement import SignedPolicyStatement
-from wire.share_set_statement import ABANDONED, SignedSetStatement
+from wire.ceremonies.ceremony_context import session_context, signing_context
+from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
+from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
+from wire.policy.policy_statement import SignedPolicyStatement
+from wire.votes.approval import APPROVE, NodeApproval
+from wire.votes.freeze import SignedFreeze
 
 _LISTS = ("requests", "closed", "starts", "messages", "aborts", "ended", "certificates", "passkeys")
 

@@ -15,13 +15,13 @@ from signers.checks import (
 from signers.checks.governance_changes import VaultChanges
 from signers.checks.request_checks import RequestChecks
 from signers.checks.spending_limits import SpendingLimits
-from signers.store.anchors import AnchorStore
-from signers.store.pins import PinStore
-from signers.store.request_ids import RequestIdBindings
-from signers.store.signed_requests import SignedRequestStore
+from signers.store.tables.anchors import AnchorStore
+from signers.store.tables.pins import PinStore
+from signers.store.tables.request_ids import RequestIdBindings
+from signers.store.tables.signed_requests import SignedRequestStore
 from signers.workflow.pairing import PairingRun
 from signers.workflow.policy_sync import PolicySync
-from wire.address_book import AddressBook
+from wire.policy.address_book import AddressBook
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
 

@@ -39,9 +39,9 @@ from tests.signers.hostile.history import History
 from tests.signers.hostile.model import Model, Node
 from tests.signers.hostile.vault import Documents, StandingVault, rules_text
 from tests.signers.world import VAULT, now_ms
-from wire.approval import NodeApproval
-from wire.ceremony_context import MAX_ATTEMPTS
-from wire.envelope import Envelope
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
+from wire.ceremonies.envelope import Envelope
+from wire.votes.approval import NodeApproval
 
 T = TypeVar("T")
 EVERYBODY = PEOPLE + SERVICE

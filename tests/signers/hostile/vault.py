@@ -19,11 +19,11 @@ from tests.signers.hostile.facts import ETH, MAIN, PAYROLL, PEOPLE, RECOVERY, SE
 from tests.signers.hostile.model import PASSKEY_HOLDERS
 from tests.signers.world import DEMO_POLICY, VAULT, World, now_ms
 from tests.wire.signed_requests import ApiClient
-from wire.address_book import AddressBook
-from wire.freeze import SignedFreeze
-from wire.intent import ERASE, NAMED_FREEZES_SINCE, REQUEST_TYPES, ExpectedKey, IntentRequester
-from wire.sign_batch import BatchItem, SignBatch
-from wire.vault_policy import VaultPolicy
+from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE, REQUEST_TYPES, ExpectedKey, IntentRequester
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.freeze import SignedFreeze
 
 GROUPS = {MAIN: "abc", SIGNING: "cd", RECOVERY: "de"}
 ADDRESSES = {PAYROLL: PAYEE, STRANGER: b"\x66" * 20}

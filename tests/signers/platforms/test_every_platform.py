@@ -13,10 +13,10 @@ from signers.input_files import read_private_file
 from signers.platforms import processes
 from signers.platforms.program import hold_lock, own_command
 from signers.platforms.system_tools import run_tool
-from signers.store import external_key_command
-from signers.store.ban_file import BanFile
-from signers.store.database import ensure_private_folder
-from signers.store.encryption import write_new_private_file
+from signers.store.engine import external_key_command
+from signers.store.engine.database import ensure_private_folder
+from signers.store.engine.encryption import write_new_private_file
+from signers.store.tables.ban_file import BanFile
 from tests.signers.platforms.helpers import set_mode
 
 HOLD = """

@@ -3,7 +3,7 @@
 import pytest
 
 from signers.platforms import desktop
-from signers.store import encryption
+from signers.store.engine import encryption
 from tests.signers.platforms.helpers import signer
 from tests.signers.test_join import ENROLLED
 from tests.signers.test_transport import reply, server

@@ -14,9 +14,9 @@ import pytest
 from signers.errors import NodeError
 from signers.platforms import linux_desktop, macos_desktop, program
 from signers.platforms.systemd_units import parse_state_folder
-from signers.store.ban_file import BanFile
-from signers.store.database import open_database
-from signers.store.encryption import write_new_private_file
+from signers.store.engine.database import open_database
+from signers.store.engine.encryption import write_new_private_file
+from signers.store.tables.ban_file import BanFile
 from tests.services.systemd import check_units
 
 ARGUMENTS = ["--state", '/home/Zoë & "100%" $HOME', "app"]

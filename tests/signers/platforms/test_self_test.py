@@ -7,7 +7,7 @@ import pytest
 
 from signers import self_test
 from signers.platforms import files
-from signers.store import database
+from signers.store.engine import database
 from tests.signers.platforms.helpers import signer
 
 SIGN = self_test._sign_with_new_key

@@ -15,7 +15,7 @@ from signers.coordinator.transport import TransportError
 from signers.rooms.relay_client import HttpRelay
 from signers.threads import start_thread
 from tests.services.server import free_port
-from wire.room import RoomRequest, RoomResponse
+from wire.wallets.room import RoomRequest, RoomResponse
 
 TOKEN = "a relay's token for tests, long enough"
 

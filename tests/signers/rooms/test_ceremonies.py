@@ -26,7 +26,7 @@ from tests.signers.rooms.holders import (
     sign,
     unwrap_results,
 )
-from wire.signed_record import verify_signature
+from wire.codec.signed_record import verify_signature
 
 pytestmark = pytest.mark.slow
 

@@ -26,9 +26,9 @@ from tests.signers.rooms.holders import (
     sign,
 )
 from tests.signers.rooms.relays import DisconnectingRelay, LyingRelay
-from wire.envelope import Envelope
-from wire.room import RoomRequest
-from wire.wallet_order import DOMAIN
+from wire.ceremonies.envelope import Envelope
+from wire.wallets.room import RoomRequest
+from wire.wallets.wallet_order import DOMAIN
 
 pytestmark = pytest.mark.slow
 PREPARED, ACTIVATED = 2, 3

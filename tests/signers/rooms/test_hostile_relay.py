@@ -28,8 +28,8 @@ from tests.signers.rooms.holders import (
     run_concurrently,
 )
 from tests.signers.rooms.relays import LyingRelay, slow_response_server
-from wire.envelope import Envelope
-from wire.room import RoomRequest, RoomResponse
+from wire.ceremonies.envelope import Envelope
+from wire.wallets.room import RoomRequest, RoomResponse
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from tests.signers.vertex_api.nodes import (
     run_concurrently,
     running_nodes,
 )
-from wire.signed_record import verify_signature
+from wire.codec.signed_record import verify_signature
 
 pytestmark = pytest.mark.slow
 PATH = [44, 60, 7]

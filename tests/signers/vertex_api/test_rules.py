@@ -12,9 +12,9 @@ import pytest
 from mpc.signing import Tweak
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RUNNING
-from signers.store.database import NodeDatabase, open_database
-from signers.store.encryption import DataKey, UnlockSecret
-from signers.store.schema import migrate
+from signers.store.engine.database import NodeDatabase, open_database
+from signers.store.engine.encryption import DataKey, UnlockSecret
+from signers.store.engine.schema import migrate
 from signers.store.store import NodeStore
 from signers.vertex_api.app import VertexApp
 from signers.vertex_api.endpoint import AccessLevel, VertexEndpoint
@@ -28,7 +28,7 @@ from signers.vertex_api.settings import RIGHTS, VertexSettings, load_settings
 from signers.vertex_api.users import VertexUserStore
 from signers.workflow.node import create_node
 from tests.services.databases import temporary_database
-from wire.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch
 
 HOUR_MS = 3_600_000
 

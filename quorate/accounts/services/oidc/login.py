@@ -9,13 +9,13 @@ from django.db import transaction
 from django.http import HttpRequest
 from django.urls import reverse
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from quorate.accounts.services.oidc import emails, endpoints, linking, provider_sessions, tokens
 from quorate.accounts.services.oidc.discovery import Provider, current_provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, oauth_error, quoted
-from quorate.audit import throttle
 
 LOGIN_TIMEOUT_S = 30 * 60
 _PENDING = "provider_login"

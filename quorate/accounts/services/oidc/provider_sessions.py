@@ -8,13 +8,13 @@ from django.contrib.auth.models import User
 from django.utils import timezone
 from nacl.secret import SecretBox
 
+from foundation.audit import throttle
 from quorate.accounts.errors import AccountError
 from quorate.accounts.models import ProviderAccount, ProviderSession
 from quorate.accounts.services import encryption
 from quorate.accounts.services.oidc import endpoints, tokens
 from quorate.accounts.services.oidc.discovery import current_provider
 from quorate.accounts.services.oidc.transport import ProviderRefusal, ProviderUnavailable
-from quorate.audit import throttle
 
 logger = logging.getLogger(__name__)
 

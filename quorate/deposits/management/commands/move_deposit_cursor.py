@@ -9,7 +9,7 @@ from quorate.deposits import rescans, worker
 from quorate.deposits.models import ChainCursor
 from quorate.payments.provider import RpcProvider
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
-from wire.canonical_json import MAX_SAFE_INTEGER
+from wire.codec.canonical_json import MAX_SAFE_INTEGER
 
 
 class Command(BaseCommand):

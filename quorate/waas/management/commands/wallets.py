@@ -20,7 +20,7 @@ from vaults.management.command_helpers import (
     shell_actor,
 )
 from vaults.models import Node
-from wire.user_token import ALGORITHMS
+from wire.wallets.user_token import ALGORITHMS
 
 
 class Command(BaseCommand):

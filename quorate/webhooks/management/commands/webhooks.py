@@ -7,8 +7,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
+from foundation.events.models import WebhookEndpoint
 from quorate.webhooks import representation, selectors, services, signing
-from quorate.webhooks.models import WebhookEndpoint
 from vaults.management.command_helpers import as_command_errors, find_organisation, print_json, shell_actor
 
 

@@ -8,10 +8,10 @@ from django.contrib.auth.models import User
 from django.test import Client
 from django.utils import timezone
 
+from foundation.audit.sequencer import current_rows
 from quorate.accounts import sessions
 from quorate.accounts.models import Passkey, ProviderAccount, RecoveryCode
 from quorate.accounts.services import invitations, lockout, recovery
-from quorate.audit.sequencer import current_rows
 from tests.quorate.accounts.conftest import PASSWORD
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, invite, message_of, send_logout
 from tests.tss.simulation import SYSTEM

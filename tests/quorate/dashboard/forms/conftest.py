@@ -5,8 +5,8 @@ import time
 import pytest
 from django.test import Client as Browser
 
+from foundation.runtime import task_queue
 from quorate.dashboard import tasks
-from quorate.runtime import task_queue
 from tests.quorate.dashboard.conftest import (
     _reset_throttles,
     ann,

@@ -4,16 +4,16 @@ import re
 
 from django.urls import URLPattern, reverse
 
-from quorate.dashboard.forms import urls
+from foundation.events.models import WebhookEndpoint
+from quorate.dashboard import form_urls
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_transfers
 from quorate.rpc.rpc_keys import create_key
-from quorate.webhooks.models import WebhookEndpoint
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
-from wire.transfer_request import EvmCall, FeeChoice
+from wire.signing.transfer_request import EvmCall, FeeChoice
 
 
 def urls_of_forms(site: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
@@ -40,7 +40,7 @@ def urls_of_forms(site: SimulatedCoordinator, request: TssRequest) -> dict[str, 
         "endpoint_id": endpoint.id,
         "tool_id": create_key(actor=site.actor, vault=site.vault, name="cast").key.id,
     }
-    paths = [each for each in urls.urlpatterns if isinstance(each, URLPattern)]
+    paths = [each for each in form_urls.urlpatterns if isinstance(each, URLPattern)]
     return {
         str(each.name): reverse(
             f"desk:{each.name}",

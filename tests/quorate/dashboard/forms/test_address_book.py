@@ -14,9 +14,8 @@ from django.utils.html import strip_tags
 
 from chains.addresses import evm_checksum_address
 from mpc.encoding import tagged_hash
-from quorate.dashboard.address_book import drafts
+from quorate.dashboard.address_book import drafts, entry_forms
 from quorate.dashboard.address_book.tables import RECIPIENTS
-from quorate.dashboard.forms import address_book_entries
 from tests.chains.evm_builders import PAYEE
 from tests.chains.evm_builders import transaction as evm_transaction
 from tests.signers.test_spending_limits import make_batch
@@ -29,8 +28,8 @@ from tss.services import cancel_request, create_request
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Member, Vault
-from wire.address_book import AddressBook
-from wire.canonical_json import canonical_bytes
+from wire.codec.canonical_json import canonical_bytes
+from wire.policy.address_book import AddressBook
 
 SEGWIT = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
 USDC = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48"
@@ -269,7 +268,7 @@ def test_an_export_imports_again_and_a_faulty_file_imports_nothing(pages):
 
 
 def test_a_file_is_refused_without_locking_the_draft(pages, monkeypatch):
-    monkeypatch.delattr(address_book_entries, "edit_draft")
+    monkeypatch.delattr(entry_forms, "edit_draft")
     assert "no header" in pages.paste("a\n" * 10, status=400)
 
 
@@ -279,7 +278,7 @@ def test_an_import_is_checked_again_if_the_draft_changes_meanwhile(pages, monkey
             draft.save(RECIPIENTS, draft[RECIPIENTS].changed(add=[("Globex", "chain 1", address(4))]))
         return drafts.edit_draft(vault, member)
 
-    monkeypatch.setattr(address_book_entries, "edit_draft", edit_in_another_tab)
+    monkeypatch.setattr(entry_forms, "edit_draft", edit_in_another_tab)
     assert "1 added, 0 changed and 0 removed" in pages.paste(f"Acme,Ethereum,{address(3)}")
     assert address(4) in pages.visit("book")
 

@@ -12,10 +12,10 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.html import strip_tags
 
-from quorate.audit.models import AuditRow
-from quorate.audit.sequencer import append_pending, current_rows
-from quorate.dashboard.audit_events import describe_events
-from quorate.dashboard.audit_sentences import SENTENCES
+from foundation.audit.models import AuditRow
+from foundation.audit.sequencer import append_pending, current_rows
+from quorate.dashboard.audit.audit_events import describe_events
+from quorate.dashboard.audit.audit_sentences import SENTENCES
 from tests.quorate.dashboard.audit_actions import recorded_actions
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.payments.conftest import RECIPIENT, pipeline

@@ -12,10 +12,10 @@ from django.http import HttpResponseBase
 from django.test import Client as Browser
 from django.urls import reverse
 
+from foundation.audit.sequencer import current_rows
+from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.accounts.models import RecoveryCode
-from quorate.audit.sequencer import current_rows
 from quorate.rpc.models import RpcKey
-from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request

@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from quorate.accounts.models import Invitation, RecoveryCode
 from quorate.accounts.services.recovery import create_recovery_code
-from quorate.dashboard import invitation_emails
+from quorate.dashboard.emails import invitation_emails
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.dashboard.test_pages import database_snapshot
 from tests.services.smtp import find_link, provide_smtp

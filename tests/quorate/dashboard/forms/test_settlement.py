@@ -7,9 +7,9 @@ import httpx2
 import pytest
 from django.urls import reverse
 
-from quorate.audit.models import PendingEvent
+from foundation.audit.models import PendingEvent
+from foundation.events.models import OutboxEvent
 from quorate.payments.settlement import settle_transfer
-from quorate.webhooks.models import OutboxEvent
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.payments.conftest import pipeline

@@ -12,8 +12,8 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 from django.utils.html import strip_tags
 
-from quorate.dashboard import payment_history
 from quorate.dashboard.exports import csv_writer
+from quorate.dashboard.payments import payment_history
 from quorate.payments.models import Transfer
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
@@ -23,7 +23,7 @@ from tests.tss.request_helpers import create_member, go_offline, overwrite_polic
 from tests.tss.simulation import SYSTEM
 from tss.models import TssRequest
 from vaults import services as vaults
-from wire.transfer_request import EvmCall
+from wire.signing.transfer_request import EvmCall
 
 __all__ = ["pipeline"]
 

@@ -12,8 +12,9 @@ from django.urls import reverse
 
 from product import VERSION
 from quorate.accounts.services import invitations
-from quorate.dashboard import key_plans, tasks
+from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
+from quorate.dashboard.onboarding import key_plans
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.forms.conftest import recently_logged_in
 from tests.quorate.dashboard.test_onboarding import checklist, link_passkey, report, text_of

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from signers.backups import backup_restore, file_format
 from signers.errors import NodeError
-from signers.store.encryption import parse_password
+from signers.store.engine.encryption import parse_password
 from signers.workflow.compaction import compact_batch
 from signers.workflow.node import open_store
 from tests.signers.hostile.facts import HOUR_MS, PEOPLE, Dealing, PolicyChange, RoleChange

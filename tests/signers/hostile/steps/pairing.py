@@ -21,7 +21,7 @@ from tests.signers.pairing_relay import (
     with_entries,
 )
 from tests.signers.world import VAULT, World
-from wire.pairing import PairingProposal
+from wire.holders.pairing import PairingProposal
 
 CALLERS = "abn"
 FORGERIES = ("", "swap", "add", "add a service", "drop", "rename", "reorder", "kind", "anchor", "origin")

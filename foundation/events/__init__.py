@@ -1,0 +1,1 @@
+"""The outbox of events, with the tables of webhooks. `quorate.webhooks` delivers the events."""

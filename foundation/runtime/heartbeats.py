@@ -1,0 +1,80 @@
+"""Heartbeats of the workers, beat and the sweeper, which show whether background jobs are being run.
+
+A heartbeat is a Redis key with an expiry. Its age is computed from the remaining TTL, so the clocks of
+different machines are never compared. A single-process deployment stores the heartbeats in memory.
+"""
+
+import contextlib
+import time
+
+import redis
+from django.conf import settings
+
+from foundation.runtime.redis_client import redis_client
+
+WORKER, BEAT, SWEEP = "worker", "beat", "sweep"
+INTERVAL_S = 3.0
+# An older heartbeat is stale. The sweeper gets more time, because a sweep waits in the queue behind other
+# tasks.
+MAX_AGE_S = {WORKER: 10.0, BEAT: 10.0, SWEEP: 30.0}
+_TTL_S = 24 * 3600.0
+_PREFIX = "quorate:alive:"
+_SOCKET_TIMEOUT_S = 1.0
+
+# This holds the monotonic time of each component's last heartbeat in this process.
+_last_recorded: dict[str, float] = {}
+
+
+def record(component: str) -> None:
+    """Record a heartbeat of `component`, at most once every `INTERVAL_S` seconds in this process."""
+    now = time.monotonic()
+    if now - _last_recorded.get(component, -INTERVAL_S) < INTERVAL_S:
+        return
+    _last_recorded[component] = now
+    if url := _redis_url():
+        # Errors can be ignored: while Redis is down, no task is delivered and no heartbeat can be read.
+        with contextlib.suppress(redis.RedisError):
+            redis_client(url, _SOCKET_TIMEOUT_S).set(f"{_PREFIX}{component}", 1, px=int(_TTL_S * 1000))
+
+
+def read_ages() -> dict[str, float | None]:
+    """Return the age in seconds of each component's last heartbeat, or None if there was none within a day.
+
+    Raises RedisError if Redis is down or rejects writes, because it can then store neither heartbeats nor
+    tasks.
+    """
+    if url := _redis_url():
+        client = redis_client(url, _SOCKET_TIMEOUT_S)
+        # Unlike a pipeline, a single command fails at once while Redis is known to be silent. Otherwise
+        # /metrics would be so slow that Prometheus reports the coordinator as down.
+        client.set(f"{_PREFIX}probe", 1, px=1000)
+        with client.pipeline(transaction=False) as pipeline:
+            for component in MAX_AGE_S:
+                pipeline.pttl(f"{_PREFIX}{component}")
+            ttls_ms = pipeline.execute()
+        raw_ages = [_TTL_S - ttl_ms / 1000 if ttl_ms >= 0 else None for ttl_ms in ttls_ms]
+    else:
+        now = time.monotonic()
+        raw_ages = [
+            now - _last_recorded[component] if component in _last_recorded else None
+            for component in MAX_AGE_S
+        ]
+    # A negative age means that the clock of Redis was set back. A live component will soon write a new
+    # heartbeat.
+    valid_ages = [age if age is not None and age >= 0 else None for age in raw_ages]
+    return dict(zip(MAX_AGE_S, valid_ages, strict=True))
+
+
+def check_alive(known_ages: dict[str, float | None] | None = None) -> dict[str, bool]:
+    """Return, for the worker, beat and the sweeper, whether its heartbeat is fresh.
+
+    `known_ages` is a result of `read_ages` to reuse. Without it Redis is queried, which may raise RedisError.
+    """
+    return {
+        component: age is not None and age < MAX_AGE_S[component]
+        for component, age in (known_ages or read_ages()).items()
+    }
+
+
+def _redis_url() -> str:
+    return str(settings.QUORATE["REDIS_URL"]) if settings.QUORATE["WAKEUPS"] == "redis" else ""

@@ -1,0 +1,83 @@
+"""Helpers that enqueue Celery tasks.
+
+A task only wakes a worker. The database records what has to be done, and a sweeper finds work whose task was
+lost.
+"""
+
+import logging
+import time
+
+from celery import current_app
+from django.db import transaction
+from kombu.exceptions import OperationalError
+from redis.exceptions import RedisError
+
+from foundation.runtime.circuit_breaker import CircuitBreaker
+
+logger = logging.getLogger(__name__)
+
+# With this many tasks in the queue, the workers are down or behind, and periodic tasks are skipped.
+_MAX_QUEUED_TASKS = 500
+# With this many tasks in the queue, a task that works through a backlog does not enqueue its next batch.
+_BUSY_QUEUE_TASKS = 10
+# A failure that took this long was a timeout, and other callers should not wait for the same broker.
+_SLOW_FAILURE_S = 1.0
+_breaker = CircuitBreaker(timeout_s=5.0)
+
+
+def is_full() -> bool:
+    """Return whether the queue is so long that periodic tasks should be skipped, so Redis does not fill up.
+
+    The sender checks the length instead of setting an expiry, which would depend on the clock of the worker's
+    machine.
+    """
+    return _count_queued_tasks() >= _MAX_QUEUED_TASKS
+
+
+def enqueue(task: str, *args: int | str) -> None:
+    """Enqueue `task` now. If the broker is down, leave the work to the sweeper and raise no exception."""
+    if not _breaker.allows_call():
+        return
+    started_at, report = time.monotonic(), _breaker.succeeded
+    try:
+        current_app.send_task(task, args=args, retry=False)
+    except (OperationalError, RedisError, OSError) as error:
+        logger.warning("the broker is unreachable, so task %s is left to the sweeper: %s", task, error)
+        if time.monotonic() - started_at >= _SLOW_FAILURE_S:
+            report = _breaker.failed
+    finally:
+        report()
+
+
+def enqueue_unless_full(task: str) -> None:
+    """Enqueue a periodic task, unless the queue is full or the broker is down."""
+    _enqueue_below(_MAX_QUEUED_TASKS, task)
+
+
+def enqueue_next_batch(task: str) -> None:
+    """Enqueue a periodic task again because it has a backlog, unless the workers are busy.
+
+    Beat keeps adding copies of the task, and each copy enqueues its successor. Without this limit, the copies
+    would pile up in front of the tasks that start ceremonies.
+    """
+    _enqueue_below(_BUSY_QUEUE_TASKS, task)
+
+
+def enqueue_on_commit(task: str, *args: int | str) -> None:
+    """Enqueue `task` when the current transaction commits, or immediately outside a transaction."""
+    # A partial would not work here: Django logs a failed hook by its __qualname__, which a partial lacks.
+    transaction.on_commit(lambda: enqueue(task, *args), robust=True)
+
+
+def _enqueue_below(limit: int, task: str) -> None:
+    try:
+        if _count_queued_tasks() >= limit:
+            return
+    except (OperationalError, RedisError, OSError):
+        return
+    enqueue(task)
+
+
+def _count_queued_tasks() -> int:
+    with current_app.producer_or_acquire() as producer:
+        return int(producer.channel.queue_declare(queue=current_app.conf.task_default_queue).message_count)

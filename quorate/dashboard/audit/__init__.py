@@ -1,0 +1,1 @@
+"""The pages of the audit log, and its events as sentences."""

@@ -1,0 +1,109 @@
+"""The filters of the audit log's page and of its exports."""
+
+from datetime import UTC, date, datetime, time
+from typing import Any
+
+from django import forms
+from django.db.models import Case, Exists, OuterRef, Q, QuerySet, UUIDField, Value, When
+from django.db.models.functions import Cast, Replace, Substr
+from django.http import QueryDict
+
+from foundation.audit.models import AuditRow
+from foundation.audit.sequencer import current_rows
+from quorate.dashboard.audit.audit_sentences import SENTENCES
+from quorate.dashboard.forms.date_range import DateRangeForm
+from quorate.payments.models import Transfer
+from tss.models import Ceremony, TssRequest
+from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
+
+_DAY_MS = 24 * 3600 * 1000
+
+
+class AuditFilterForm(DateRangeForm):
+    """The filters of one organisation's audit log. An empty field matches everything."""
+
+    text = forms.CharField(
+        label="Event",
+        required=False,
+        max_length=100,
+        widget=forms.SearchInput(attrs={"placeholder": "approved, denied, froze"}),
+    )
+    person = forms.ModelChoiceField(
+        label="Person", required=False, queryset=Member.objects.none(), empty_label="Anyone"
+    )
+    vault = forms.ModelChoiceField(
+        label="Vault", required=False, queryset=Vault.objects.none(), empty_label="Any"
+    )
+    field_order = ("text", "person", "vault")
+
+    def __init__(self, query: QueryDict, organisation: Organisation) -> None:
+        super().__init__(query)
+        self._organisation = organisation
+        for name, model in (("person", Member), ("vault", Vault)):
+            choices = model.objects.filter(organisation=organisation).order_by("name")
+            self.fields[name].queryset = choices  # type: ignore[attr-defined]
+
+    def matching_rows(self) -> "QuerySet[AuditRow]":
+        """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
+        if not self.is_valid():
+            return AuditRow.objects.none()
+        rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
+        if values["text"]:
+            rows = rows.filter(_mentions(values["text"]))
+        if values["person"]:
+            rows = rows.filter(_concerns_member(values["person"]))
+        if values["vault"]:
+            rows = _filter_by_vault(rows, values["vault"])
+        if values["since"]:
+            rows = rows.filter(time__gte=_start_of(values["since"]))
+        if values["until"]:
+            rows = rows.filter(time__lt=_start_of(values["until"]) + _DAY_MS)
+        return rows
+
+
+def _start_of(day: date) -> int:
+    return int(datetime.combine(day, time.min, UTC).timestamp()) * 1000
+
+
+def _mentions(text: str) -> Q:
+    """Match the text in an event's type, in the fixed words of its sentence, or in its subject's id."""
+    acts = [act for act, sentence in SENTENCES.items() if text.casefold() in sentence.casefold()]
+    return Q(act__in=acts) | Q(act__icontains=text) | Q(subject__icontains=text)
+
+
+def _labels(kind: str, rows: "QuerySet[Any]") -> list[str]:
+    return [f"{kind}:{key}" for key in rows.values_list("pk", flat=True)]
+
+
+def _concerns_member(member: Member) -> Q:
+    """Match the events that were caused by or are about the member, their keys or the nodes that they own."""
+    own = [
+        f"member:{member.pk}",
+        f"user:{member.user_id}",
+        *_labels("api_key", ApiKey.objects.filter(member=member)),
+        *_labels("rpc_key", member.rpc_keys.all()),
+        *_labels("node", Node.objects.filter(owner=member)),
+    ]
+    return Q(actor__in=own) | Q(subject__in=own)
+
+
+def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[AuditRow]":
+    """Keep the events about the vault, or about its groups, keys, requests, ceremonies or transfers."""
+    rpc_keys = _labels("rpc_key", vault.rpc_keys.all())
+    subjects = [f"vault:{vault.pk}", *_labels("group", Group.objects.filter(vault=vault)), *rpc_keys]
+    # SQLite stores a UUID without its hyphens, and Postgres reads it in either form.
+    transfer_id = Cast(Replace(_subject_id("transfer:"), Value("-")), UUIDField())
+    return rows.annotate(
+        of_request=_subject_id("tss_request:"), of_ceremony=_subject_id("ceremony:"), of_transfer=transfer_id
+    ).filter(
+        Q(subject__in=subjects)
+        | Q(actor__in=rpc_keys)
+        | Exists(TssRequest.objects.filter(vault=vault, pk=OuterRef("of_request")))
+        | Exists(Ceremony.objects.filter(vault=vault, pk=OuterRef("of_ceremony")))
+        | Exists(Transfer.objects.filter(vault=vault, pk=OuterRef("of_transfer")))
+    )
+
+
+def _subject_id(prefix: str) -> Case:
+    """Return the SQL expression for the id in a subject with this prefix. It is null for other subjects."""
+    return Case(When(subject__startswith=prefix, then=Substr("subject", len(prefix) + 1)))

@@ -1,0 +1,106 @@
+"""Pages for browsing, searching, exporting and verifying an organisation's audit log."""
+
+import json
+from collections.abc import Iterator
+from itertools import islice
+from typing import Any
+from urllib.parse import urlencode
+
+from django import forms
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
+from django.utils import timezone
+
+from foundation.audit import display_names, selectors, services
+from foundation.audit.hash_chain import BrokenChainError
+from foundation.audit.models import AuditRow
+from quorate.dashboard.audit.audit_events import describe_events
+from quorate.dashboard.audit.audit_filters import AuditFilterForm
+from quorate.dashboard.exports.csv_writer import csv_response
+from quorate.dashboard.forms.base import MemberContext, form_view, require_member
+from vaults.models import Role
+
+_PAGE_SIZE = 100
+# Spreadsheets refer to columns by position, so new columns go at the end.
+_COLUMNS = ("number", "time", "who", "did", "to what", "details", "sentence")
+# Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
+_MAX_VERIFIED_ROWS = 200_000
+
+
+@form_view
+def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Show a page of the newest rows, or of those before the sequence `before`. A POST verifies the log."""
+    ctx = require_member(request, organisation_id, "api_key.read")
+    return _render_log(ctx, AuditFilterForm(request.GET, ctx.organisation))
+
+
+def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
+    rows, query = filters.matching_rows(), ctx.request.GET
+    before = query.get("before", "")
+    if before.isdecimal() and len(before) < 19:
+        rows = rows.filter(sequence__lt=int(before))
+    page_rows = list(rows.order_by("-sequence")[: _PAGE_SIZE + 1])
+    return ctx.render(
+        "audit_log",
+        status=400 if filters.errors else 200,
+        title="Audit log",
+        events=describe_events(page_rows[:_PAGE_SIZE], for_administrator=ctx.member.role == Role.ADMIN),
+        next=page_rows[_PAGE_SIZE - 1].sequence if len(page_rows) > _PAGE_SIZE else None,
+        filters=filters,
+        query=urlencode({name: query[name] for name in filters.fields if query.get(name)}),
+        head=selectors.head()[0],
+        checkpoint=selectors.newest_checkpoint(),
+        verdict=_verify() if forms.Form(ctx.post_data).is_valid() else "",
+    )
+
+
+@form_view
+def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Export the organisation's rows that match the filters, as CSV or as JSON lines with their hashes."""
+    ctx = require_member(request, organisation_id, "api_key.read")
+    filters = AuditFilterForm(request.GET, ctx.organisation)
+    if not filters.is_valid():
+        return _render_log(ctx, filters)
+    rows, today = filters.matching_rows().order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
+    if request.GET.get("as") == "json":
+        response = StreamingHttpResponse(
+            map(_as_json, rows.iterator(_PAGE_SIZE)), content_type="application/jsonl"
+        )
+        response.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
+        return response  # type: ignore[return-value]
+    return csv_response(f"audit-{today}", _COLUMNS, _csv_rows(rows))
+
+
+def _csv_rows(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
+    """Yield the CSV rows, looking up names for one batch at a time."""
+    remaining = rows.iterator(_PAGE_SIZE)
+    while batch := list(islice(remaining, _PAGE_SIZE)):
+        names = display_names.resolve_labels(label for row in batch for label in (row.actor, row.subject))
+        for row, event in zip(batch, describe_events(batch), strict=True):
+            who, what = (names.get(label, label) for label in (row.actor, row.subject))
+            yield row.sequence, event.time, who, row.act, what, row.detail, event.sentence
+
+
+def _as_json(row: AuditRow) -> str:
+    fields = {name: getattr(row, name) for name in ("sequence", "time", "actor", "act", "subject", "detail")}
+    return (
+        json.dumps({**fields, "previous_hash": row.previous_hash, "hash": row.hash}, ensure_ascii=False)
+        + "\n"
+    )
+
+
+def _verify() -> str:
+    """Verify the whole log of all organisations and its checkpoints, and return the result as text."""
+    if selectors.head()[0] > _MAX_VERIFIED_ROWS:
+        return (
+            "The audit log is too long to verify in the web console. Ask the coordinator's operator to run "
+            "the “audit verify” command."
+        )
+    try:
+        sequence, digest = selectors.verify_log(keys={bytes(services.signing_key().verify_key)})
+    except BrokenChainError as error:
+        return f"AUDIT LOG VERIFICATION FAILED at {error}."
+    return (
+        f"The audit log is intact: all {sequence} events are unchanged. The hash of the last event is "
+        f"{digest}."
+    )

@@ -1,0 +1,1 @@
+"""How all pages display values: labels, untrusted text, fingerprints and diagrams."""

@@ -1,0 +1,1 @@
+"""The e-mails that workers send to members."""

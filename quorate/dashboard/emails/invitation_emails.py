@@ -1,0 +1,132 @@
+"""The delivery of invitation e-mails by workers, with retries.
+
+SMTP cannot tell whether a worker that died had already handed over its message. A worker therefore marks the
+invitation after it has connected and before it sends. After a crash behind that mark, no second e-mail is
+sent: the Members page reports that the delivery is unconfirmed, and an administrator can send a new one.
+"""
+
+import logging
+import smtplib
+from contextlib import suppress
+from datetime import timedelta
+
+from django.conf import settings
+from django.core.mail import EmailMessage, get_connection
+from django.db.models import F, QuerySet
+from django.utils import timezone
+from nacl.exceptions import CryptoError
+
+from foundation.runtime.leases import Lease, unleased
+from quorate.accounts.models import Delivery, Invitation
+from quorate.accounts.services import invitations, recovery
+from quorate.webhooks import smtp_errors
+
+logger = logging.getLogger(__name__)
+
+SEND_TASK = "dashboard.tasks.send_invitation"
+_SMTP_BACKEND = "django.core.mail.backends.smtp.EmailBackend"
+_BATCH = 200
+_LEASE_S = 120
+_FIRST_RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 30, 3600
+# Whoever supplies the node's program can take the key share, so no e-mail says where to download it.
+_HOLDER_STEPS = (
+    "You will hold a share of a key on your own computer, in the app Quorate Signer. Get the app from\n"
+    "the source on which your team has agreed. This service never sends it or links to it, so\n"
+    "distrust any e-mail or page that offers it in this service's name. If you do not know the source,\n"
+    "telephone the person who invited you. Do not search for the app online.\n\n"
+    "Have your phone, pen and paper, and two USB sticks ready.\n\n"
+    "1. Start Quorate Signer, and paste the link below into it.\n"
+    "2. The app then opens the same link in your browser, where you create your account."
+)
+_MEMBER_STEPS = "Open this link to choose a password and add a passkey:"
+
+
+def is_smtp_configured() -> bool:
+    """Return whether e-mails reach a mail server. The demo only prints them."""
+    return bool(settings.QUORATE["LETTERS"]) and settings.EMAIL_BACKEND == _SMTP_BACKEND
+
+
+def due_invitation_ids() -> list[int]:
+    """Return the ids of the invitations whose e-mail should be sent now, oldest first."""
+    return list(_select_due().filter(unleased()).order_by("due_at").values_list("pk", flat=True)[:_BATCH])
+
+
+def send_invitation(invitation_id: int) -> bool:
+    """Send one invitation's e-mail if it is due and no other worker has it. Return whether it was sent."""
+    rows = _select_due().filter(pk=invitation_id)
+    lease = Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
+    if lease is None:
+        return False
+    invitation, leased_row = lease.row, lease.fenced_row()
+    try:
+        code = invitations.unseal_code(invitation) if invitation.is_usable else ""
+    except CryptoError:
+        code = ""
+    if not code:
+        leased_row.update(delivery=Delivery.FAILED, sealed_code=b"", leased_until=None)
+        return False
+    connection = get_connection()
+    try:
+        connection.open()
+        # The mark erases the code. It fails if the invitation was revoked or replaced in the meantime.
+        if not leased_row.exclude(sealed_code=b"").update(delivery=Delivery.SENDING, sealed_code=b""):
+            return False
+        connection.send_messages([_build_message(invitation, code)])
+    except OSError as error:  # The errors of smtplib are also OSErrors.
+        _record_failure(lease, error)
+        return False
+    else:
+        leased_row.update(delivery=Delivery.SENT, leased_until=None)
+        return True
+    finally:
+        with suppress(OSError):
+            connection.close()
+
+
+def _select_due() -> "QuerySet[Invitation]":
+    return Invitation.objects.filter(delivery=Delivery.QUEUED, due_at__lte=timezone.now())
+
+
+def _record_failure(lease: Lease[Invitation], error: OSError) -> None:
+    """Queue the same e-mail again with exponential backoff, unless the mail server refused it permanently."""
+    invitation, reason = lease.row, smtp_errors.describe_error(error)
+    if _is_permanent(error):
+        lease.fenced_row().update(delivery=Delivery.FAILED, sealed_code=b"", leased_until=None)
+        logger.warning("The mail server refused invitation %s: %s", invitation.pk, reason)
+        return
+    delay = min(_MAX_RETRY_DELAY_S, _FIRST_RETRY_DELAY_S * 2 ** (invitation.attempts - 1))
+    lease.fenced_row().update(
+        delivery=Delivery.QUEUED,
+        sealed_code=invitation.sealed_code,
+        due_at=timezone.now() + timedelta(seconds=delay),
+        leased_until=None,
+    )
+    logger.warning("Invitation %s was not sent and will be retried in %s s: %s", invitation.pk, delay, reason)
+
+
+def _is_permanent(error: OSError) -> bool:
+    """Return whether the recipient or the message was refused for good. Wrong SMTP settings can be fixed."""
+    if isinstance(error, smtplib.SMTPRecipientsRefused):
+        return all(status >= 500 for status, _ in error.recipients.values())
+    return isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= 500
+
+
+def _build_message(invitation: Invitation, code: str) -> EmailMessage:
+    member = invitation.member
+    body = (
+        f"Hello {member.name},\n\n"
+        f"You are invited to join {member.organisation.name} on Quorate as an "
+        f"{member.get_role_display().lower()}.\n"
+        f"{_HOLDER_STEPS if invitations.enrolment_code_in(code) else _MEMBER_STEPS}\n\n"
+        f"{recovery.recovery_link(settings.QUORATE['SITE_URL'], code)}\n\n"
+        f"Your username is {member.user.username}.\n\n"
+        f"The link works until {invitation.code.expires_at:%Y-%m-%d %H:%M} UTC. Do not forward it,\n"
+        "because whoever opens it first gets the account. If you did not expect this invitation,\n"
+        "you can ignore it.\n"
+    )
+    return EmailMessage(
+        subject="Your invitation to Quorate",
+        body=body,
+        to=[invitation.email],
+        headers={"Message-ID": f"<{invitation.message_id}>", "Auto-Submitted": "auto-generated"},
+    )

@@ -1,0 +1,98 @@
+"""URL patterns of the forms, under /admin/desk/ and in the URL namespace "desk"."""
+
+from django.urls import path
+
+from quorate.dashboard.address_book import contract_form, draft_page, entry_forms, table_pages
+from quorate.dashboard.audit import audit_log
+from quorate.dashboard.deposits import address_forms, sweep_form
+from quorate.dashboard.exports import payments_csv
+from quorate.dashboard.onboarding import vault_setup_form
+from quorate.dashboard.organisation import api_keys, invitations, members, nodes, organisation_page, webhooks
+from quorate.dashboard.payments import (
+    bitcoin_form,
+    fee_bump_forms,
+    pay_form,
+    payout_form,
+    rpc_keys,
+    settlement_form,
+)
+from quorate.dashboard.requests import request_actions, sign_forms
+from quorate.dashboard.vaults import (
+    key_import_export,
+    policy_form,
+    replace_node,
+    share_change_forms,
+    unfreeze_form,
+    vault_forms,
+)
+from vaults.api.converters import IdConverter  # noqa: F401 - registers <id:...>
+
+app_name = "desk"
+
+_ORGANISATION = "in/<id:organisation_id>/"
+_VAULT = "vault/<id:vault_id>/"
+
+urlpatterns = [
+    path("", organisation_page.home, name="home"),
+    path(f"{_ORGANISATION}vault/", vault_forms.new_vault, name="new_vault"),
+    path(f"{_ORGANISATION}set-up/", vault_setup_form.set_up_vault, name="set_up_vault"),
+    path(f"{_VAULT}invited/", vault_setup_form.change_invited_holders, name="invited_holders"),
+    path(f"{_VAULT}invited/cancel/", vault_setup_form.cancel_setup, name="cancel_setup"),
+    path(f"{_ORGANISATION}people/", members.member_list, name="people"),
+    path(f"{_ORGANISATION}people/invite/", invitations.invite, name="invite"),
+    path("person/<id:member_id>/", members.edit_member, name="person"),
+    path("person/<id:member_id>/invitation/", invitations.manage_invitation, name="invitation"),
+    path(f"{_ORGANISATION}own-node/", invitations.add_own_node, name="own_node"),
+    path(f"{_ORGANISATION}node/", nodes.new_node, name="new_node"),
+    path("node/<id:tss_node_id>/owner/", nodes.assign_owner, name="owner"),
+    path("node/<id:tss_node_id>/replace/", replace_node.replace, name="replace"),
+    path(f"{_ORGANISATION}keys/", api_keys.api_keys, name="api_keys"),
+    path(f"{_ORGANISATION}keys/new/", api_keys.new_key, name="new_key"),
+    path("key/<id:key_id>/revoke/", api_keys.revoke_key, name="revoke_key"),
+    path(f"{_ORGANISATION}webhooks/", webhooks.webhooks, name="webhooks"),
+    path(f"{_ORGANISATION}webhooks/new/", webhooks.new_webhook, name="new_webhook"),
+    path("webhook/<id:endpoint_id>/", webhooks.webhook, name="webhook"),
+    path(f"{_ORGANISATION}log/", audit_log.log, name="log"),
+    path(f"{_ORGANISATION}log/export/", audit_log.export, name="log_export"),
+    path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),
+    path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
+    path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
+    path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),
+    path(f"{_VAULT}addresses/new/", address_forms.allocate, name="new_address"),
+    path(f"{_VAULT}addresses/watch/", address_forms.watch, name="watch_address"),
+    path(f"{_VAULT}addresses/first-free/", address_forms.state_first_free, name="first_free_index"),
+    path(f"{_VAULT}rescan/", address_forms.rescan, name="rescan"),
+    path(f"{_VAULT}bitcoins/", bitcoin_form.pay_bitcoin, name="bitcoins"),
+    path(f"{_VAULT}text/", sign_forms.sign_message, name="message"),
+    path(f"{_VAULT}unfreeze/", unfreeze_form.unfreeze, name="unfreeze"),
+    path(f"{_VAULT}rename/", vault_forms.rename, name="rename"),
+    path(f"{_VAULT}key/", vault_forms.first_key, name="first_key"),
+    path(f"{_VAULT}import/", key_import_export.import_key, name="import"),
+    path(f"{_VAULT}export/", key_import_export.export_key, name="export"),
+    path(f"{_VAULT}group/", vault_forms.new_group, name="new_group"),
+    path(f"{_VAULT}group/<id:group_id>/holders/", share_change_forms.reshare, name="reshare"),
+    path(f"{_VAULT}group/<id:group_id>/erase/", share_change_forms.erase, name="erase"),
+    path(f"{_VAULT}refresh/", share_change_forms.refresh, name="refresh"),
+    path(f"{_VAULT}schedule/", share_change_forms.schedule, name="schedule"),
+    path(f"{_VAULT}recover/", replace_node.recover, name="recover"),
+    path(f"{_VAULT}main/", share_change_forms.promote, name="promote"),
+    path(f"{_VAULT}book/", table_pages.show_table, name="book"),
+    path(f"{_VAULT}book/entry/", entry_forms.edit_entry, name="book_entry"),
+    path(f"{_VAULT}book/contract/", contract_form.edit_contract, name="book_contract"),
+    path(f"{_VAULT}book/descriptor/", contract_form.preview_descriptor, name="book_descriptor"),
+    path(f"{_VAULT}book/presets/", entry_forms.add_presets, name="book_presets"),
+    path(f"{_VAULT}book/import/", entry_forms.import_table, name="book_import"),
+    path(f"{_VAULT}book/export/", table_pages.export_table, name="book_export"),
+    path(f"{_VAULT}book/draft/", draft_page.review_draft, name="book_draft"),
+    path(f"{_VAULT}tools/", rpc_keys.rpc_key_list, name="tools"),
+    path(f"{_VAULT}tools/new/", rpc_keys.new_rpc_key, name="new_tool"),
+    path("tool/<id:tool_id>/revoke/", rpc_keys.revoke_rpc_key, name="revoke_tool"),
+    path(f"{_VAULT}rules/", policy_form.edit_policy, name="rules"),
+    path("request/<id:request_id>/cancel/", request_actions.cancel, name="cancel"),
+    path("request/<id:request_id>/retry/", request_actions.retry, name="retry"),
+    path("request/<id:request_id>/again/", request_actions.resubmit, name="again"),
+    path("request/<id:request_id>/replace/", fee_bump_forms.replace, name="stuck"),
+    path("transfer/<id:transfer_id>/replace/", fee_bump_forms.replace_transfer, name="replace_transfer"),
+    path("transfer/<id:transfer_id>/fill-gap/", fee_bump_forms.fill_gap, name="fill_gap"),
+    path("transfer/<id:transfer_id>/settle/", settlement_form.settle, name="settle_transfer"),
+]

@@ -1,0 +1,1 @@
+"""The checklists and the form that lead a new team to its first key."""

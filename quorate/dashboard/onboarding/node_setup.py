@@ -1,0 +1,135 @@
+"""How far the holders have set up their nodes: pins, passkeys, notifications and backups.
+
+The coordinator knows passkeys from the cards, backups from the sync requests, and the rest from the nodes'
+setup reports (`wire.node_api.setup_report`). Nodes of 0.1.0 and 0.2.0 send no such report.
+"""
+
+import uuid
+from collections import defaultdict
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from django.db.models import Exists, OuterRef, Q, QuerySet
+
+import product
+from quorate.accounts.models import Passkey
+from tss.models import NodeSetup
+from tss.nodes.backup_status import select_holders_with_backups
+from vaults.models import GroupStatus, Node
+from wire.software_version import parse_version
+
+_PAIRING_SINCE = "0.4.0"
+
+
+def node_page_url(path: str) -> str:
+    """Return the URL of a page of the viewer's own node. It works only on that node's machine."""
+    return f"http://127.0.0.1:{product.NODE_PAGE_PORT}{path}"
+
+
+def can_pair(node: Node) -> bool:
+    """Return whether the node's release can pair a whole group. Older nodes pin one node at a time."""
+    return parse_version(node.software) >= parse_version(_PAIRING_SINCE)
+
+
+def card_passkey_ids(node: Node) -> set[str]:
+    """Return the credential ids (hex) of the passkeys on the node's current holder card."""
+    return {credential["id"] for credential in node.holder_card["card"]["credentials"]}
+
+
+def current_report(node: Node) -> NodeSetup | None:
+    """Return the node's setup report, or None if the release that it runs has sent none. Load `setup`."""
+    report: NodeSetup | None = getattr(node, "setup", None)
+    return report if report is not None and report.software == node.software else None
+
+
+@dataclass(frozen=True)
+class NodeProgress:
+    """The setup state of one node.
+
+    `peers` are the names of the nodes that its holder should pin, and `unpinned` are those still missing.
+    `unpinned` and `notifications` are None if the node does not report them. `has_passkey` is true if a
+    passkey of the owner's account is on the card. `backed_up` is None until the node has a key share.
+    """
+
+    node: Node
+    peers: tuple[str, ...]
+    unpinned: tuple[str, ...] | None
+    has_passkey: bool
+    notifications: bool | None
+    backed_up: bool | None
+
+
+def load_progress(nodes: "QuerySet[Node]") -> list[NodeProgress]:
+    """Return the setup state of nodes that have an owner, with at most three queries."""
+    shares = select_holders_with_backups().filter(node=OuterRef("pk"))
+    rows = list(
+        nodes.select_related("setup", "owner")
+        .annotate(has_share=Exists(shares), lacks_backup=Exists(shares.filter(backed_up_at=None)))
+        .order_by("name", "pk")
+    )
+    if not rows:
+        return []
+    directory = _PeerDirectory({node.organisation_id for node in rows if node.organisation_id})
+    owners = {node.pk: node.owner.user_id for node in rows if node.owner and card_passkey_ids(node)}
+    passkeys = set(Passkey.objects.filter(user__in=owners.values()).values_list("user", "credential_id"))
+    progress = []
+    for node in rows:
+        report, peers = current_report(node), directory.peers_of(node)
+        unpinned = tuple(name for peer, name in peers.items() if report and not report.trusts(peer))
+        progress.append(
+            NodeProgress(
+                node,
+                peers=tuple(peers.values()),
+                unpinned=unpinned if report else None,
+                has_passkey=any((owners[node.pk], each) in passkeys for each in card_passkey_ids(node)),
+                notifications=report.notifications if report else None,
+                backed_up=not node.lacks_backup if node.has_share else None,
+            )
+        )
+    return progress
+
+
+class _PeerDirectory:
+    """The nodes of some organisations with their groups, from which follows who should pin whom."""
+
+    def __init__(self, organisation_ids: Collection[uuid.UUID]) -> None:
+        # Service signers belong to no organisation. They matter only where they are in a group.
+        rows = Node.objects.filter(
+            Q(organisation__in=organisation_ids) | Q(holders__group__vault__organisation__in=organisation_ids)
+        ).values_list(
+            "pk",
+            "name",
+            "organisation",
+            "holders__group",
+            "holders__group__status",
+            "holders__group__retired_at",
+        )
+        self._nodes: dict[str, tuple[str, uuid.UUID | None]] = {}
+        self._current_groups: defaultdict[str, set[uuid.UUID]] = defaultdict(set)
+        self._had_share: set[str] = set()
+        for node_id, name, organisation_id, group_id, status, retired_at in rows.order_by("name", "pk"):
+            self._nodes[node_id] = name, organisation_id
+            # The join yields NULL for a node that is in no group.
+            if not status:
+                continue
+            if status != GroupStatus.NEW:
+                self._had_share.add(node_id)
+            if status != GroupStatus.UNAVAILABLE and retired_at is None:
+                self._current_groups[node_id].add(group_id)
+
+    def peers_of(self, node: Node) -> dict[str, str]:
+        """Return the names of the nodes that `node` should pin, by id.
+
+        These are the nodes in its groups. A new node and the organisation's other nodes also pin each other,
+        because they are about to share a key. Nodes that have left all their groups are ignored.
+        """
+        own_groups, is_new = self._current_groups[node.pk], node.pk not in self._had_share
+        peers = {}
+        for other, (name, organisation_id) in self._nodes.items():
+            groups = self._current_groups[other]
+            may_join = other not in self._had_share or (is_new and bool(groups))
+            if other != node.pk and (
+                groups & own_groups or (may_join and organisation_id == node.organisation_id)
+            ):
+                peers[other] = name
+        return peers

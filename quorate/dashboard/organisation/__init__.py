@@ -1,0 +1,1 @@
+"""The pages of an organisation: its members, nodes, API keys and webhook endpoints."""

@@ -1,0 +1,153 @@
+"""The forms for stuck payments: speeding one up, cancelling it, and filling the nonce gap before it."""
+
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+
+from quorate.dashboard.display import labels
+from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view, require_member
+from quorate.dashboard.payments import transfer_details
+from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.requests import summaries
+from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE, RequestForm, preview_or_submit
+from quorate.dashboard.views import get_request_or_404
+from quorate.payments import replacement
+from quorate.payments.models import AttemptState, Transfer
+from quorate.payments.preparation import PreparedTransfers
+from tss.models import TssRequest
+from tss.services import replace_request
+from vaults import policies
+from vaults.errors import ServiceError, wrong_state
+from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
+
+
+class FeeBumpForm(RequestForm):
+    instead = forms.ChoiceField(
+        label="Action",
+        choices=(
+            ("same", "Speed up: send the same transaction with a higher fee"),
+            ("nothing", "Cancel: replace it with a transaction that pays only the fee"),
+        ),
+        widget=forms.RadioSelect,
+        initial="same",
+    )
+    rise = forms.IntegerField(
+        label="Fee increase (%)",
+        help_text="Cancelling also needs a higher fee, because the network prefers the transaction that "
+        "pays more.",
+        min_value=MIN_RISE,
+        max_value=MAX_RISE,
+        initial=DEFAULT_RISE,
+    )
+    field_order = ("instead", "rise", "description")
+
+
+@form_view
+def replace(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Create a Sign request that replaces a pending transaction with one that pays higher fees."""
+    row = get_request_or_404(get_viewer(request), request_id)  # type: ignore[arg-type]
+    ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
+    transfer_ids = list(row.transfer_attempts.values_list("transfer", flat=True))
+    if len(transfer_ids) == 1:
+        return HttpResponseRedirect(
+            reverse("desk:replace_transfer", args=transfer_ids), preserve_request=True
+        )
+    if transfer_ids and ctx.post_data is None:
+        return HttpResponseRedirect(f"{reverse('admin:request', args=[row.id])}#transfers")
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return replace_request(
+            actor=ctx.actor,
+            request=row,
+            call_off=values["instead"] == "nothing",
+            rise=values["rise"],
+            description=values["description"],
+        )
+
+    return preview_or_submit(
+        ctx,
+        FeeBumpForm(ctx.post_data),
+        create,
+        title="Speed up or cancel a transaction",
+        lead="After the replacement is signed, broadcast it in the same way as the original transaction. "
+        "Only one of the two can be mined.",
+        about=labels.replace_ids_with_names(summaries.summary_sentence(row), row),
+        back=reverse("admin:request", args=[row.id]),
+    )
+
+
+@form_view
+def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
+    """Request a speed-up or a cancellation of a signed transfer. The query may preselect `instead`."""
+    ctx, transfer = _require_transfer(request, transfer_id)
+    form = FeeBumpForm(ctx.post_data, initial={"instead": request.GET.get("instead", "same")})
+    prepared: replacement.PreparedReplacement | None = None
+    if form.is_valid() and request.POST.get("act") != "change":
+        try:
+            attempts = transfer.attempts.all()
+            if transfer.is_open and all(each.state == AttemptState.PENDING for each in attempts):
+                # Cancelling would end the request at once, which is not what the preview describes.
+                raise wrong_state("The transfer is not signed yet. To stop it, cancel its request.")
+            prepared = replacement.prepare_replacement(
+                transfer, cancels=form.cleaned_data["instead"] == "nothing", rise=form.cleaned_data["rise"]
+            )
+        except ServiceError as error:
+            add_service_error(form, error)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        assert prepared is not None  # noqa: S101 - the form has an error otherwise
+        return replacement.replace_transfer(prepared, actor=ctx.actor, description=values["description"])
+
+    (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
+    return preview_or_submit(
+        ctx,
+        form,
+        create,
+        title="Speed up or cancel a transfer",
+        lead="The replacement has the same nonce and higher fees, and needs approval like any payment.",
+        about=f"{line.title} to {line.name or transfer.recipient or 'a new contract'} on {line.chain}, with "
+        f"nonce {transfer.nonce}.",
+        caution="The original transaction may still be mined first. Only one of the two can be mined.",
+        back=reverse("admin:transfer", args=[transfer.pk]),
+    )
+
+
+@form_view
+def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
+    """Request a gap filler for the unused nonce that holds up the queue of a transfer's account."""
+    ctx, transfer = _require_transfer(request, transfer_id)
+    form, nonce = forms.Form(ctx.post_data), transfer_details.find_gap(transfer.account)
+    prepared: PreparedTransfers | None = None
+    no_gap = "The queue of this address has no gap to fill."
+    if form.is_valid() and request.POST.get("act") != "change":
+        try:
+            if nonce is None:
+                raise wrong_state(no_gap)
+            prepared = replacement.prepare_gap_filler(transfer.account, nonce)
+        except ServiceError as error:
+            add_service_error(form, error)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        assert prepared is not None  # noqa: S101 - the form has an error otherwise
+        return replacement.fill_gap(prepared, actor=ctx.actor).attempts.get().request
+
+    return preview_or_submit(
+        ctx,
+        form,
+        create,
+        title="Fill a nonce gap",
+        lead="A gap filler is a transfer of nothing to the address itself. It costs only its fee, and lets "
+        "the transfers behind it be mined.",
+        about=no_gap if nonce is None else f"No transfer of {transfer.account.address} has nonce {nonce}.",
+        caution="If the later transfers depend on a transaction that was meant to have this nonce, cancel "
+        "them first.",
+        back=reverse("admin:transfers", args=[transfer.vault_id]),
+    )
+
+
+def _require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, Transfer]:
+    transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
+    return require_member(request, transfer.organisation_id, CREATE_REQUEST_SCOPE), transfer

@@ -1,0 +1,336 @@
+"""A vault's payments on all chains, newest first: its transfers, deposits and other Sign requests.
+
+What a request without a transfer pays is known only from its intent. A page therefore decodes a limited
+number of them, and the next page continues where it stopped.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from django import forms
+from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.http import Http404, QueryDict
+from django.urls import reverse
+
+from chains.address_validation import ADDRESS_VALIDATORS
+from chains.amounts import format_decimal
+from chains.decoders.effects import (
+    AllowanceEffect,
+    ContractCallEffect,
+    DetailEffect,
+    Effect,
+    PaymentEffect,
+    TextEffect,
+)
+from chains.evm_networks import KNOWN_CHAINS, display_name
+from quorate.dashboard.payments.payment_status import (
+    DEPOSIT_STATUSES,
+    TRANSFER_STATUSES,
+    Status,
+    prefetch_transfers,
+    request_status,
+)
+from quorate.dashboard.payments.transfer_details import describe_transfers
+from quorate.dashboard.search import deposit_search
+from quorate.deposits.models import Deposit, DepositState
+from quorate.deposits.selectors import followed_chains
+from quorate.payments import queue
+from quorate.payments.models import Attempt, Transfer, TransferState
+from tss.documents import parse_intent
+from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from vaults.models import Vault
+from vaults.selectors import parse_id
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook
+from wire.summaries.effects import describe_effect, format_amount, is_fee
+
+Source = TssRequest | Transfer | Deposit
+
+PAGE_SIZE = 50
+# This is the column by which each kind of source is sorted. Sources with equal times are in this order.
+_TIME_COLUMNS: Mapping[type[Source], str] = {
+    TssRequest: "created_at",
+    Transfer: "created_at",
+    Deposit: "mined_at",
+}
+# A page decodes at most this many requests for each of its rows.
+_SCAN_FACTOR = 4
+_COSMOS = "Cosmos"
+# The states of a request without a transfer that each choice of the status filter matches.
+_REQUEST_STATES: Mapping[str, tuple[str, ...]] = {
+    TransferState.AWAITING_APPROVAL: (*OPEN_STATES, State.FAILED),
+    TransferState.SIGNED: (State.SUCCEEDED,),
+    TransferState.CANCELLED: (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE),
+}
+_STATE_LABELS = {state: status.label for state, status in TRANSFER_STATUSES.items()} | {
+    TransferState.AWAITING_APPROVAL: "Not signed yet",
+    TransferState.CANCELLED: "Cancelled, rejected or expired",
+    DepositState.REORGED: DEPOSIT_STATUSES[DepositState.REORGED].label,
+}
+
+
+@dataclass(frozen=True)
+class Payment:
+    """One amount for one recipient, or another action that can move funds.
+
+    `title` is the amount with its asset, or a description of the action. `name` is the recipient's name in
+    the address book. All fields but `title` may be "".
+    """
+
+    title: str
+    chain: str = ""
+    address: str = ""
+    name: str = ""
+    symbol: str = ""
+
+    @property
+    def chain_name(self) -> str:
+        return display_name(self.chain)
+
+
+@dataclass(frozen=True)
+class HistoryRow:
+    """A source with its payments. `replaces` is true for a speed-up or a cancellation."""
+
+    source: Source
+    url: str
+    status: Status
+    payments: list[Payment]
+    note: str
+    replaces: bool = False
+
+    @property
+    def time(self) -> datetime:
+        return _sort_key(self.source)[0]
+
+    @property
+    def deposit(self) -> Deposit | None:
+        return self.source if isinstance(self.source, Deposit) else None
+
+
+@dataclass(frozen=True)
+class HistoryPage:
+    """One page of rows. `next` is the id after which the next page starts, or "" on the last page."""
+
+    rows: list[HistoryRow]
+    next: str
+
+
+class PaymentFilterForm(forms.Form):
+    """The filters of a vault's payments. An empty field matches everything."""
+
+    text = forms.CharField(label="Recipient, hash, external id or note", required=False, max_length=255)
+    state = forms.ChoiceField(label="Status", required=False, choices=[("", "Any"), *_STATE_LABELS.items()])
+    direction = forms.ChoiceField(
+        label="Direction", required=False, choices=[("", "Any"), ("in", "Deposits"), ("out", "Payments")]
+    )
+    chain = forms.ChoiceField(label="Network", required=False)
+    asset = forms.CharField(
+        label="Asset", required=False, max_length=16, widget=forms.TextInput(attrs={"size": 7})
+    )
+    since = forms.DateField(label="From", required=False, widget=forms.DateInput(attrs={"type": "date"}))
+    until = forms.DateField(label="To", required=False, widget=forms.DateInput(attrs={"type": "date"}))
+
+    def __init__(self, query: QueryDict, vault: Vault) -> None:
+        super().__init__(query)
+        ids = {*vault.evm_accounts.values_list("chain_id", flat=True).distinct(), *followed_chains()}
+        used = (f"chain {id}" for id in sorted(ids))
+        chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
+        field: Any = self.fields["chain"]
+        field.choices = [("", "Any"), *((each.removeprefix("chain "), display_name(each)) for each in chains)]
+
+
+def search_payments(vault: Vault, book: AddressBook, filters: PaymentFilterForm, after: str) -> HistoryPage:
+    """Return the page that follows the row with the id `after`. Raises Http404 if there is no such row."""
+    if not filters.is_valid():
+        return HistoryPage([], "")
+    values = {name: value for name, value in filters.cleaned_data.items() if value}
+    return _load_page(vault, book, values, after, PAGE_SIZE)
+
+
+def latest_payments(vault: Vault, book: AddressBook, size: int) -> HistoryPage:
+    """Return the vault's newest payments."""
+    return _load_page(vault, book, {}, "", size)
+
+
+def _load_page(
+    vault: Vault, book: AddressBook, values: Mapping[str, Any], after: str, size: int
+) -> HistoryPage:
+    limit, direction = size * _SCAN_FACTOR, values.get("direction")
+    queries: list[tuple[QuerySet[Any], int]] = []
+    if direction != "in":
+        queries += (_select_transfers(vault, book, values), size), (_select_requests(vault, values), limit)
+    if direction != "out":
+        queries.append((_select_deposits(vault, book, values), size))
+    last = _find_source(vault, after) if after else None
+    candidates = [source for query, count in queries for source in _older_than(last, query)[: count + 1]]
+    candidates.sort(key=_sort_key, reverse=True)
+    rows: list[HistoryRow] = []
+    for position, source in enumerate(candidates):
+        if len(rows) == size or position == limit:
+            return HistoryPage(rows, str(candidates[position - 1].pk))
+        if isinstance(source, Transfer):
+            rows.append(_describe_transfer(source, book))
+        elif isinstance(source, Deposit):
+            rows.append(describe_deposit(source))
+        elif row := _describe_request(source, book, values):
+            rows.append(row)
+    return HistoryPage(rows, "")
+
+
+def _sort_key(source: Source) -> tuple[datetime, int, str]:
+    kind = type(source)
+    return getattr(source, _TIME_COLUMNS[kind]), list(_TIME_COLUMNS).index(kind), str(source.pk)
+
+
+def _find_source(vault: Vault, text: str) -> Source:
+    source: Source | None
+    if key := parse_id(text):
+        source = vault.transfers.filter(pk=key).first() or Deposit.objects.filter(vault=vault, pk=key).first()
+    else:
+        source = vault.tss_requests.filter(pk=text.replace("\0", "?")).only("vault", "created_at").first()
+    if source is None:
+        raise Http404("page")
+    return source
+
+
+def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
+    """Select the rows whose `_sort_key` is below that of `last`, newest first."""
+    column, own_rank = _TIME_COLUMNS[rows.model], list(_TIME_COLUMNS).index(rows.model)
+    rows = rows.order_by(f"-{column}", "-id")
+    if last is None:
+        return rows
+    time, rank, key = _sort_key(last)
+    earlier, not_later = Q(**{f"{column}__lt": time}), Q(**{f"{column}__lte": time})
+    if own_rank == rank:
+        return rows.filter(not_later, earlier | Q(pk__lt=key))
+    return rows.filter(not_later if own_rank < rank else earlier)
+
+
+def _in_period(values: Mapping[str, Any]) -> Q:
+    lookups = {"since": "created_at__date__gte", "until": "created_at__date__lte"}
+    return Q(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
+
+
+def _select_transfers(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> "QuerySet[Transfer]":
+    rows = queue.with_attempts(vault.transfers.select_related("account")).filter(_in_period(values))
+    if not values.get("chain", "0").isdecimal():
+        return rows.none()
+    lookups = {"state": "state", "chain": "account__chain_id", "asset": "asset__iexact"}
+    rows = rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
+    if "text" not in values:
+        return rows
+    text = values["text"]
+    return rows.filter(
+        Q(recipient__iexact=text)
+        | Q(recipient__in={each.address for each in book.payees if text.casefold() in each.name.casefold()})
+        | Q(account__address__iexact=text)
+        | Q(pk__in=Attempt.objects.filter(transaction_hash=text.lower()).values("transfer"))
+        | Q(included_hash=text.lower())
+        | Q(pk=parse_id(text))
+        | Q(external_id=text)
+        | Q(description__icontains=text)
+    )
+
+
+def _select_requests(vault: Vault, values: Mapping[str, Any]) -> "QuerySet[TssRequest]":
+    """Select the Sign requests without transfers that pass the filters which need no decoding."""
+    has_transfers = Exists(Attempt.objects.filter(request=OuterRef("pk")))
+    rows = TssRequest.objects.filter(~has_transfers, _in_period(values), vault=vault, type=RequestType.SIGN)
+    if "state" in values:
+        rows = rows.filter(state__in=_REQUEST_STATES.get(values["state"], ()))
+    unused = ("manifest", "source_manifest", "policy", "signed_request")
+    return rows.defer(*unused).prefetch_related(prefetch_transfers())
+
+
+def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> "QuerySet[Deposit]":
+    rows = deposit_search.filter_deposits(Deposit.objects.filter(vault=vault), values, book)
+    if not values.get("chain", "0").isdecimal():
+        return rows.none()
+    lookups = {"state": "state", "chain": "chain_id", "asset": "asset__iexact"}
+    return rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
+
+
+def describe_deposit(deposit: Deposit) -> HistoryRow:
+    """Return a deposit's row. It shows the vault's own address, so that nobody copies a sender."""
+    address = deposit.address
+    title = f"+{format_decimal(deposit.amount, deposit.decimals)} {deposit.asset or 'coins'}"
+    payment = Payment(
+        title, f"chain {deposit.chain_id}", address.checksummed, address.label or address.external_id
+    )
+    url = reverse("admin:deposit", args=[deposit.pk])
+    return HistoryRow(deposit, url, DEPOSIT_STATUSES[deposit.state], [payment], "")
+
+
+def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
+    (line,) = describe_transfers([transfer], book)
+    payment = Payment(line.title, f"chain {transfer.account.chain_id}", transfer.recipient, line.name)
+    note = "" if transfer.fills_gap else transfer.description
+    return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
+
+
+def _describe_request(request: TssRequest, book: AddressBook, values: Mapping[str, Any]) -> HistoryRow | None:
+    """Return the request's row, or None if it only signs text or no payment of it matches the filters."""
+    payments = [each for each in _list_payments(request, book) if _matches(request, each, values)]
+    if not payments:
+        return None
+    url, status = reverse("admin:request", args=[request.pk]), request_status(request)
+    return HistoryRow(request, url, status, payments, request.description, request.replaces_id is not None)
+
+
+def _list_payments(request: TssRequest, book: AddressBook) -> Iterator[Payment]:
+    try:
+        payloads = parse_intent(request.intent).decoded_payloads
+    except (CanonicalError, WireError):
+        yield Payment("The stored documents of this request are corrupt")
+        return
+    for payload in payloads:
+        actions = [effect for effect in payload.effects if not isinstance(effect, TextEffect | DetailEffect)]
+        # A transaction that pays only its fee, such as a cancellation, is listed with that fee.
+        for effect in [action for action in actions if not is_fee(action)] or actions:
+            yield _describe_action(effect, book)
+
+
+def _describe_action(effect: Effect, book: AddressBook) -> Payment:
+    if isinstance(effect, ContractCallEffect):
+        return Payment(
+            "Contract call", effect.chain, effect.contract, _name(book, effect.chain, effect.contract)
+        )
+    if not isinstance(effect, PaymentEffect | AllowanceEffect):
+        return Payment(describe_effect(effect, book).removesuffix("."))
+    asset = effect.asset
+    amount = format_amount(asset, effect.amount, book, short=True)
+    symbol, _ = book.symbol_and_decimals(asset) or ("", 0)
+    if isinstance(effect, AllowanceEffect):
+        title, address = f"Allowance of {amount}", effect.spender
+    elif is_fee(effect):
+        title, address = f"Fee of at most {amount}", ""
+    else:
+        title, address = amount, effect.to
+    memos = effect.memos if isinstance(effect, PaymentEffect) else ()
+    return Payment(
+        title, asset.chain, address, _name(book, asset.chain, address, asset.contract, memos), symbol
+    )
+
+
+def _name(book: AddressBook, chain: str, address: str, token: str = "", memos: tuple[str, ...] = ()) -> str:
+    recipient = book.find_recipient(chain, address, token, memos)
+    return recipient.name if recipient else ""
+
+
+def _matches(request: TssRequest, payment: Payment, values: Mapping[str, Any]) -> bool:
+    """Return whether a request's payment passes the filters that need its decoded intent."""
+    chain = _COSMOS if payment.chain.endswith(f"({_COSMOS})") else payment.chain.removeprefix("chain ")
+    text = values.get("text", "").casefold()
+    return (
+        values.get("chain", chain) == chain
+        and values.get("asset", payment.symbol).lower() == payment.symbol.lower()
+        and (
+            text in (payment.address.casefold(), request.external_id.casefold(), request.pk)
+            or text in payment.name.casefold()
+            or text in request.description.casefold()
+        )
+    )

@@ -1,0 +1,120 @@
+"""The status that pages show for a payment. A Sign request that has succeeded has not paid anything yet."""
+
+from collections import Counter
+from dataclasses import dataclass
+from functools import lru_cache
+
+from django.db.models import Prefetch
+
+from chains.bitcoin.spend import BitcoinSpend
+from chains.decoders.effects import PaymentEffect
+from chains.decoders.registry import parse_transaction
+from quorate.dashboard.display.labels import label_for
+from quorate.deposits.models import DepositState
+from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
+from tss.documents import parse_intent
+from tss.models import RequestType, State, TssRequest
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+
+
+@dataclass(frozen=True)
+class Status:
+    """A status badge. `style` selects its colour, and `meaning` explains it for a payment."""
+
+    label: str
+    style: str
+    meaning: str = ""
+
+
+NOT_BROADCAST = Status(
+    "Signed, not broadcast",
+    "unsent",
+    "The coordinator neither broadcasts nor tracks this payment. It is paid only if somebody broadcasts it.",
+)
+SIGNED = Status("Signed", "running", "No RPC provider has accepted the transaction yet.")
+_SIGNING_FAILED = Status("Signing failed", "failed", "A holder may have a signature all the same.")
+_UNKNOWN_OUTCOME = Status("Mined, outcome unknown", "unsent", "The transaction is in a block.")
+TRANSFER_STATUSES: dict[str, Status] = {
+    TransferState.AWAITING_APPROVAL: Status(
+        "Awaiting approval", "awaitingapproval", "The transaction is not signed yet."
+    ),
+    TransferState.SIGNED: SIGNED,
+    TransferState.BROADCAST: Status("Broadcast", "running", "The transaction waits for a block."),
+    TransferState.MINED: Status(
+        "Mined", "running", "Awaiting confirmation. The transaction is in a block that is not final yet."
+    ),
+    TransferState.CONFIRMED: Status("Confirmed", "succeeded", "Paid. The transaction is in a final block."),
+    TransferState.REVERTED: Status("Reverted", "failed", "Only the fee was paid."),
+    TransferState.REPLACED: Status("Replaced", "cancelled", "This transfer was not paid."),
+    TransferState.CANCELLED: Status("Cancelled", "cancelled", "This transfer was not paid."),
+}
+DEPOSIT_STATUSES: dict[str, Status] = {
+    DepositState.MINED: TRANSFER_STATUSES[TransferState.MINED],
+    DepositState.CONFIRMED: Status(
+        "Confirmed", "succeeded", "Received. The transaction is in a final block."
+    ),
+    DepositState.REORGED: Status(
+        "Undone",
+        "cancelled",
+        "Not received. A chain reorganisation removed the block. It may be mined again.",
+    ),
+}
+
+
+def prefetch_transfers() -> "Prefetch[str]":
+    """Return the prefetch that lets `request_status` work on a list of requests without further queries."""
+    attempts = Attempt.objects.select_related("transfer__account").defer("unsigned", "signed")
+    return Prefetch("transfer_attempts", attempts)
+
+
+def transfer_status(transfer: Transfer) -> Status:
+    """Return the status of a transfer. Prefetch `attempts` for a list."""
+    attempts = transfer.attempts.all()
+    if transfer.state == TransferState.SIGNED and all(each.withheld for each in attempts):
+        return NOT_BROADCAST
+    states = {each.state for each in attempts} - {AttemptState.VOID}
+    if transfer.state == TransferState.AWAITING_APPROVAL and states == {AttemptState.LOST}:
+        return _SIGNING_FAILED
+    return _state_status(transfer)
+
+
+def request_status(request: TssRequest) -> Status:
+    """Return the state of a request or, once it has signed a payment, what became of the payment."""
+    if request.type == RequestType.SIGN and request.state == State.SUCCEEDED:
+        counts = Counter(map(signed_attempt_status, request.transfer_attempts.all()))
+        if len(counts) > 1:
+            label = ", ".join(f"{count} {status.label.lower()}" for status, count in counts.items())
+            return Status(label, "unsent", "Each transfer has its own state.")
+        if counts:
+            return next(iter(counts))
+        if _is_payment(request.intent):
+            return NOT_BROADCAST
+    return Status(label_for(request.state), request.state.lower())
+
+
+def signed_attempt_status(attempt: Attempt) -> Status:
+    """Return the status of a transfer whose attempt is signed, even if no worker has recorded that yet."""
+    if attempt.transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED):
+        return NOT_BROADCAST if attempt.withheld else SIGNED
+    return _state_status(attempt.transfer)
+
+
+def _state_status(transfer: Transfer) -> Status:
+    return _UNKNOWN_OUTCOME if transfer.needs_settlement else TRANSFER_STATUSES[transfer.state]
+
+
+@lru_cache(maxsize=2048)
+def _is_payment(intent_text: str) -> bool:
+    """Return whether a Sign request signs a transaction, or a message that can move funds."""
+    try:
+        intent = parse_intent(intent_text)
+        batch, payloads = intent.sign, intent.decoded_payloads
+    except (CanonicalError, WireError):
+        return False  # The request's page reports that the documents are corrupt.
+    return batch is not None and any(
+        isinstance(payload, BitcoinSpend)
+        or any(isinstance(effect, PaymentEffect) for effect in payload.effects)
+        or parse_transaction(batch.scheme, batch.hash, payload.data) is not None
+        for payload in payloads
+    )

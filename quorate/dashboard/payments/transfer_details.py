@@ -1,0 +1,150 @@
+"""Transfers as pages show them: amounts, names, fees, and what they wait for in their account's queue."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from chains.amounts import format_decimal
+from chains.evm_networks import display_name
+from mpc.curves import SECP256K1
+from quorate.dashboard.payments.payment_status import Status, signed_attempt_status, transfer_status
+from quorate.payments import accounts, queue
+from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
+from quorate.payments.preparation import describe_payment
+from quorate.payments.representation import find_delay, find_newest
+from tss.documents import parse_policy
+from tss.models import OPEN_STATES, State, TssRequest
+from vaults.models import Vault
+from wire.policy.address_book import AddressBook
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
+
+
+@dataclass(frozen=True)
+class TransferLine:
+    """A transfer with its display texts. `name` is the recipient's in the address book, if there is one."""
+
+    transfer: Transfer
+    status: Status
+    title: str
+    name: str
+    chain: str
+    fee: str
+    max_fee: str
+    delay: str
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
+class RequestTransfers:
+    """The transfers that a Sign request signs, and their place in the account's queue.
+
+    `ahead` counts the unmined transfers with lower nonces, of which `unsigned_ahead` are not signed yet.
+    `behind` counts the transfers that cannot be mined until this request is decided. `is_moving` is true
+    while the coordinator can still change the state of one of the transfers.
+    """
+
+    lines: list[TransferLine]
+    ahead: int
+    unsigned_ahead: int
+    behind: int
+    is_moving: bool
+
+    @property
+    def warnings(self) -> list[str]:
+        return list(dict.fromkeys(warning for line in self.lines for warning in line.warnings))
+
+
+def first_senders(vault: Vault) -> list[accounts.Sender]:
+    """Return the vault's first EVM addresses, or none if it has no secp256k1 key."""
+    has_key = vault.root_keys.filter(curve=SECP256K1.name.upper()).exists()
+    return accounts.list_senders(vault, accounts.FIRST_SENDER_COUNT) if has_key else []
+
+
+def coin_symbol(book: AddressBook, chain_id: int) -> str:
+    """Return the symbol of the coin in which the chain's fees are paid."""
+    return describe_payment(EvmCall(b"", 0, b""), book, chain_id).asset.symbol or "coins"
+
+
+def describe_transfers(transfers: Iterable[Transfer], book: AddressBook) -> list[TransferLine]:
+    """Describe transfers. Load `account` with them, and prefetch `attempts`."""
+    return [_describe(transfer, transfer_status(transfer), book) for transfer in transfers]
+
+
+def load_request_transfers(request: TssRequest) -> RequestTransfers | None:
+    """Return the transfers of a request, or None if it has none. Raises like `parse_policy`."""
+    rows = Attempt.objects.filter(request=request).select_related("transfer__account")
+    attempts = list(rows.prefetch_related("transfer__attempts").order_by("position"))
+    if not attempts:
+        return None
+    book, is_signed = parse_policy(request.policy).book, request.state == State.SUCCEEDED
+    lines = [
+        _describe(
+            each.transfer,
+            signed_attempt_status(each) if is_signed else transfer_status(each.transfer),
+            book,
+            each,
+        )
+        for each in attempts
+    ]
+    transfers = [each.transfer for each in attempts]
+    waiting = [each.transfer for each in attempts if each.is_live and is_unmined(each.transfer)]
+    ahead = unsigned_ahead = behind = 0
+    if waiting:
+        live = queue.live_attempts(waiting[0].account, 0).values("transfer")
+        others = Transfer.objects.filter(pk__in=live, outcome="").exclude(pk__in=[t.pk for t in transfers])
+        earlier = others.filter(nonce__lt=max(each.nonce for each in waiting))
+        ahead, unsigned_ahead = earlier.count(), earlier.filter(state=TransferState.AWAITING_APPROVAL).count()
+        unsigned = [each.nonce for each in waiting if each.state == TransferState.AWAITING_APPROVAL]
+        if unsigned and request.state in OPEN_STATES:
+            behind = others.filter(nonce__gt=min(unsigned)).count()
+    return RequestTransfers(lines, ahead, unsigned_ahead, behind, any(map(is_moving, transfers)))
+
+
+def is_unmined(transfer: Transfer) -> bool:
+    return transfer.is_open and not transfer.outcome
+
+
+def is_moving(transfer: Transfer) -> bool:
+    """Return whether a page should keep polling the transfer. Prefetch `attempts`."""
+    return transfer.is_open and any(
+        each.state == AttemptState.PENDING or not each.withheld for each in transfer.attempts.all()
+    )
+
+
+def find_gap(account: Account) -> int | None:
+    """Return the nonce that holds up the account's queue if no transfer will use it, and None otherwise."""
+    nonce = account.blocked_nonce
+    if nonce is None or queue.live_attempts(account, nonce).filter(transfer__nonce=nonce).exists():
+        return None
+    return nonce
+
+
+def _describe(
+    transfer: Transfer, status: Status, book: AddressBook, attempt: Attempt | None = None
+) -> TransferLine:
+    """Describe a transfer. The maximum fee is that of `attempt`, or else of its newest transaction."""
+    chain_id = transfer.account.chain_id
+    coin, chain = coin_symbol(book, chain_id), f"chain {chain_id}"
+    recipient, delay = book.find_recipient(chain, transfer.recipient), find_delay(transfer)
+    attempt = attempt or find_newest(list(transfer.attempts.all()))
+    max_fee = attempt.max_cost - (0 if attempt.cancels else transfer.value)
+    return TransferLine(
+        transfer,
+        status,
+        title=_title(transfer),
+        name=recipient.name if recipient else "",
+        chain=display_name(chain),
+        fee="" if transfer.fee_paid is None else f"{format_decimal(transfer.fee_paid, COIN_DECIMALS)} {coin}",
+        max_fee=f"{format_decimal(max_fee, COIN_DECIMALS)} {coin}",
+        delay=f"It waits for nonce {delay['nonce']}. {delay['reason']}" if delay else "",
+        warnings=(attempt.warnings or []) if is_unmined(transfer) else [],
+    )
+
+
+def _title(transfer: Transfer) -> str:
+    amount = f"{format_decimal(transfer.amount, transfer.decimals)} {transfer.asset or 'coins'}"
+    if transfer.fills_gap:
+        return "Gap filler"
+    if transfer.token or not transfer.data:
+        return amount
+    action = "Contract call" if transfer.to else "Contract deployment"
+    return f"{action} with {amount}" if transfer.amount else action

@@ -1,0 +1,118 @@
+"""The read-only pages of transfers: the queues of a vault's accounts, and the page of one transfer."""
+
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Any
+
+from django.db.models import Count, Exists, OuterRef, QuerySet, Window
+from django.db.models.functions import RowNumber
+from django.http import Http404, HttpRequest, JsonResponse
+from django.urls import reverse
+
+from chains.amounts import format_decimal
+from chains.evm_networks import display_name
+from quorate.dashboard import actions
+from quorate.dashboard.payments import transfer_details
+from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.views import TemplateAndContext, live_update_response
+from quorate.payments.models import OPEN_STATES, Account, Attempt, Transfer, TransferState
+from tss import freezes
+from tss.models import State
+from tss.reports.explanation import explain_request
+from vaults import policies
+from vaults.models import Vault
+from vaults.selectors import parse_id
+from wire.policy.address_book import AddressBook
+
+# A queue shows its first transfers, which are those that can delay the others.
+_QUEUE_SIZE = 20
+_GWEI_DECIMALS = 9
+
+
+@dataclass(frozen=True)
+class AccountQueue:
+    """The first of an account's `size` transfers that are in no block yet, in the order of their nonces."""
+
+    account: Account
+    chain: str
+    size: int
+    lines: list[transfer_details.TransferLine]
+    acts: tuple[actions.ActionLink, ...]
+
+    @property
+    def is_blocked(self) -> bool:
+        """Return whether the queue is held up. A single transfer that awaits approval delays nothing."""
+        first, nonce = self.lines[0].transfer, self.account.blocked_nonce
+        is_normal = (self.size, first.nonce, first.state) == (1, nonce, TransferState.AWAITING_APPROVAL)
+        return nonce is not None and not is_normal
+
+
+def transfer_page(request: HttpRequest, viewer: Viewer, transfer_id: str) -> TemplateAndContext:
+    transfer = get_transfer_or_404(viewer, transfer_id)
+    return "dashboard/transfer.html", {
+        "title": "Transfer",
+        "live_url": reverse("admin:transfer_live", args=[transfer.pk]),
+        **_transfer_context(viewer, transfer),
+    }
+
+
+def transfer_live(request: HttpRequest, viewer: Viewer, transfer_id: str) -> JsonResponse:
+    """Return the current HTML of a transfer's page, for live.js."""
+    transfer = get_transfer_or_404(viewer, transfer_id)
+    context = _transfer_context(viewer, transfer)
+    return live_update_response(request, transfer.state, context["line"].status.label, context, ("transfer",))
+
+
+def get_transfer_or_404(viewer: Viewer, transfer_id: str) -> Transfer:
+    """Return the transfer with this id. Raises Http404 if it does not exist or the viewer may not see it."""
+    rows = Transfer.objects.select_related("account", "vault").prefetch_related("attempts__request")
+    key = parse_id(transfer_id)
+    transfer = viewer.filter_visible(rows, "organisation").filter(pk=key).first() if key else None
+    if transfer is None:
+        raise Http404("transfer")
+    return transfer
+
+
+def _transfer_context(viewer: Viewer, transfer: Transfer) -> dict[str, Any]:
+    (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
+    attempts, is_unmined = list(transfer.attempts.all()), transfer_details.is_unmined(transfer)
+    return {
+        "transfer": transfer,
+        "line": line,
+        "is_live": transfer_details.is_moving(transfer),
+        "is_unmined": is_unmined,
+        "may_be_paid": is_unmined and any(each.signed for each in attempts),
+        "is_frozen": is_unmined and freezes.find_active_freeze(transfer.vault_id) is not None,
+        # A transfer has no state of its own for a request that is approved and waits for a node.
+        "waits": [explain_request(each.request) for each in attempts if each.request.state == State.APPROVED],
+        "acts": actions.transfer_actions(viewer, transfer),
+        "attempts": [(each, format_decimal(each.transaction.gas_price, _GWEI_DECIMALS)) for each in attempts],
+    }
+
+
+def select_queued(vault: Vault) -> "QuerySet[Transfer]":
+    """Select the vault's transfers that are in no block yet, and that the coordinator will send."""
+    sent = Attempt.objects.filter(transfer=OuterRef("pk"), withheld=False)
+    return Transfer.objects.filter(Exists(sent), account__vault=vault, state__in=OPEN_STATES, outcome="")
+
+
+def load_queues(viewer: Viewer, vault: Vault, book: AddressBook) -> list[AccountQueue]:
+    """Return the queues of the vault's accounts."""
+    rows = select_queued(vault).annotate(
+        position=Window(RowNumber(), partition_by="account", order_by=("nonce", "created_at")),
+        size=Window(Count("pk"), partition_by="account"),
+    )
+    first = rows.filter(position__lte=_QUEUE_SIZE).select_related("account").order_by("account", "position")
+    queues = []
+    for account, group in groupby(first.prefetch_related("attempts"), key=lambda each: each.account):
+        transfers = list(group)
+        queues.append(
+            AccountQueue(
+                account,
+                display_name(f"chain {account.chain_id}"),
+                transfers[0].size,
+                transfer_details.describe_transfers(transfers, book),
+                actions.fill_gap_actions(viewer, transfers[-1]),
+            )
+        )
+    return queues

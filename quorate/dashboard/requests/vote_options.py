@@ -1,0 +1,141 @@
+"""The ways in which the viewer can vote on a request from its page, or the reason why they cannot."""
+
+from dataclasses import dataclass
+
+from django.db.models import Count, OuterRef, Subquery
+from django.urls import reverse
+
+from quorate.dashboard import account_urls, selectors
+from quorate.dashboard.account_urls import PasskeyVoteUrls
+from quorate.dashboard.actions import ActionLink, joining_link, pairing_links
+from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_report, node_page_url
+from quorate.dashboard.permissions import Viewer
+from tss.documents import get_holder_cards
+from tss.models import Refusal, SignedBy, State, TssRequest, Voter
+from tss.vote_tally import find_missing_signatures
+from vaults.models import Member, Node
+from vaults.scopes import VOTING_ROLES
+from wire.intents.intent import SHARING_TYPES
+
+
+@dataclass(frozen=True)
+class VoteObstacle:
+    """A reason why the viewer cannot approve on this page yet, and the link to the remedy if there is one."""
+
+    reason: str
+    link: ActionLink | None = None
+
+
+@dataclass(frozen=True)
+class VoteOptions:
+    """The data for the "Your decision" panel of a request's page.
+
+    * `voters` are the viewer's holders that have not voted yet. Without any, only `obstacle` is set.
+    * `passkey` has the URLs for voting on the page, or is None if no holder can use a passkey.
+    * `awaiting_node` are the holders whose passkey has approved but whose node has not.
+    * `unlisted` are the holders whose card has gained a passkey that the request's roster lacks. Such a
+      passkey counts only on the holder's own node (R33).
+    * `obstacle` is the first thing that prevents an approval on this page.
+    """
+
+    voters: tuple[Voter, ...] = ()
+    passkey: PasskeyVoteUrls | None = None
+    awaiting_node: tuple[Voter, ...] = ()
+    unlisted: tuple[Voter, ...] = ()
+    obstacle: VoteObstacle | None = None
+
+
+def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None:
+    """Return the viewer's voting options, or None if the vote is over or the viewer has voted.
+
+    Prefetch `voters` with their owners, and `approvals`. Raises CanonicalError or WireError if the stored
+    documents are corrupt.
+    """
+    if request.state != State.AWAITING_APPROVAL:
+        return None
+    voters = selectors.own_open_votes(viewer, request)
+    if not voters:
+        obstacle = _explain_no_vote(viewer, request)
+        return VoteOptions(obstacle=obstacle) if obstacle else None
+    if not any(voter.node.owner and voter.node.owner.role in VOTING_ROLES for voter in voters):
+        reason = "Your role in the web console is read-only, so you can decide only on your node's page."
+        return VoteOptions(voters, obstacle=VoteObstacle(reason))
+    cards = get_holder_cards(request)
+    # A passkey counts only if it is in the roster and is still on the holder's current card.
+    listed = {
+        voter.node_id
+        for voter in voters
+        if voter.node_id in cards
+        and {credential.id.hex() for credential in cards[voter.node_id].credentials}
+        & card_passkey_ids(voter.node)
+    }
+    lacking = find_missing_signatures(request)
+    awaiting_node = tuple(voter for voter in voters if lacking.get(voter.node_id) == SignedBy.NODE)
+    # Only the listed holders can vote by passkey, and each can do so once.
+    can_use_passkey = listed - {voter.node_id for voter in awaiting_node}
+    unlisted = tuple(
+        voter for voter in voters if voter.node_id not in listed and card_passkey_ids(voter.node)
+    )
+    has_passkey = bool(can_use_passkey or awaiting_node or unlisted)
+    return VoteOptions(
+        voters,
+        account_urls.vote_urls(request) if has_passkey else None,
+        () if can_use_passkey else awaiting_node,
+        unlisted,
+        _find_setup_obstacle(request, voters, has_passkey=has_passkey),
+    )
+
+
+def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None:
+    """Return why a member of the request's organisation has no vote, or None if they have already voted."""
+    own = [voter for voter in request.voters.all() if viewer.owns(voter.node)]
+    if request.organisation_id not in viewer.organisations or any(
+        voter.target or voter.counts_as_source for voter in own
+    ):
+        return None
+    if any(voter.source for voter in own):
+        return VoteObstacle(
+            "You cannot approve this request, because you made it. Other holders must approve it."
+        )
+    members = Member.objects.filter(user=viewer.user, organisation=request.organisation_id)
+    role, node_count = members.annotate(node_count=Count("nodes")).values_list("role", "node_count")[0]
+    if role not in VOTING_ROLES:
+        return VoteObstacle("You cannot approve requests, because your role is read-only.")
+    if not node_count:
+        link = ActionLink("Set up approvals", reverse("admin:setup"))
+        return VoteObstacle("You cannot approve yet, because you have no signer node.", link)
+    link = ActionLink("See the key holders", reverse("admin:vault_holders", args=[request.vault_id]))
+    return VoteObstacle(
+        "You cannot approve this request, because your node is not in a group that votes.", link
+    )
+
+
+def _find_setup_obstacle(
+    request: TssRequest, voters: tuple[Voter, ...], *, has_passkey: bool
+) -> VoteObstacle | None:
+    """Return the first setup step that the viewer's nodes lack for an approval on this page."""
+    refusals = Refusal.objects.filter(request=request, node=OuterRef("pk"))
+    rows = Node.objects.filter(pk__in=[voter.node_id for voter in voters]).select_related("setup")
+    nodes = list(rows.annotate(refusal=Subquery(refusals.values("code"))))
+    targets = {voter.node_id for voter in request.voters.all() if voter.target}
+    voting_nodes = [voter.node for voter in request.voters.all()]
+    for node in nodes:
+        # A refusal stays on record after its cause is fixed, so the node's newer report overrides it.
+        report = current_report(node)
+        if node.refusal == "no_anchor" and not (report and report.trusts(str(request.vault_id))):
+            link = joining_link(request.vault_id, nodes=voting_nodes)
+            return VoteObstacle("Your node must join this vault before you can approve.", link)
+        if node.refusal == "unpinned_node" and not (report and all(map(report.trusts, targets - {node.pk}))):
+            link = pairing_links(*voting_nodes)[0]
+            return VoteObstacle("Your node must pin the other holders before you can approve.", link)
+    if not has_passkey:
+        reason = "You cannot approve on this page yet, because no passkey is linked to your node."
+        if request.type in SHARING_TYPES and any(voter.target for voter in voters):
+            # The roster of the new shares contains the node's card, which a new passkey would change (R7).
+            reason += " Linking one now would invalidate this request, so decide on your node's page first."
+            return VoteObstacle(reason, ActionLink("Setup checklist", reverse("admin:setup")))
+        return VoteObstacle(reason, ActionLink("Link a passkey", account_urls.PASSKEYS))
+    if all((report := current_report(node)) and not report.notifications for node in nodes):
+        link = ActionLink("Set up notifications", node_page_url("/messages"))
+        return VoteObstacle("Your node sends no confirmation codes, because its notifications are off.", link)
+    return None

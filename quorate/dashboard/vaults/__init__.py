@@ -1,0 +1,1 @@
+"""The pages and forms of vaults: their groups, key shares, policy and health."""

@@ -1,0 +1,76 @@
+"""A vault's policy in plain words, for its "Policy" tab."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+from chains.amounts import format_amounts
+from chains.evm_networks import display_name
+from quorate.dashboard.display.labels import label_for
+from vaults.models import Group, GroupType
+from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN
+from wire.policy.vault_policy import CREATORS, VaultPolicy
+
+CREATOR_LABELS = {
+    "admin": "administrators",
+    "operator": "operators",
+    "approver": "approvers",
+    "robot": "service accounts",
+}
+# The tab shows this many recipients. The address book's own page has all of them.
+_RECIPIENT_ROWS = 5
+_UNITS = (("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1000), ("millisecond", 1))
+
+
+def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
+    """Return the tab's template context. `groups` are the vault's groups that are in use."""
+    main = next((group for group in groups if group.type == GroupType.MAIN), None)
+
+    def approvals(type: str, group: Group) -> int:
+        return max(group.threshold, policy.approvals_for(type, group.participants))
+
+    book = policy.book
+    return {
+        "policy": policy,
+        "policy_hash": policy.hash().hex(),
+        "main": main,
+        "signing_groups": [
+            (each, approvals(SIGN, each)) for each in groups if each.type != GroupType.RECOVERY
+        ],
+        "change_approvals": main and approvals(POLICY_CHANGE, main),
+        "export_approvals": main and EXPORT in policy.creators and approvals(EXPORT, main),
+        "lifetime": format_duration(policy.request_lifetime),
+        "grace": format_duration(policy.erase_grace) if policy.erase_grace else "",
+        "payers": _describe_creators(policy, SIGN),
+        "permissions": _list_permissions(policy),
+        "tiers": [
+            (format_amounts(tier.above, "or"), tier.approvals)
+            for tier in sorted(policy.spending, key=lambda tier: tier.approvals)
+        ],
+        "calls": [call.description for call in policy.calls],
+        "recipient_count": len(book.payees),
+        "recipients": [(each, display_name(each.chain)) for each in book.payees[:_RECIPIENT_ROWS]],
+        "contract_count": len(book.contracts),
+        "tokens": [f"{token.symbol} on {display_name(token.chain)}" for token in book.tokens],
+    }
+
+
+def format_duration(milliseconds: int) -> str:
+    """Return a duration in the largest unit that states it exactly, such as "36 hours"."""
+    unit, size = next((unit, size) for unit, size in _UNITS if milliseconds % size == 0)
+    count = milliseconds // size
+    return f"{count:,} {unit}{'s' * (count != 1)}"
+
+
+def _describe_creators(policy: VaultPolicy, type: str) -> str:
+    """Return who may create requests of this type, such as "administrators and operators", or "nobody"."""
+    names = [CREATOR_LABELS[each] for each in CREATORS if each in policy.creators.get(type, ())] or ["nobody"]
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+
+
+def _list_permissions(policy: VaultPolicy) -> list[tuple[str, list[str]]]:
+    """Return each set of creators with the request types that exactly this set may create."""
+    types = defaultdict(list)
+    for type in REQUEST_TYPES:
+        types[_describe_creators(policy, type)].append("Pay or sign" if type == SIGN else label_for(type))
+    return list(types.items())

@@ -1,0 +1,44 @@
+"""The form that asks a vault's Main group to lift a freeze."""
+
+from typing import Any
+
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import form_view
+from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.vaults.vault_forms import require_vault_member
+from tss import freezes
+from tss.builders import RequestParams
+from tss.models import RequestType, TssRequest
+from tss.services import create_request
+from vaults.errors import wrong_state
+
+
+@form_view
+def unfreeze(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a PolicyChange that changes no rule, whose only effect is to lift the vault's freezes."""
+    ctx, vault = require_vault_member(request, vault_id)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        if freezes.find_active_freeze(vault.pk) is None:
+            raise wrong_state("This vault is not frozen.")
+        return create_request(
+            RequestParams(
+                actor=ctx.actor,
+                vault=vault,
+                type=RequestType.POLICY_CHANGE,
+                policy={},
+                description=values["description"],
+            )
+        )
+
+    return preview_or_submit(
+        ctx,
+        RequestForm(ctx.post_data),
+        create,
+        title=f"Lift the freeze of {vault.name}",
+        lead="The holders of the Main group must approve this on their own nodes' pages. A confirmation code "
+        "is not enough. The vault policy stays the same.",
+        back=reverse("admin:vault", args=[vault.id]),
+    )

@@ -1,0 +1,299 @@
+"""Forms for creating and renaming a vault, generating its first key, and adding groups."""
+
+from collections.abc import Callable
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.display.labels import label_for
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    add_service_error,
+    form_view,
+    redirect_after_post,
+    require_member,
+)
+from quorate.dashboard.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
+from quorate.dashboard.forms.holder_fields import (
+    NOT_OFFERED,
+    HoldersForm,
+    NodeOffer,
+    OverlapCheckedForm,
+    group_label,
+    offer_nodes,
+)
+from quorate.dashboard.permissions import get_viewer
+from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE, RequestForm
+from quorate.dashboard.vaults.vault_state import VaultState, explain_old_software, load_vault_state
+from quorate.dashboard.views import get_vault_or_404
+from tss.builders import RequestParams
+from tss.builders.source_holders import is_own_node
+from tss.models import RequestType, TssRequest
+from tss.services import create_request, request_first_key
+from vaults import selectors, services
+from vaults.errors import ServiceError
+from vaults.models import Group, GroupStatus, GroupType, NodeKind, Organisation, Vault
+from wire.typed_input import normalize_text
+
+_KEYGEN_GUIDE = Guide(
+    RequestType.KEY_GEN,
+    "The holders' nodes generate the vault's key together. Each node keeps one share, and the whole key "
+    "never exists in one place. These holders form the vault's Main group.",
+    "Every holder that you choose. Before they can approve, the holders pair their nodes in one call.",
+    (
+        BACK_UP,
+        "You create a Recovery group, in case too many holders are lost.",
+        "The vault shows its addresses, and can receive funds.",
+    ),
+)
+
+
+def require_vault_member(
+    request: HttpRequest, vault_id: str, scope: str = CREATE_REQUEST_SCOPE
+) -> tuple[MemberContext, Vault]:
+    """Return the context and the vault, after checking that the member's role allows `scope`.
+
+    Raises Http404 or PermissionDenied.
+    """
+    viewer = get_viewer(request)
+    vault = get_vault_or_404(viewer, vault_id)  # type: ignore[arg-type]
+    return require_member(request, vault.organisation_id, scope), vault
+
+
+def groups_with_shares(vault: Vault, *types: GroupType) -> list[Group]:
+    """Return the vault's groups that hold shares now, oldest first, optionally only those of `types`."""
+    return list(
+        selectors.groups(vault=vault, types=types).filter(status=GroupStatus.VALID).order_by("created_at")
+    )
+
+
+class GroupField(forms.ChoiceField):
+    """A field for choosing one of `groups`. The first group is preselected."""
+
+    def __init__(self, groups: list[Group], **options: Any) -> None:
+        choices = [(str(group.id), f"{label_for(group.type)}: {group_label(group)}") for group in groups]
+        super().__init__(
+            choices=choices,
+            initial=choices[0][0] if choices else "",
+            error_messages={"invalid_choice": NOT_OFFERED},
+            **options,
+        )
+
+
+class NewVaultForm(HoldersForm):
+    """The form for a new vault, together with the holders of its key."""
+
+    name = forms.CharField(label="Name", max_length=30)
+    field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
+
+    def __init__(self, data: Any, offer: NodeOffer, organisation: Organisation) -> None:
+        super().__init__(data, offer)
+        self._organisation = organisation
+
+    def clean_name(self) -> str:
+        # `request_first_key` would continue with the existing vault, which the user does not expect here.
+        name: str = self.cleaned_data["name"]
+        if Vault.objects.filter(
+            organisation=self._organisation, name__in=(name, normalize_text(name))
+        ).exists():
+            raise forms.ValidationError(
+                "A vault with this name exists. Choose another name, or open that vault under “Vaults”."
+            )
+        return name
+
+
+@form_view
+def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Create a vault together with the KeyGen request for its key."""
+    ctx = require_member(request, organisation_id, "mpc_vault.create")
+    offer = offer_nodes(ctx, explain_old_software)
+    form = NewVaultForm(ctx.post_data, offer, ctx.organisation)
+    return run_flow(
+        ctx,
+        form,
+        _keygen_request_factory(ctx, form),
+        guide=_KEYGEN_GUIDE,
+        obstacle=_find_too_few_holders(offer, settings.QUORATE["REQUIRED_APPROVALS"]),
+        left_out=offer.left_out,
+        title="New vault",
+        back=reverse("admin:vaults"),
+    )
+
+
+def _find_too_few_holders(offer: NodeOffer, required_approvals: int) -> Obstacle | None:
+    """Return the obstacle if the offered nodes cannot form a Main group."""
+    if obstacle := offer.find_obstacle(minimum=max(2, required_approvals)):
+        return obstacle
+    if all(node.kind == NodeKind.SERVICE or is_own_node(node, offer.ctx.actor) for node in offer.nodes):
+        return offer.enrol_advice("Another person must approve the new key, but no other person has a node.")
+    return None
+
+
+class RenameVaultForm(forms.Form):
+    name = forms.CharField(label="Name", max_length=30)
+
+
+@form_view
+def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = require_vault_member(request, vault_id, "mpc_vault.update")
+    form, back = (
+        RenameVaultForm(ctx.post_data, initial={"name": vault.name}),
+        reverse("admin:vault", args=[vault.id]),
+    )
+    if form.is_valid():
+        try:
+            services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
+            return redirect_after_post(back)
+        except ServiceError as error:
+            add_service_error(form, error)
+    return ctx.render_form(form, title=f"Rename {vault.name}", button="Rename", back=back)
+
+
+@form_view
+def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
+    ctx, vault = require_vault_member(request, vault_id)
+    state = load_vault_state(ctx, vault)
+    offer = offer_nodes(ctx, state.explain_exclusion)
+    form = HoldersForm(ctx.post_data, offer)
+    return run_flow(
+        ctx,
+        form,
+        _keygen_request_factory(ctx, form, vault.name),
+        guide=_KEYGEN_GUIDE,
+        obstacle=_find_existing_key(state)
+        or state.find_policy_obstacle(RequestType.KEY_GEN)
+        or _find_too_few_holders(offer, state.policy.required_approvals),
+        left_out=offer.left_out,
+        title=f"Generate the key of {vault.name}",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+def _find_existing_key(state: VaultState) -> Obstacle | None:
+    """Return the obstacle if the vault has a key, or an unfinished request for one."""
+    if state.main is not None:
+        return Obstacle(
+            "This vault already has its key.", (state.link("See its holders", "admin:vault_holders"),)
+        )
+    if state.unfinished:
+        return state.find_busy_obstacle(state.unfinished[0].target_group, RequestType.KEY_GEN)
+    return None
+
+
+def _keygen_request_factory(
+    ctx: MemberContext, form: HoldersForm, vault_name: str = ""
+) -> Callable[[dict[str, Any]], TssRequest]:
+    """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return request_first_key(
+            actor=ctx.actor,
+            organisation=ctx.organisation,
+            vault_name=vault_name or values["name"],
+            nodes=[form.nodes[node_id] for node_id in values["key_share_holders"]],
+            threshold=values["threshold"],
+        )
+
+    return create
+
+
+class NewGroupForm(RequestForm, OverlapCheckedForm):
+    """The form for a new Signing or Recovery group."""
+
+    key_share_holder_group_type = forms.ChoiceField(
+        label="Group type",
+        choices=(
+            (GroupType.SIGNING, "Signing group: signs in addition to the Main group"),
+            (
+                GroupType.RECOVERY,
+                "Recovery group: recovers the Main group if too many of its holders are lost",
+            ),
+        ),
+        widget=forms.RadioSelect,
+    )
+    field_order: tuple[str, ...] = (
+        "key_share_holder_group_type",
+        "key_share_holders",
+        "threshold",
+        "accept_overlap",
+        "description",
+    )
+
+    def __init__(self, data: Any, offer: NodeOffer, main: Group, type: str) -> None:
+        super().__init__(data, offer, initial={"key_share_holder_group_type": type})
+        self._main = main
+
+    def clean(self) -> dict[str, Any]:
+        values = super().clean()
+        if values.get("key_share_holder_group_type") == GroupType.RECOVERY:
+            self.check_overlap(values, self._main)
+        return values
+
+
+@form_view
+def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a group, and the request with which the Main group gives it shares of the same key.
+
+    The query parameter `type` preselects the group's type.
+    """
+    ctx, vault = require_vault_member(request, vault_id)
+    state, request_type = load_vault_state(ctx, vault), RequestType.KEY_GEN_FROM_KEY_GROUP
+    page: dict[str, Any] = {
+        "title": f"New group in {vault.name}",
+        "back": reverse("admin:vault", args=[vault.id]),
+    }
+    group_type = request.GET.get("type", GroupType.SIGNING)
+    if group_type not in (GroupType.SIGNING, GroupType.RECOVERY):
+        raise Http404("group type")
+    if (main := state.main) is None:
+        return render_obstacle(ctx, state.no_key_obstacle(), **page)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        holders = HoldersForm.holder_choices(values)
+        group = services.create_group(
+            actor=ctx.actor,
+            vault=vault,
+            type=values["key_share_holder_group_type"],
+            participants=len(holders),
+            threshold=values["threshold"],
+            holders=holders,
+        )
+        return create_request(
+            RequestParams(
+                actor=ctx.actor,
+                vault=vault,
+                type=request_type,
+                target_group_id=str(group.id),
+                source_group_id=str(main.id),
+                description=values["description"],
+                accept_overlap=values["accept_overlap"],
+            )
+        )
+
+    offer = offer_nodes(ctx, state.explain_exclusion)
+    guide = Guide(
+        request_type,
+        "The Main group creates shares of the same key for the new group, and keeps its own shares. The "
+        "vault's addresses do not change.",
+        f"{state.describe_quorum(main, request_type)}, and every holder of the new group. If a holder is "
+        "new, all of them first pair their nodes in one call.",
+        (
+            BACK_UP,
+            "A Signing group can sign at once. A Recovery group is needed only if Main holders are lost.",
+        ),
+    )
+    return run_flow(
+        ctx,
+        NewGroupForm(ctx.post_data, offer, main, group_type),
+        create,
+        guide=guide,
+        obstacle=state.find_policy_obstacle(request_type)
+        or state.find_quorum_obstacle(main, request_type)
+        or offer.find_obstacle(minimum=2),
+        left_out=offer.left_out,
+        **page,
+    )

@@ -1,0 +1,1 @@
+"""The database below the node's tables: SQLite or Postgres, the schema, and encryption at rest."""

@@ -1,0 +1,1 @@
+"""The node's tables, each with the rules for changing it."""

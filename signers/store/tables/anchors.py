@@ -1,0 +1,413 @@
+"""The stored trust anchor of each vault, with its certified share sets and its replaced nodes (R6).
+
+An anchor comes from a KeyGen or Import in which the node took part, or is pinned by its operator. After that
+it changes only through what the certificate chain proves, or what the holders named in that chain approve.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from typing import Any
+
+from mpc.certificate import Certificate
+from signers.errors import NodeError, RefusalError
+from signers.store.engine.change_journal import ChangeJournal
+from signers.store.engine.database import NodeDatabase, Row
+from signers.store.engine.encryption import DataKey
+from signers.store.engine.rows import insert, upsert
+from signers.store.tables.freezes import Freezes
+from signers.store.tables.group_ids import check_group_vault
+from signers.store.tables.held_keys import expected_keys
+from signers.store.tables.pending_changes import PendingChanges
+from signers.store.tables.pins import OperatorNote
+from wire.codec.record import Record, Time
+from wire.intents.intent import RECOVERY, RETIRED, Intent, RetiredSets
+from wire.trust_anchor import TrustAnchor
+
+_COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
+_MADE_HERE = "made with this node"
+# This is the highest epoch that a share set can have (wire.ceremonies.share_set_statement).
+_EVERY_EPOCH = 2**32 - 1
+# This is the prefix of a setting's name. Backups omit the setting, because the coordinator can show the
+# RoleChange again.
+_KEPT_GROUP_PREFIX = "kept_as_signing_group:"
+
+
+@dataclass(frozen=True)
+class AnchorRecord(Record):
+    """A stored trust anchor with its provenance.
+
+    `checked_how` and `pinned_by` are the operator's own notes. `pinned_at` is in Unix milliseconds.
+    """
+
+    anchor: TrustAnchor
+    checked_how: OperatorNote
+    pinned_by: OperatorNote
+    pinned_at: Time
+
+    def mac(self, data_key: DataKey) -> bytes:
+        """Return the MAC that authenticates this record in the database."""
+        # As with pins, the MAC keeps an attacker who can only write to the database from forging an anchor.
+        texts = (self.checked_how, self.pinned_by, str(self.pinned_at))
+        return data_key.mac("quorate/pinned-anchor/v1", self.anchor.encode(), *(t.encode() for t in texts))
+
+
+@dataclass(frozen=True)
+class NewestSet:
+    """The epoch and certificate hash of the latest certified share set that the node knows of a group."""
+
+    epoch: int
+    certificate_hash: bytes
+
+
+class AnchorStore:
+    """The tables of trust anchors, trusted certificates, retired share sets, revoked nodes and exported
+    vaults.
+    """
+
+    def __init__(self, database: NodeDatabase) -> None:
+        self._database = database
+        self._additions = ChangeJournal(database, "anchors")
+        # These are the ids of the vaults that this process has updated since
+        # `signers/workflow/policy_sync.py` last read them.
+        self.changed: set[str] = set()
+
+    def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:
+        """Return the anchor of a vault after verifying its MAC, or None.
+
+        Raises RefusalError anchor_tampered.
+        """
+        rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", (vault_id,))  # noqa: S608
+        if not rows:
+            return None
+        record = _record_from_row(rows[0][:-1])
+        if record.mac(data_key) != rows[0][-1] or record.anchor.vault_id != vault_id:
+            raise RefusalError(
+                "anchor_tampered",
+                f"the stored trust anchor of vault {vault_id} was not written by this node: the node's"
+                " database may have been tampered with",
+            )
+        return record
+
+    def all(self) -> list[AnchorRecord]:
+        """Return all anchors without verifying their MACs. Use them for display only."""
+        rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
+        return [_record_from_row(row) for row in rows]
+
+    def vault_ids(self, limit: int = 2**31) -> list[str]:
+        """Return the ids of up to `limit` vaults that have an anchor, the last pinned first."""
+        sql = "SELECT vault_id FROM anchors ORDER BY pinned_at DESC LIMIT ?"
+        return [vault_id for (vault_id,) in self._database.rows(sql, (limit,))]
+
+    def vaults_with_key(self, root_key: bytes) -> list[str]:
+        """Return the ids of the vaults whose anchor mentions this root key. The MACs are not verified."""
+        sql = "SELECT vault_id FROM anchors WHERE anchor LIKE ? ORDER BY vault_id"
+        return [vault_id for (vault_id,) in self._database.rows(sql, (f"%{root_key.hex()}%",))]
+
+    def unauthenticated(self, vault_id: str) -> TrustAnchor | None:
+        """Return the anchor of a vault without verifying its MAC. Use it for display only."""
+        rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
+        return TrustAnchor.parse(rows[0][0].encode()) if rows else None
+
+    def pin(
+        self, anchor: TrustAnchor, *, checked_how: str, pinned_by: str, pinned_at: int, data_key: DataKey
+    ) -> None:
+        """Store an anchor that the operator has compared with another holder (R6). Raises NodeError
+        anchor_known.
+        """
+        if self.get(anchor.vault_id, data_key) is not None:
+            raise NodeError(
+                "anchor_known",
+                f"this node already has a trust anchor for vault {anchor.vault_id}, and only approved"
+                " requests can change it",
+            )
+        self._add(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
+
+    def apply_final_certificate(
+        self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int
+    ) -> None:
+        """Update the vault's records after a request has created its share set, in the caller's transaction.
+
+        This trusts the verified final `certificate`, creates the anchor of a new vault, retires old sets,
+        revokes replaced nodes, and changes the Main group after a Recovery. `now` is in Unix milliseconds.
+        Raises RefusalError anchor_tampered.
+        """
+        vault_id = intent.vault_id
+        if intent.source is None and self.get(vault_id, data_key) is None:
+            self._add(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
+        self.trust(certificate, vault_id, data_key, group_id=intent.target.group_id)
+        self.retire(vault_id, intent.retires)
+        for replacement in intent.replaces:
+            self.revoke(vault_id, replacement.old)
+        record = self.get(vault_id, data_key)
+        # A certificate that arrives late must not undo a later change of the Main group.
+        if record is not None and moves_main(intent, record.anchor) and is_later(intent, record.anchor):
+            self.move_main(intent, data_key)
+
+    def change_policy(self, intent: Intent, data_key: DataKey) -> None:
+        """Apply a verified PolicyChange to the anchor, and lift its freezes (R12)."""
+        with self._database.transaction():
+            Freezes(self._database).lift(intent)
+            PendingChanges(self._database).clear_verified(intent)
+            self._update_anchor(intent, data_key, policy_hash=intent.new_policy_hash)
+
+    def move_main(self, intent: Intent, data_key: DataKey) -> None:
+        """Make the target group of a verified RoleChange or Recovery the Main group in the anchor (R16)."""
+        with self._database.transaction():
+            record = self.get(intent.vault_id, data_key)
+            if record is not None and intent.original_main:
+                self.record_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
+            PendingChanges(self._database).clear_verified(intent)
+            self._update_anchor(
+                intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before
+            )
+
+    def record_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
+        """Record what a RoleChange did to the old Main group. `outcome` is RETIRED or CONVERTED."""
+        if outcome == RETIRED:
+            self.retire_group(vault_id, group_id)
+        else:
+            insert(
+                self._database,
+                "settings",
+                {"name": _KEPT_GROUP_PREFIX + group_id, "value": vault_id},
+                once=True,
+            )
+
+    def was_kept_for_signing(self, vault_id: str, group_id: str) -> bool:
+        """Return whether a RoleChange of this vault kept its former Main group as a Signing group."""
+        sql = "SELECT 1 FROM settings WHERE name = ? AND value = ?"
+        return bool(self._database.rows(sql, (_KEPT_GROUP_PREFIX + group_id, vault_id)))
+
+    def _update_anchor(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
+        record = self.get(intent.vault_id, data_key)
+        if record is None:
+            raise NodeError("no_anchor", f"this node has no trust anchor for vault {intent.vault_id}")
+        self._write(replace(record, anchor=replace(record.anchor, **changes)), data_key)
+
+    def _add(self, record: AnchorRecord, data_key: DataKey) -> None:
+        with self._database.transaction():
+            self._write(record, data_key)
+            self._additions.add(record.anchor.vault_id)
+
+    def _write(self, record: AnchorRecord, data_key: DataKey) -> None:
+        anchor = record.anchor
+        row = vars(record) | {"anchor": anchor.encode().decode(), "mac": record.mac(data_key)}
+        upsert(self._database, "anchors", "vault_id", {"vault_id": anchor.vault_id, **row})
+        self.changed.add(anchor.vault_id)
+
+    # Certified share sets
+
+    def trust(
+        self, certificate: Certificate, vault_id: str, data_key: DataKey, *, group_id: str = ""
+    ) -> None:
+        """Store a certificate that was verified back to the anchor. Pass `group_id` if the set's roster was
+        seen.
+
+        Raises RefusalError group_in_other_vault (R36).
+        """
+        stored = self._load_certificate_row(certificate.hash(), data_key)
+        # Only a roster names the vault, so a certificate without its roster never replaces a stored one.
+        if stored is not None and (not group_id or stored == (vault_id, group_id, certificate.encode())):
+            return
+        with self._database.transaction():
+            if group_id:
+                check_group_vault(self._database, vault_id, group_id)
+            self.store_certificate(certificate, vault_id, group_id, data_key)
+
+    def store_certificate(
+        self, certificate: Certificate, vault_id: str, group_id: str, data_key: DataKey
+    ) -> None:
+        """Store a certificate as trusted without any check. Use `trust`, except to restore a backup."""
+        encoded = certificate.encode()
+        row = {
+            "hash": certificate.hash(),
+            "vault_id": vault_id,
+            "group_id": group_id,
+            "epoch": certificate.statement.context.epoch,
+            "certificate": encoded,
+            "mac": _certificate_mac(data_key, vault_id, group_id, encoded),
+        }
+        upsert(self._database, "certificates", "hash", row)
+        self.changed.add(vault_id)
+
+    def certificate(self, certificate_hash: bytes, data_key: DataKey) -> Certificate | None:
+        """Return a trusted certificate after verifying its MAC, or None.
+
+        Raises RefusalError anchor_tampered.
+        """
+        row = self._load_certificate_row(certificate_hash, data_key)
+        return parse_certificate(row[2]) if row else None
+
+    def group_of(self, certificate_hash: bytes) -> str:
+        """Return the id of the group whose share set a certificate describes, or "" if its roster was not
+        seen.
+        """
+        rows = self._database.rows("SELECT group_id FROM certificates WHERE hash = ?", (certificate_hash,))
+        return str(rows[0][0]) if rows else ""
+
+    def newest(self, group_id: str) -> NewestSet | None:
+        """Return the latest certified share set that this node knows of a group, or None."""
+        rows = self._database.rows(
+            "SELECT epoch, hash FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1", (group_id,)
+        )
+        return NewestSet(rows[0][0], rows[0][1]) if rows else None
+
+    def newest_certificate(self, group_id: str) -> Certificate | None:
+        """Return the certificate of the group's latest known share set, without verifying its MAC."""
+        sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
+        return next(
+            (parse_certificate(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None
+        )
+
+    def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
+        """Return whether the group's latest known set was retired without a successor."""
+        newest = self.newest(group_id)
+        return newest is not None and self.is_retired(vault_id, group_id, newest.epoch)
+
+    def all_trusted(self, data_key: DataKey) -> list[tuple[str, str, bytes]]:
+        """Return the vault id, group id and encoding of every trusted certificate, after verifying the MACs.
+
+        Raises RefusalError anchor_tampered.
+        """
+        rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
+        return [
+            trusted for row in rows if (trusted := self._load_certificate_row(row[0], data_key)) is not None
+        ]
+
+    def groups(self, vault_id: str) -> list[str]:
+        """Return the ids of the vault's groups of which this node knows a certified set."""
+        sql = "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''"
+        return sorted(group_id for (group_id,) in self._database.rows(sql, (vault_id,)))
+
+    def certified_sets(self, vault_id: str) -> list[tuple[bytes, str]]:
+        """Return the certificate hash and the group id, if known, of each certified set of the vault."""
+        rows = self._database.rows("SELECT hash, group_id FROM certificates WHERE vault_id = ?", (vault_id,))
+        return [(row[0], row[1]) for row in rows]
+
+    def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
+        """Return the node ids of the holders of each group's newest known share set, except retired sets."""
+        newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
+        sets = (
+            self.certificate(share_set.certificate_hash, data_key)
+            for group_id, share_set in newest
+            if share_set and not self.is_retired(vault_id, group_id, share_set.epoch)
+        )
+        return {node_id for certificate in sets if certificate for node_id in holders_of(certificate)}
+
+    def _load_certificate_row(
+        self, certificate_hash: bytes, data_key: DataKey
+    ) -> tuple[str, str, bytes] | None:
+        """Return the vault id, group id and encoding of a trusted certificate after verifying its MAC, or
+        None.
+        """
+        rows = self._database.rows(
+            "SELECT vault_id, group_id, certificate, mac FROM certificates WHERE hash = ?",
+            (certificate_hash,),
+        )
+        if not rows:
+            return None
+        vault_id, group_id, encoded, mac = rows[0]
+        if _certificate_mac(data_key, vault_id, group_id, encoded) != mac:
+            raise RefusalError(
+                "anchor_tampered",
+                f"the stored certificate {certificate_hash.hex()} was not written by this node: the node's"
+                " database may have been tampered with",
+            )
+        return vault_id, group_id, encoded
+
+    # Exported keys
+
+    def mark_exported(self, vault_id: str, now: int) -> None:
+        """Record for ever that the vault's whole private keys were given to somebody (R19)."""
+        insert(self._database, "exported", {"vault_id": vault_id, "time": now}, once=True)
+
+    def exported(self) -> dict[str, int]:
+        """Return the time of the export, in Unix milliseconds, for each vault that this node knows as
+        exported.
+        """
+        rows = self._database.rows("SELECT vault_id, time FROM exported ORDER BY vault_id")
+        return {row[0]: int(row[1]) for row in rows}
+
+    # Replaced nodes
+
+    def revoke(self, vault_id: str, node_id: str) -> None:
+        """Record that a node was replaced in a vault, and must never get a share of it again (R6, R28)."""
+        insert(self._database, "revoked", {"vault_id": vault_id, "node_id": node_id}, once=True)
+
+    def revoked(self, vault_id: str) -> frozenset[str]:
+        """Return the ids of the nodes that were replaced in the vault."""
+        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (vault_id,))
+        return frozenset(row[0] for row in rows)
+
+    # Retired share sets
+
+    def retire(self, vault_id: str, sets: Iterable[RetiredSets]) -> None:
+        """Record share sets as retired: no new set may be dealt from them, and their shares must be erased
+        (R26, R28).
+        """
+        for retired in sets:
+            row = {"vault_id": vault_id, "group_id": retired.group_id, "epoch": retired.epoch}
+            upsert(
+                self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch"
+            )
+            self.changed.add(vault_id)
+
+    def retire_group(self, vault_id: str, group_id: str) -> None:
+        """Retire every share set of a group, including sets that this node has not seen."""
+        self.retire(vault_id, [RetiredSets(group_id, _EVERY_EPOCH, b"")])
+
+    def is_retired(self, vault_id: str, group_id: str, epoch: int) -> bool:
+        """Return whether a successful request has retired the group's share set of this epoch."""
+        sql = "SELECT 1 FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
+        return bool(self._database.rows(sql, (vault_id, group_id, epoch)))
+
+    def revision(self) -> str:
+        """Return a value that changes whenever an anchor is pinned."""
+        return self._additions.revision()
+
+
+def holders_of(certificate: Certificate) -> dict[str, bytes]:
+    """Return the signing key of each holder of a certificate's share set, by node id and in index order."""
+    context = certificate.statement.context
+    return {holder.node_id: holder.verify_key for holder in context.participants[: context.receivers]}
+
+
+def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:
+    """Return whether the intent is a Recovery into another group, which then becomes the Main group (R26)."""
+    return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
+
+
+def is_later(intent: Intent, anchor: TrustAnchor) -> bool:
+    """Return whether the intent was requested after the last change of the Main group in the anchor (R16)."""
+    return intent.not_before > anchor.main_since
+
+
+def first_anchor(intent: Intent, certificate: Certificate) -> TrustAnchor:
+    """Return the initial trust anchor of a vault, from its KeyGen or Import and the verified final
+    certificate.
+    """
+    return TrustAnchor(
+        organisation_id=intent.organisation_id,
+        vault_id=intent.vault_id,
+        certificate_hash=certificate.hash(),
+        root_keys=expected_keys(certificate.statement),
+        policy_hash=intent.policy_hash,
+        main_group_id=intent.target.group_id,
+        main_since=intent.not_before,
+    )
+
+
+@lru_cache(maxsize=64)
+def parse_certificate(encoded: bytes) -> Certificate:
+    """Parse a certificate. The result is cached, because all requests of a vault use the same ones."""
+    return Certificate.parse(encoded)
+
+
+def _certificate_mac(data_key: DataKey, vault_id: str, group_id: str, encoded: bytes) -> bytes:
+    return data_key.mac("quorate/trusted-certificate/v1", vault_id.encode(), group_id.encode(), encoded)
+
+
+def _record_from_row(row: Row) -> AnchorRecord:
+    _, anchor, checked_how, pinned_by, pinned_at = row
+    return AnchorRecord(TrustAnchor.parse(anchor.encode()), checked_how, pinned_by, pinned_at)

@@ -1,0 +1,48 @@
+"""Lasting facts about holders' decisions, which `signers/checks/decision_facts.py` writes and reads.
+
+A request's row is changed by a withdrawal, emptied by compaction and left out of backups. A fact is never
+changed, and is in every backup.
+"""
+
+from dataclasses import dataclass
+
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import insert, select
+from signers.store.tables.requests import NEVER
+
+
+@dataclass(frozen=True)
+class Fact:
+    """What the request with this hex `digest` has established about `subject`.
+
+    `subject` starts with the kind of fact, which defines `value`. The times are in Unix milliseconds.
+    """
+
+    subject: str
+    digest: str
+    request_id: str
+    time: int
+    value: str = ""
+    keep_until: int = NEVER
+
+
+class Facts:
+    """The `facts` table."""
+
+    def __init__(self, database: NodeDatabase) -> None:
+        self._database = database
+
+    def add(self, fact: Fact) -> None:
+        """Store a fact, unless its request has already established one about the subject."""
+        insert(self._database, "facts", vars(fact), once=True)
+
+    def about(self, subject: str, now: int = 0) -> list[Fact]:
+        """Return the facts about a subject that have not expired by `now`, newest first."""
+        source = "facts WHERE subject = ? AND keep_until > ? ORDER BY time DESC, digest"
+        return select(self._database, Fact, source, subject, now)
+
+    def delete_expired(self, now: int, limit: int) -> int:
+        """Delete up to `limit` expired facts, and return their number."""
+        sql = """DELETE FROM facts WHERE (subject, digest) IN
+            (SELECT subject, digest FROM facts WHERE keep_until <= ? LIMIT ?)"""
+        return self._database.execute(sql, (now, limit))

@@ -1,0 +1,122 @@
+"""Pins: the peers whose fingerprints this node's operator has compared (R5). Only the operator creates a pin.
+
+The node remembers a removed pin, because other holders could still introduce that node.
+"""
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from signers.errors import RefusalError
+from signers.store.engine.change_journal import ChangeJournal
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.encryption import DataKey
+from signers.store.engine.rows import columns, insert, select, upsert
+from wire.codec.record import Id, OptionalHash, Record, Time, text
+from wire.holders.holder_card import NODE_KINDS, HolderCard
+
+# This is the type of free text that an operator has written.
+OperatorNote = Annotated[str, text(max_length=1 << 16, empty=True)]
+
+# These are the labels for the kinds of node (R1).
+RUN_BY = {"api": "run by its holder", "service": "run by the coordinator's operator"}
+
+
+@dataclass(frozen=True)
+class Pin(Record):
+    """A peer whose fingerprint the operator has compared.
+
+    The keys have 32 bytes each, or are empty if only the node id was pinned, which commits to both keys (R4).
+    `kind` is "api" or "service", as the operator knows it (R1). `pinned_at` is in Unix milliseconds.
+    """
+
+    node_id: Id
+    signing_key: OptionalHash
+    encryption_key: OptionalHash
+    kind: Annotated[str, text(choices=NODE_KINDS)]
+    label: OperatorNote
+    checked_how: OperatorNote
+    pinned_by: OperatorNote
+    pinned_at: Time
+
+    def matches(self, card: HolderCard) -> bool:
+        """Return whether the card has the pinned node id, keys and kind."""
+        if self.signing_key and (card.signing_key, card.encryption_key) != (
+            self.signing_key,
+            self.encryption_key,
+        ):
+            return False
+        # The node id does not commit to the kind, so the service could sign a card that presents its signer
+        # as a holder's own node. R1 is therefore checked with the pinned kind.
+        return card.node_id == self.node_id and card.kind == self.kind
+
+    def mac(self, data_key: DataKey) -> bytes:
+        """Return the MAC that authenticates this pin in the database."""
+        # The MAC keeps an attacker who can only write to the database from forging a pin. A service signer's
+        # database may be a shared server.
+        texts = (self.node_id, self.kind, self.label, self.checked_how, self.pinned_by, str(self.pinned_at))
+        fields = (self.signing_key, self.encryption_key, *(text.encode() for text in texts))
+        return data_key.mac("quorate/pin/v1", *fields)
+
+
+_COLUMNS = columns(Pin)
+# An unpinned node is stored in the `revoked` table with this vault id, which means all vaults. Backups of
+# every version include that table.
+_UNPINNED = ""
+
+
+class PinStore:
+    """The `pins` table."""
+
+    def __init__(self, database: NodeDatabase) -> None:
+        self._database = database
+        self._changes = ChangeJournal(database, "pins")
+
+    def add(self, pin: Pin, data_key: DataKey) -> None:
+        """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal."""
+        sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
+        with self._database.transaction():
+            upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
+            self._database.execute(sql, (_UNPINNED, pin.node_id))
+            self._changes.add(pin.node_id)
+
+    def remove(self, node_id: str) -> None:
+        """Remove a pin. Requests that would give the node a share are then refused, even if others introduce
+        it.
+        """
+        with self._database.transaction():
+            self._database.execute("DELETE FROM pins WHERE node_id = ?", (node_id,))
+            insert(self._database, "revoked", {"vault_id": _UNPINNED, "node_id": node_id}, once=True)
+            self._changes.add(node_id)
+
+    def removed(self) -> frozenset[str]:
+        """Return the ids of the nodes that the operator has unpinned."""
+        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (_UNPINNED,))
+        return frozenset(row[0] for row in rows)
+
+    def replaced(self) -> frozenset[str]:
+        """Return the ids of the nodes that were replaced in any vault."""
+        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id <> ?", (_UNPINNED,))
+        return frozenset(row[0] for row in rows)
+
+    def all(self) -> list[Pin]:
+        """Return all pins without verifying their MACs. Use them for display only."""
+        return select(self._database, Pin, "pins ORDER BY pinned_at, node_id")
+
+    def get(self, node_id: str, data_key: DataKey) -> Pin | None:
+        """Return the pin of a node after verifying its MAC, or None. Raises RefusalError pin_tampered."""
+        rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM pins WHERE node_id = ?", (node_id,))  # noqa: S608
+        if not rows:
+            return None
+        *values, mac = rows[0]
+        pin = Pin(*values)
+        if pin.mac(data_key) != mac:
+            raise RefusalError(
+                "pin_tampered",
+                f"the stored pin of node {node_id} was not written by this node: compare the fingerprint and"
+                " pin that node again",
+            )
+        return pin
+
+    def revision(self) -> str:
+        """Return a value that changes whenever a pin is added or removed."""
+        return self._changes.revision()

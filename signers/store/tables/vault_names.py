@@ -1,0 +1,45 @@
+"""The names that this node's holder has confirmed for vaults. The coordinator cannot change them."""
+
+from chains.confusables import mixes_alphabets
+from signers.errors import NodeError, sanitize
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import upsert
+from wire.holders.pairing import MAX_VAULT_NAME
+
+
+class VaultNames:
+    """The `vault_names` table. Like the labels of pins, the names are for display only."""
+
+    def __init__(self, database: NodeDatabase) -> None:
+        self._database = database
+
+    def all(self) -> dict[str, str]:
+        """Return the names by vault id."""
+        return {row[0]: row[1] for row in self._database.rows("SELECT vault_id, name FROM vault_names")}
+
+    def get(self, vault_id: str) -> str:
+        """Return the name of a vault, or "" if the holder has not named it."""
+        rows = self._database.rows("SELECT name FROM vault_names WHERE vault_id = ?", (vault_id,))
+        return str(rows[0][0]) if rows else ""
+
+    def label(self, vault_id: str) -> str:
+        """Return the name of a vault in quotes, or its id if it has no name."""
+        return f'"{name}"' if (name := self.get(vault_id)) else f"with the id {vault_id}"
+
+    def set(self, vault_id: str, typed: str) -> None:
+        """Store a name that no other vault has. Raises NodeError bad_vault_name."""
+        name = sanitize(" ".join(typed.split()))
+        if not 0 < len(name) <= MAX_VAULT_NAME or any(map(mixes_alphabets, name.split())):
+            raise NodeError(
+                "bad_vault_name",
+                f"type a name of 1 to {MAX_VAULT_NAME} characters, in which no word mixes alphabets",
+            )
+        if any(
+            other != vault_id and used.casefold() == name.casefold() for other, used in self.all().items()
+        ):
+            raise NodeError(
+                "bad_vault_name",
+                f"this is not the vault that your node knows as {name}. If you expect a second vault, give it"
+                " another name",
+            )
+        upsert(self._database, "vault_names", "vault_id", {"vault_id": vault_id, "name": name})

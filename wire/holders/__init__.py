@@ -1,0 +1,1 @@
+"""Who the holders are: node identities, passkeys, the rosters of groups, and pairing."""

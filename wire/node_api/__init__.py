@@ -1,0 +1,1 @@
+"""The authentication, limits and reports of the API that nodes call on the coordinator."""

@@ -1,0 +1,50 @@
+"""A node's report of how far its holder has set it up, for the holder's checklist in the web console.
+
+The report is signed only as part of the node's HTTP request. No security decision depends on it.
+"""
+
+from dataclasses import dataclass
+from typing import Self
+
+from mpc.encoding import tagged_hash
+from wire.codec.canonical_json import Json
+from wire.codec.fields import FieldReader
+
+MAX_TRUSTED = 2000
+_TAG_SIZE = 16
+
+
+def trust_tag(node_id: str, trusted_id: str) -> str:
+    """Return the hex tag that says that a node has pinned the peer or the vault with the id `trusted_id`.
+
+    A node may trust peers and vaults that the coordinator does not know. The tag does not reveal their ids.
+    """
+    return tagged_hash("quorate/setup-report/v1", node_id.encode(), trusted_id.encode())[:_TAG_SIZE].hex()
+
+
+@dataclass(frozen=True)
+class SetupReport:
+    """The setup state of one node, as its release `software` reports it.
+
+    `trusted` has the `trust_tag` of each pin and each trust anchor. `notifications` is true if the holder has
+    confirmed that a test notification arrived, and has not turned notifications off since.
+    """
+
+    software: str
+    trusted: tuple[str, ...]
+    notifications: bool
+
+    def to_json(self) -> dict[str, Json]:
+        return {"software": self.software, "trusted": list(self.trusted), "notifications": self.notifications}
+
+    @classmethod
+    def from_json(cls, value: Json) -> Self:
+        """Parse the body of a `setup` request. Raises WireError."""
+        fields = FieldReader(value, "body")
+        report = cls(
+            fields.text("software", max_length=32),
+            tuple(tag.hex() for tag in fields.hex_list("trusted", _TAG_SIZE, max_length=MAX_TRUSTED)),
+            fields.boolean("notifications"),
+        )
+        fields.end()
+        return report

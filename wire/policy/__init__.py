@@ -1,0 +1,1 @@
+"""A vault's policy: its required approvals, address book, allowed calls and limits."""

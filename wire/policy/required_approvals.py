@@ -1,0 +1,134 @@
+"""The approvals that each type of request needs (R9, R12, R21).
+
+The coordinator counts the approvals, and every node counts them again.
+
+* KeyGen and Import need every target holder.
+* KeyGenFromKeyGroup, Recovery and Reshare need enough source holders and every target holder.
+* Refresh needs every holder of the group.
+* RoleChange needs enough holders of the Main group and of the promoted group.
+* PolicyChange and Erase need enough holders of the Main group.
+* Sign and Export need enough holders of the group whose shares are used.
+
+The policy has separate numbers for an Export, for a Sign above a spending tier, and for a PolicyChange, which
+could lower those numbers.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+
+from chains.decoders.effects import VERSION_OF_0_3
+from wire.codec.fields import WireError
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
+from wire.intents.payloads import DecodedPayload
+from wire.policy.vault_policy import VaultPolicy
+from wire.software_version import parse_version
+
+SOURCE, TARGET = "source", "target"
+# The first release that decodes transactions as this one does, and the first that corrected release 0.2.0.
+DECODING_SINCE, CORRECTED_DECODING_SINCE = "0.4.0", "0.3.0"
+
+
+@dataclass(frozen=True)
+class RequiredVote:
+    """A vote that a request must win: `needed` of the holders `node_ids` must approve.
+
+    `side` is `SOURCE` or `TARGET`.
+    """
+
+    side: str
+    node_ids: tuple[str, ...]
+    needed: int
+
+    @property
+    def unanimous(self) -> bool:
+        return self.needed == len(self.node_ids)
+
+    def approvers(self, approved: Collection[str]) -> tuple[str, ...]:
+        """Return the node ids in `approved` that count in this vote."""
+        return tuple(node_id for node_id in self.node_ids if node_id in approved)
+
+    def is_won(self, approved: Collection[str]) -> bool:
+        return len(self.approvers(approved)) >= self.needed
+
+
+def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[RequiredVote, ...]:
+    """Return all votes that a request must win. `manifest` is the manifest of the target group."""
+    everyone = RequiredVote(TARGET, manifest.node_ids, manifest.participants)
+    if intent.source is None or intent.type == REFRESH:
+        return (everyone,)
+    needed = source_approvals_needed(
+        intent.type,
+        intent.source.threshold,
+        intent.source.participants,
+        policy,
+        intent.decoded_payloads,
+        intent.min_software,
+    )
+    source = RequiredVote(SOURCE, intent.eligible, needed)
+    if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
+        return (source,)
+    if intent.type == ROLE_CHANGE:
+        return (source, RequiredVote(TARGET, manifest.node_ids, manifest.threshold))  # R16
+    return (source, everyone)
+
+
+def source_approvals_needed(
+    type: str,
+    threshold: int,
+    holders: int,
+    policy: VaultPolicy,
+    payloads: Iterable[DecodedPayload],
+    min_software: str = DECODING_SINCE,
+) -> int:
+    """Return how many source holders must approve a request of this type.
+
+    `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs. If
+    older nodes may take part, their count for the spending tiers must be met too. The current count always
+    applies, so a low `min_software` can only raise the number.
+    """
+    payloads, oldest = tuple(payloads), parse_version(min_software)
+    current, legacy = tier_approvals(policy, payloads)  # R35
+    if oldest < parse_version(DECODING_SINCE):
+        current = max(current, tier_approvals_of_0_3(policy, payloads))
+    if oldest >= parse_version(CORRECTED_DECODING_SINCE):
+        legacy = 0
+    # The result is never below the protocol's threshold, whatever the policy says.
+    return max(threshold, policy.approvals_for(type, holders), current, legacy)
+
+
+def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> tuple[int, int]:
+    """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
+    return (
+        policy.approvals_to_pay(effect for payload in payloads for effect in payload.effects),
+        policy.approvals_to_pay((each for one in payloads for each in one.legacy_effects), VERSION_OF_0_3),
+    )
+
+
+def tier_approvals_of_0_3(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
+    """Return the approvals that the spending tiers require by the decoding and the coins of release 0.3.0."""
+    return policy.approvals_to_pay((each for one in payloads for each in one.effects), VERSION_OF_0_3)
+
+
+def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:
+    """Return the node ids of all voters without duplicates, source holders first."""
+    return tuple(dict.fromkeys(node_id for vote in all_votes for node_id in vote.node_ids))
+
+
+def check_enough_holders(policy: VaultPolicy, holders: int, threshold: int = 0) -> None:
+    """Raise `WireError` if a Main or Recovery group with this many voters could never approve a request."""
+    if (needed := max(threshold, policy.required_approvals)) > holders:
+        raise WireError(
+            "policy.required_approvals",
+            f"the vault policy requires {needed} approvals, but the group would have only {holders} holders"
+            " who can vote, so it could never approve a request",
+        )
+
+
+def check_can_be_changed(policy: VaultPolicy) -> None:
+    """Raise `WireError` if nobody may request a PolicyChange, which also is the only way to lift a freeze."""
+    if not policy.creators.get(POLICY_CHANGE):
+        raise WireError(
+            f"policy.creators.{POLICY_CHANGE}",
+            "must name at least one role, or the vault policy could never be changed again",
+        )
