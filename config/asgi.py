@@ -22,7 +22,6 @@ django.setup(set_prefix=False)
 _access_log.propagate = _access_log_enabled
 
 from django.apps import apps  # noqa: E402
-from django.conf import settings  # noqa: E402
 from django.urls import get_resolver  # noqa: E402
 
 from config.asgi_handler import FastPathHandler  # noqa: E402
@@ -32,6 +31,7 @@ from config.middleware.body_limit import BodyLimitMiddleware  # noqa: E402
 from config.middleware.cors import CorsMiddleware  # noqa: E402
 from config.middleware.request_ids import RequestIdMiddleware  # noqa: E402
 from config.middleware.response_signing import ResponseSigningMiddleware  # noqa: E402
+from foundation.app_settings import app_settings  # noqa: E402
 from foundation.runtime import shutdown  # noqa: E402
 
 
@@ -72,7 +72,7 @@ async def _warm_up_readiness() -> None:
 
 async def _lifespan(receive: Receive, send: Send) -> None:
     """Handle the ASGI lifespan protocol, and start and stop the embedded worker if it is enabled."""
-    embedded = settings.QUORATE.get("EMBEDDED_WORKER", False)
+    embedded = app_settings.EMBEDDED_WORKER
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":

@@ -8,10 +8,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
 
+from foundation.app_settings import app_settings
 from tss.archive import pack_archive
 from tss.models import (
     OPEN_STATES,
@@ -57,7 +57,7 @@ def _select_due(now: datetime, position: str) -> "QuerySet[TssRequest]":
 
 def _cutoff(now: datetime) -> datetime:
     # Every request of this age has expired, whatever its vault's policy.
-    min_age = timedelta(milliseconds=MAX_LIFETIME_MS, seconds=settings.QUORATE["COMPACTION_DELAY_S"])
+    min_age = timedelta(milliseconds=MAX_LIFETIME_MS, seconds=app_settings.COMPACTION_DELAY_S)
     return (now - min_age).astimezone(UTC)
 
 

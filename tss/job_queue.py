@@ -11,11 +11,11 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import F, Q, QuerySet, Value
 from django.db.models.functions import Coalesce, Least
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, task_queue
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 
@@ -109,7 +109,7 @@ def claim_job(kind: JobKind, reference: str) -> JobLease | None:
     Claiming a job before it is due is harmless, because the step then only returns the time of the next
     check.
     """
-    until = db_clock.now() + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
+    until = db_clock.now() + timedelta(seconds=app_settings.JOB_LEASE_S)
     free = Q(look_at=None) | Q(look_at__lte=db_clock.now_for_write())
     if kind is JobKind.START_CEREMONY:
         claimed = _select_open(kind).filter(free, pk=reference).update(look_at=until)
@@ -141,7 +141,7 @@ def _default_due_time(kind: JobKind) -> F | Least:
     """Return the expression for the time when a row is due if its `look_at` is not set."""
     if kind is JobKind.START_CEREMONY:
         return F("updated_at")
-    return Least("deadline", F("progress_at") + timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"]))
+    return Least("deadline", F("progress_at") + timedelta(seconds=app_settings.ROUND_TIMEOUT_S))
 
 
 def _list_oldest_due(now: datetime, limit: int) -> list[tuple[datetime, str, str]]:

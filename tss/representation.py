@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
-from django.conf import settings
 from django.urls import get_script_prefix, reverse
 
+from foundation.app_settings import app_settings
 from tss.models import Decision, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
 from tss.vote_tally import Tally, get_holder_decisions, tally_votes
@@ -30,7 +30,7 @@ def milliseconds(time: datetime) -> int:
 def request_url(request: TssRequest) -> str:
     """Return the URL of the request's dashboard page, where people review it and vote."""
     path = _path_template(get_script_prefix()).replace(_ID_PLACEHOLDER, request.id)
-    return str(settings.QUORATE["SITE_URL"]) + path
+    return app_settings.SITE_URL + path
 
 
 @cache

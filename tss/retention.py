@@ -4,10 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.db.models import Exists, OuterRef
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.events.retention import measure_event_backlog, prune_events
 from foundation.runtime import pruning
 from mpc.signing import EXPORT
@@ -44,9 +44,7 @@ def measure_backlog(now: datetime) -> dict[str, float]:
 
 
 def _grace_period() -> timedelta:
-    return timedelta(
-        seconds=min(settings.QUORATE["MAILBOX_RETENTION_S"], settings.QUORATE["MAILBOX_GRACE_S"])
-    )
+    return timedelta(seconds=min(app_settings.MAILBOX_RETENTION_S, app_settings.MAILBOX_GRACE_S))
 
 
 def _prune_messages(now: datetime) -> Iterator[int]:
@@ -55,7 +53,7 @@ def _prune_messages(now: datetime) -> Iterator[int]:
     Either way the messages leave the range of the index that is read, so later batches do not pass them
     again. A mailbox is deleted as a whole, so nobody reads a part of an export package.
     """
-    retention = timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
+    retention = timedelta(seconds=app_settings.MAILBOX_RETENTION_S)
     grace = _grace_period()
     due = Message.objects.filter(grace_from__lt=now - grace).order_by("grace_from")
     while session_ids := set(due.values_list("ceremony", flat=True)[: pruning.BATCH_SIZE]):

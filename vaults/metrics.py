@@ -3,18 +3,18 @@
 from collections.abc import Iterator
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import Count, Q
 from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from foundation.app_settings import app_settings
 from vaults import upgrades
 from vaults.models import Node
 
 
 def collect() -> Iterator[Metric]:
     """Yield the number of enrolled nodes, by kind and by whether they are online, and the upgrade's state."""
-    online = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    online = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     nodes = GaugeMetricFamily(
         "quorate_nodes", "Number of enrolled nodes by kind and online status.", labels=["kind", "online"]
     )

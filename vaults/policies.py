@@ -6,8 +6,7 @@ from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from vaults.descriptor_input import extract_descriptors
 from vaults.errors import invalid
 from vaults.models import PolicyAttachment, Vault
@@ -47,9 +46,9 @@ def initial_policy(vault_id: str) -> VaultPolicy:
         creators=dict.fromkeys(
             (type for type in REQUEST_TYPES if type not in _DISABLED_BY_DEFAULT), _DEFAULT_CREATORS
         ),
-        request_lifetime=settings.QUORATE["REQUEST_LIFETIME_MS"],
-        required_approvals=settings.QUORATE["REQUIRED_APPROVALS"],
-        erase_grace=settings.QUORATE["ERASE_GRACE_MS"],
+        request_lifetime=app_settings.REQUEST_LIFETIME_MS,
+        required_approvals=app_settings.REQUIRED_APPROVALS,
+        erase_grace=app_settings.ERASE_GRACE_MS,
         shared_nodes=True,
     )
 

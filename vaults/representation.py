@@ -3,9 +3,9 @@
 from datetime import datetime
 from typing import cast
 
-from django.conf import settings
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from mpc.xpub import ExtendedPublicKey
 from vaults import policies, responses
 from vaults.models import (
@@ -175,7 +175,7 @@ def holder_type(node: Node) -> str:
 def is_online(node: Node) -> bool:
     """Return whether the node has contacted the coordinator in the last NODE_ONLINE_S seconds."""
     seen = node.last_seen_at
-    return seen is not None and (timezone.now() - seen).total_seconds() <= settings.QUORATE["NODE_ONLINE_S"]
+    return seen is not None and (timezone.now() - seen).total_seconds() <= app_settings.NODE_ONLINE_S
 
 
 def api_key(row: ApiKey) -> responses.ApiKey:

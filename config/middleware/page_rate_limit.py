@@ -7,11 +7,11 @@ TOTP codes are counted separately, in `quorate.accounts.services.lockout`.
 from collections.abc import Awaitable, Callable
 
 from asgiref.sync import markcoroutinefunction, sync_to_async
-from django.conf import settings
 from django.http import HttpRequest, JsonResponse
 from django.http.response import HttpResponseBase
 from django.shortcuts import render
 
+from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
 
 _PAGE_PREFIXES = ("/account/", "/admin/")
@@ -41,7 +41,7 @@ class PageRateLimitMiddleware:
 def _retry_after_s(request: HttpRequest) -> int:
     """Count the request and return how many seconds the client must wait, or 0 if the request is allowed."""
     bucket = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_client_ip(request)}"
-    per_second, burst = settings.QUORATE["PAGE_RATE"], settings.QUORATE["PAGE_BURST"]
+    per_second, burst = app_settings.PAGE_RATE, app_settings.PAGE_BURST
     return rate_limiter.consume(f"pages:{bucket}", per_second=per_second, burst=burst)
 
 

@@ -11,7 +11,6 @@ import uuid
 from functools import lru_cache
 from typing import Any
 
-from django.conf import settings
 from nacl.signing import SigningKey
 
 from config.middleware.asgi_types import (
@@ -24,6 +23,7 @@ from config.middleware.asgi_types import (
     is_under,
     json_messages,
 )
+from foundation.app_settings import app_settings
 from foundation.runtime.thread_pool import run_in_thread
 from vaults.api.signatures import sign_response
 
@@ -35,7 +35,7 @@ _NO_BODY = (204, 304)
 
 def signing_key() -> SigningKey:
     """Return the coordinator's current response signing key, from the settings."""
-    return _key_from_seed(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    return _key_from_seed(app_settings.RESPONSE_SIGNING_KEY)
 
 
 def public_key() -> str:
@@ -45,7 +45,7 @@ def public_key() -> str:
 
 def next_public_key() -> str:
     """Return the next public key, in hex, during a key rotation, or "" if no rotation is in progress."""
-    seed = settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]
+    seed = app_settings.NEXT_RESPONSE_SIGNING_KEY
     return bytes(_key_from_seed(seed).verify_key).hex() if seed else ""
 
 
@@ -55,7 +55,7 @@ def signing_key_for_client(client_key: str) -> SigningKey:
     `client_key` is the public key that the client verifies with (`ApiKey.response_key`).
     """
     has_switched = client_key and client_key == next_public_key()
-    return _key_from_seed(settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]) if has_switched else signing_key()
+    return _key_from_seed(app_settings.NEXT_RESPONSE_SIGNING_KEY) if has_switched else signing_key()
 
 
 async def _signing_key_for_request(scope: Scope) -> SigningKey:

@@ -17,7 +17,7 @@ These are optional:
 * WEBAUTHN_RP_ID: by default the first host name in ALLOWED_HOSTS.
 * WEBAUTHN_ORIGINS: comma-separated; by default https:// with each allowed host at or under WEBAUTHN_RP_ID.
 * OIDC_ISSUER, OIDC_CLIENT_ID, OIDC_CLIENT_SECRET, OIDC_NAME and OIDC_OFFLINE_ACCESS, for single sign-on.
-* Every integer in the QUORATE dictionary of base.py, by its name (CEREMONY_DEADLINE_S, JOB_LEASE_S, ...).
+* Every integer of foundation/app_settings.py, by its name (CEREMONY_DEADLINE_S, JOB_LEASE_S, ...).
 * EMAIL_HOST, which enables e-mails to approvers and then requires EMAIL_FROM. Also EMAIL_PORT,
   EMAIL_HOST_USER, EMAIL_HOST_PASSWORD and EMAIL_SECURITY (starttls, tls or none).
 * SITE_URL, for links in e-mails: by default https:// with the first host name in ALLOWED_HOSTS.

@@ -11,12 +11,12 @@ import time
 import weakref
 from collections.abc import AsyncIterator
 
-from django.conf import settings
 from django.core.handlers.asgi import ASGIRequest
 from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from config.middleware.response_signing import signing_key_for_client
+from foundation.app_settings import app_settings
 from foundation.events import event_feed
 from foundation.events.models import OutboxEvent
 from foundation.runtime import pubsub, shutdown
@@ -156,8 +156,8 @@ class EventStreamReader:
 async def _stream_events(reader: EventStreamReader, slot: StreamSlot) -> AsyncIterator[str]:
     """Yield events and heartbeats until the time is up, the key loses access or the process stops."""
     clock = asyncio.get_running_loop().time
-    heartbeat_s = settings.QUORATE["STREAM_HEARTBEAT_S"]
-    end, heartbeat = clock() + settings.QUORATE["STREAM_S"], clock() + heartbeat_s
+    heartbeat_s = app_settings.STREAM_HEARTBEAT_S
+    end, heartbeat = clock() + app_settings.STREAM_S, clock() + heartbeat_s
     try:
         # Subscribe before reading the outbox, so that no wake-up is lost in between.
         async with (

@@ -14,11 +14,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
 
-from django.conf import settings
 from django.db import connection, connections, transaction
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
+from foundation.app_settings import app_settings
 from foundation.audit import services as audit
 from foundation.runtime import db_clock, heartbeats
 from tss import job_queue
@@ -80,7 +80,7 @@ class _CheckGroup:
         with self._lock:
             run = self._run
             if run is None or (
-                run.finished.done() and time.monotonic() - run.started_at > settings.QUORATE["READINESS_S"]
+                run.finished.done() and time.monotonic() - run.started_at > app_settings.READINESS_S
             ):
                 run = self._run = _Run(dict.fromkeys(self._names, "failed"))
                 # A running future cannot be cancelled by a request that stops waiting for it.
@@ -140,7 +140,7 @@ def _summarise(database: _Run, redis: _Run) -> Readiness:
             waited_s = time.monotonic() - run.started_at
             logger.error("the readiness checks have been waiting for %s for %.1f s", server, waited_s)
     checks = database.checks | redis.checks
-    if settings.QUORATE["WAKEUPS"] != "redis":
+    if app_settings.WAKEUPS != "redis":
         del checks["redis"]
     return Readiness(checks, database.age_s, redis.age_s)
 
@@ -149,7 +149,7 @@ def _check_database(run: _Run) -> None:
     def read_jobs() -> str:
         run.age_s, (_, offset_s) = job_queue.oldest_due_s(), db_clock.now_and_offset()
         run.checks["clock"] = "off" if abs(offset_s) > db_clock.MAX_SKEW_S else "ok"
-        return "late" if (run.age_s or 0) > settings.QUORATE["LATE_JOB_S"] else "ok"
+        return "late" if (run.age_s or 0) > app_settings.LATE_JOB_S else "ok"
 
     run.checks["clock"] = "ok"
     run.checks["database"] = _run_probe("database", _probe_database)

@@ -3,7 +3,6 @@
 import hmac
 from ipaddress import ip_address
 
-from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from django.views.decorators.cache import never_cache
@@ -12,6 +11,7 @@ from django.views.decorators.http import require_safe
 from config.middleware.response_signing import next_public_key, public_key
 from config.views import metrics as app_metrics
 from config.views.readiness import check_readiness
+from foundation.app_settings import app_settings
 
 
 @require_safe
@@ -63,7 +63,7 @@ def metrics(request: HttpRequest) -> HttpResponse:
 
 
 def _may_read_metrics(request: HttpRequest) -> bool:
-    token = settings.QUORATE["METRICS_TOKEN"]
+    token = app_settings.METRICS_TOKEN
     if token:
         authorization = request.headers.get("Authorization", "")
         return hmac.compare_digest(authorization.encode(), f"Bearer {token}".encode())

@@ -6,12 +6,12 @@ from datetime import timedelta
 from itertools import islice
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 from nacl.signing import SigningKey
 
+from foundation.app_settings import app_settings
 from foundation.audit.hash_chain import GENESIS, entry_hash, verify_chain
 from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness, PendingEvent
 from foundation.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
@@ -126,7 +126,7 @@ def prune_countersignatures() -> None:
 
 def signing_key() -> SigningKey:
     """Return the coordinator's response signing key, which also signs checkpoints under a separate tag."""
-    return SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    return SigningKey(app_settings.RESPONSE_SIGNING_KEY)
 
 
 def _sign_checkpoint(sequence: int, row_hash: str) -> Checkpoint:

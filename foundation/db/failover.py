@@ -9,9 +9,10 @@ import time
 from typing import Any, Self, TypeVar
 
 import psycopg
-from django.conf import settings
 from psycopg.abc import PQGen
 from psycopg_pool import ConnectionPool
+
+from foundation.app_settings import app_settings
 
 logger = logging.getLogger(__name__)
 
@@ -88,7 +89,7 @@ def _limit_silence(exchange: PQGen[T]) -> PQGen[T]:
                 silent_since = None
             elif silent_since is None:
                 silent_since = time.monotonic()
-            elif time.monotonic() - silent_since > (limit_s := settings.QUORATE["DATABASE_TIMEOUT_S"]):
+            elif time.monotonic() - silent_since > (limit_s := app_settings.DATABASE_TIMEOUT_S):
                 raise _NoReplyError(f"Postgres did not reply within {limit_s} s (DATABASE_TIMEOUT_S)")
             awaited = exchange.send(ready)
     except StopIteration as finished:

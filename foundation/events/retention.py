@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.db.models import QuerySet
 
+from foundation.app_settings import app_settings
 from foundation.events import event_templates
 from foundation.events.event_feed import newest_sequence
 from foundation.events.models import EventTemplate, OutboxEvent
@@ -39,4 +39,4 @@ def _select_deletable() -> "QuerySet[OutboxEvent]":
 
 
 def _cutoff(now: datetime) -> datetime:
-    return now - timedelta(seconds=settings.QUORATE["WEBHOOK_RETENTION_S"])
+    return now - timedelta(seconds=app_settings.WEBHOOK_RETENTION_S)

@@ -8,8 +8,8 @@ import contextlib
 import time
 
 import redis
-from django.conf import settings
 
+from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 
 WORKER, BEAT, SWEEP = "worker", "beat", "sweep"
@@ -77,4 +77,4 @@ def check_alive(known_ages: dict[str, float | None] | None = None) -> dict[str, 
 
 
 def _redis_url() -> str:
-    return str(settings.QUORATE["REDIS_URL"]) if settings.QUORATE["WAKEUPS"] == "redis" else ""
+    return app_settings.REDIS_URL if app_settings.WAKEUPS == "redis" else ""

@@ -5,8 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from typing import TypeVar
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
 
@@ -55,7 +54,7 @@ async def run_long_poll(
     The poll lasts at most `wait_ms` and LONG_POLL_S. It also ends when the process shuts down, and when it is
     the oldest of more than `max_polls` polls of the same caller.
     """
-    deadline = asyncio.get_running_loop().time() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
+    deadline = asyncio.get_running_loop().time() + min(wait_ms / 1000, app_settings.LONG_POLL_S)
     polls = _polls[caller]
     polls.append(subscription)
     if len(polls) > max_polls:

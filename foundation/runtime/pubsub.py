@@ -21,11 +21,11 @@ from itertools import chain
 from typing import TypeVar
 from weakref import WeakKeyDictionary
 
-from django.conf import settings
 from django.db import transaction
 from redis.asyncio.client import PubSub
 from redis.exceptions import RedisError
 
+from foundation.app_settings import app_settings
 from foundation.db import WriteQueue, WriteSteps
 from foundation.runtime.redis_client import redis_client, subscriber_client
 
@@ -153,7 +153,7 @@ def subscribe_with_payloads(key: str) -> contextlib.AbstractAsyncContextManager[
 
 @contextlib.asynccontextmanager
 async def _open_subscription(keys: tuple[str, ...], subscription_class: type[S]) -> AsyncIterator[S]:
-    if settings.QUORATE["WAKEUPS"] == "redis":
+    if app_settings.WAKEUPS == "redis":
         _ensure_listener()
     subscription = subscription_class()
     _registry.add(keys, subscription)
@@ -204,11 +204,9 @@ def notify_event(organisation_id: str, type: str) -> None:
 def _publish_now(wakeups: Sequence[Wakeup]) -> None:
     """Wake the subscribers in this process, and publish the wake-ups to the other processes through Redis."""
     _registry.wake(wakeups)
-    if settings.QUORATE["WAKEUPS"] == "redis":
+    if app_settings.WAKEUPS == "redis":
         try:
-            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(
-                CHANNEL, _encode_message(wakeups)
-            )
+            redis_client(app_settings.REDIS_URL, _SOCKET_TIMEOUT_S).publish(CHANNEL, _encode_message(wakeups))
         except RedisError as error:
             logger.warning(
                 "cannot publish a wake-up to Redis; waiting requests fall back to polling: %s", error
@@ -258,7 +256,7 @@ async def _listen_to_redis() -> None:
     """Deliver other processes' wake-ups to local subscribers until cancelled. Reconnect after errors."""
     clock = asyncio.get_running_loop().time
     woken_at = clock()
-    url = settings.QUORATE["REDIS_URL"]
+    url = app_settings.REDIS_URL
     while not _is_cancelled():
         try:
             async with subscriber_client(url, _SOCKET_TIMEOUT_S) as client, client.pubsub() as pubsub:

@@ -11,9 +11,9 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from django.conf import settings
 from redis.exceptions import RedisError
 
+from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 
 logger = logging.getLogger("quorate.api")
@@ -90,7 +90,7 @@ def consume(name: str, *, per_second: int, burst: int) -> int:
 def _consume_shared_or_local(name: str, rate: _Rate) -> int:
     """Count one request in Redis, or locally if Redis is unavailable. Return the microseconds to wait."""
     global _skip_redis_until
-    url = settings.QUORATE.get("REDIS_URL", "")
+    url = app_settings.REDIS_URL
     if url and time.monotonic() >= _skip_redis_until:
         try:
             return _consume_in_redis(url, f"{_PREFIX}{name}", rate)

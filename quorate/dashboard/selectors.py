@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.conf import settings
 from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet, Subquery
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.audit import services as audit
 from foundation.audit.models import AuditCheckpoint, AuditRow
 from foundation.audit.sequencer import current_rows
@@ -201,7 +201,7 @@ def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
 
 def groups_able_to_sign() -> "QuerySet[Group]":
     """Return the Main and Signing groups that have enough holders online now to reach their threshold."""
-    since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     present = Count("holders", filter=Q(holders__node__last_seen_at__gte=since, holders__status="Valid"))
     rows = groups_in_use().filter(type__in=(GroupType.MAIN, GroupType.SIGNING))
     return rows.annotate(present=present).filter(present__gte=F("threshold"))
@@ -245,7 +245,7 @@ def health(viewer: Viewer) -> HealthSummary:
     def vaults(groups: "QuerySet[Group]") -> int:
         return viewer.filter_visible(groups, "vault__organisation").values("vault").distinct().count()
 
-    since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
     holders = viewer.filter_visible(backup_status.select_holders_with_backups(), "group__vault__organisation")
     restore_tests = dict(holders.values_list("node", "drilled_at"))

@@ -4,8 +4,8 @@ import logging
 from collections.abc import Callable
 
 from celery import shared_task
-from django.conf import settings
 
+from foundation.app_settings import app_settings
 from foundation.runtime import task_queue
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.thread_pool import release_connection
@@ -39,7 +39,7 @@ mail_pool = KeyedPool("mail", _send, lambda: _MAIL_THREADS)
 @shared_task(name="dashboard.tasks.write_letters")
 def write_letters() -> None:
     """Queue the e-mails that are due, and enqueue a send task for each unsent e-mail."""
-    if not settings.QUORATE["LETTERS"]:
+    if not app_settings.LETTERS:
         return
     approver_emails.queue_due_emails()
     for email_id in approver_emails.due_email_ids():

@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from foundation.events import outbox
 from foundation.runtime import db_clock
 from quorate.deposits.leased_chain import LeasedChain
@@ -58,7 +57,7 @@ def check_next_addresses(chain: LeasedChain) -> None:
     if len(addresses) == count:
         changes |= {"check_index": addresses[-1].index + 1, "check_at": now}
     else:
-        pause = timedelta(seconds=settings.QUORATE["BALANCE_CHECK_S"])
+        pause = timedelta(seconds=app_settings.BALANCE_CHECK_S)
         changes |= {"check_index": 0, "check_at": now + pause, "checked_at": now}
     # If the comparison was restarted in the meantime, that wins.
     unchanged = VaultScan.objects.filter(pk=scan.pk, check_at=scan.check_at)

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from django.conf import settings
 from django.db.models import Q, QuerySet
 
+from foundation.app_settings import app_settings
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.provider import configured_chains
@@ -14,7 +14,7 @@ from vaults.models import Organisation, Vault
 
 def followed_chains() -> list[int]:
     """Return the ids of the chains that are scanned for deposits."""
-    return [each for each in configured_chains() if each not in settings.QUORATE["CHAINS_WITHOUT_DEPOSITS"]]
+    return [each for each in configured_chains() if each not in app_settings.CHAINS_WITHOUT_DEPOSITS]
 
 
 def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import Exists, Min, OuterRef, QuerySet
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
@@ -48,7 +48,7 @@ def due_cursors() -> "QuerySet[ChainCursor]":
 def follow_chain(chain_id: int) -> bool:
     """Make one pass over the chain if it is due, and return whether the next pass is due at once."""
     try:
-        lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=settings.QUORATE["JOB_LEASE_S"])
+        lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
         if lease is not None:
             try:
                 with suppress(LeaseLost):

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, TypedDict
 
-from django.conf import settings
 from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Lower
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, task_queue
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
@@ -103,7 +103,7 @@ def due_snapshots() -> "QuerySet[BalanceSnapshot]":
 def refresh_next_snapshot(chain_id: int) -> bool:
     """Refresh the chain's next due snapshot, and return whether there was one."""
     try:
-        lease_s = settings.QUORATE["JOB_LEASE_S"]
+        lease_s = app_settings.JOB_LEASE_S
         # An invalidation during the refresh overwrites this time, and thereby causes another refresh.
         marker = db_clock.now() + timedelta(seconds=lease_s)
         lease = Lease.claim(due_snapshots().filter(chain_id=chain_id), seconds=lease_s, look_at=marker)

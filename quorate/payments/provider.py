@@ -16,9 +16,9 @@ from functools import cache
 from typing import Any, TypeVar
 
 import httpx2
-from django.conf import settings
 from django.db import connection
 
+from foundation.app_settings import app_settings
 from foundation.runtime.thread_pool import release_connection
 from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
 
@@ -97,11 +97,11 @@ class _TimedOut(_BadResponse):
 
 def configured_chains() -> list[int]:
     """Return the ids of the chains that have an RPC provider."""
-    return sorted(settings.QUORATE["ETHEREUM_NODES"])
+    return sorted(app_settings.ETHEREUM_NODES)
 
 
 def has_provider(chain_id: int) -> bool:
-    return chain_id in settings.QUORATE["ETHEREUM_NODES"]
+    return chain_id in app_settings.ETHEREUM_NODES
 
 
 def display_host(url: str) -> str:
@@ -123,7 +123,7 @@ class RpcProvider:
     def __init__(self, chain_id: int, purpose: str = "transfers") -> None:
         if not has_provider(chain_id):
             raise NoProvider(chain_id)
-        urls = settings.QUORATE["ETHEREUM_NODES"][chain_id]
+        urls = app_settings.ETHEREUM_NODES[chain_id]
         self.chain_id = chain_id
         self._endpoints = [
             _endpoint(chain_id, url, purpose) for url in ([urls] if isinstance(urls, str) else urls)
@@ -314,7 +314,7 @@ class RpcProvider:
         A URL whose final block is older than TRANSFER_FINAL_S may be stuck, so the next URL is asked too.
         """
         method, ranked = "eth_getBlockByNumber", self._ranked()
-        oldest = head.time - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
+        oldest = head.time - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
         found: list[tuple[Block, _Endpoint]] = []
         for endpoint in ranked:
             with suppress(ProviderUnavailable):

@@ -11,9 +11,9 @@ from typing import Any
 from uuid import UUID
 
 import redis
-from django.conf import settings
 from django.db import connection
 
+from foundation.app_settings import app_settings
 from foundation.runtime.redis_client import redis_client
 from quorate.payments.models import AddressCounter
 
@@ -65,7 +65,7 @@ def raise_mark(vault_id: UUID, next_index: int) -> None:
 
 
 def _redis() -> Any:
-    return redis_client(settings.QUORATE["REDIS_URL"], _TIMEOUT_S)
+    return redis_client(app_settings.REDIS_URL, _TIMEOUT_S)
 
 
 def _folder(vault_id: UUID) -> Path:

@@ -2,10 +2,10 @@
 
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import QuerySet
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from quorate.payments import queue
 from quorate.payments.models import OPEN_STATES, AttemptState, Transfer, TransferState
 from vaults.errors import not_found
@@ -34,7 +34,7 @@ def stuck_transfers() -> "QuerySet[Transfer]":
         outcome="",
         attempts__state=AttemptState.SIGNED,
         attempts__withheld=False,
-        attempts__signed_at__lt=timezone.now() - timedelta(seconds=settings.QUORATE["TRANSFER_STUCK_S"]),
+        attempts__signed_at__lt=timezone.now() - timedelta(seconds=app_settings.TRANSFER_STUCK_S),
     ).distinct()
 
 
@@ -45,7 +45,7 @@ def unsettled_transfers() -> "QuerySet[Transfer]":
 
 def overdue_transfers() -> "QuerySet[Transfer]":
     """Select the other transfers whose block should be final by now (TRANSFER_FINAL_S)."""
-    oldest = timezone.now() - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
+    oldest = timezone.now() - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
     return Transfer.objects.filter(state__in=OPEN_STATES, mined_at__lt=oldest).exclude(
         outcome=TransferState.MINED
     )

@@ -4,11 +4,11 @@ from dataclasses import dataclass
 from datetime import timedelta
 from uuid import UUID
 
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import pubsub
 from mpc.session import MAX_PARTICIPANTS
 from quorate.relay.errors import RelayError
@@ -40,7 +40,7 @@ def create_room(*, size: int) -> Room:
     now = timezone.now()
     expired = Room.objects.filter(expires_at__lt=now).values_list("pk", flat=True)[:_PRUNE_BATCH_SIZE]
     Room.objects.filter(pk__in=list(expired)).delete()
-    return Room.objects.create(size=size, expires_at=now + timedelta(seconds=settings.QUORATE["ROOM_JOIN_S"]))
+    return Room.objects.create(size=size, expires_at=now + timedelta(seconds=app_settings.ROOM_JOIN_S))
 
 
 def set_room_purpose(*, room_id: UUID, size: int, purpose: str) -> None:
@@ -134,7 +134,7 @@ def _join(room_id: UUID, name: str) -> Room:
             Party.objects.create(room=room, name=name)
             # A full room lives longer, so that a party that crashes can still fetch the messages that it
             # missed.
-            expires_at = timezone.now() + timedelta(seconds=settings.QUORATE["ROOM_KEPT_S"])
+            expires_at = timezone.now() + timedelta(seconds=app_settings.ROOM_KEPT_S)
             if rooms.filter(joined=F("size")).update(expires_at=expires_at):
                 pubsub.notify([room_key(room_id)])
     except IntegrityError:
@@ -166,7 +166,7 @@ def _store_envelope(room: Room, parties: tuple[str, ...], name: str, data: bytes
     try:
         with transaction.atomic():
             Message.objects.create(room=room, **slot, envelope=data)
-            max_stored_bytes = settings.QUORATE["ROOM_BYTES"] - len(data)
+            max_stored_bytes = app_settings.ROOM_BYTES - len(data)
             rooms = Room.objects.filter(pk=room.pk, stored_bytes__lte=max_stored_bytes)
             if not rooms.update(stored_bytes=F("stored_bytes") + len(data)):
                 raise RelayError(

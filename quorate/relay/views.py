@@ -11,6 +11,7 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
+from foundation.app_settings import app_settings
 from foundation.runtime import long_poll, pubsub, rate_limiter
 from foundation.runtime.thread_pool import run_in_thread
 from quorate.relay import services
@@ -51,7 +52,7 @@ def _json_post_view(
 async def create_room(request: HttpRequest) -> dict[str, Json]:
     """Create a room. The request must carry the relay's token."""
     _check_relay_token(request)
-    await _enforce_rate_limit("rooms", settings.QUORATE["ROOM_RATE"])
+    await _enforce_rate_limit("rooms", app_settings.ROOM_RATE)
     fields = FieldReader(_parse_body(request), "body")
     size = fields.integer("size", low=1)
     fields.end()
@@ -64,7 +65,7 @@ async def join_and_poll(request: HttpRequest, room_id: uuid.UUID) -> dict[str, J
     """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.wallets.room`)."""
     room_request = RoomRequest.parse_and_verify(str(room_id), _parse_body(request))
     key = services.room_key(room_id)
-    await _enforce_rate_limit(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])
+    await _enforce_rate_limit(f"{key}:{room_request.party}", app_settings.ROOM_CALL_RATE)
     # Subscribe before reading the rows, so that no notification is missed in between.
     async with pubsub.subscribe(key) as subscription:
         result = await long_poll.run_long_poll(
@@ -80,7 +81,7 @@ async def join_and_poll(request: HttpRequest, room_id: uuid.UUID) -> dict[str, J
 @_json_post_view
 async def purpose(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
     """Return a room's purpose, which a party checks before it joins. The room's id is enough to ask."""
-    await _enforce_rate_limit(services.room_key(room_id), settings.QUORATE["ROOM_CALL_RATE"])
+    await _enforce_rate_limit(services.room_key(room_id), app_settings.ROOM_CALL_RATE)
     return {"purpose": await run_in_thread(lambda: services.get_room_purpose(room_id=room_id))}
 
 
@@ -90,7 +91,7 @@ async def health(request: HttpRequest) -> HttpResponse:
 
 
 def _check_relay_token(request: HttpRequest) -> None:
-    token = settings.QUORATE["RELAY_TOKEN"]
+    token = app_settings.RELAY_TOKEN
     authorization = request.headers.get("Authorization", "")
     if not token:
         raise RelayError(

@@ -8,9 +8,9 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Any
 
-from django.conf import settings
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from quorate.payments.replacement import usable_group_id
 from quorate.rpc import rpc_keys
 from quorate.rpc.errors import FORBIDDEN, PENDING, REJECTED, RpcError
@@ -73,7 +73,7 @@ class RpcContext:
 
 def join_cutoff() -> datetime:
     """Return the time before which a finished request is forgotten, so that a monthly payment is no retry."""
-    return timezone.now() - timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"])
+    return timezone.now() - timedelta(seconds=app_settings.IDEMPOTENCY_S)
 
 
 def resume_if_failed(context: RpcContext, request: TssRequest) -> bool:

@@ -9,10 +9,10 @@ from hashlib import sha256
 from hmac import compare_digest
 from urllib.parse import urlsplit
 
-from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
 from quorate.rpc.errors import FORBIDDEN, RpcError
 from quorate.rpc.models import RpcKey
@@ -39,7 +39,7 @@ class NewRpcKey:
 
     def url(self, chain_id: int) -> str:
         """Return the RPC URL for this chain, with the credential in it, to configure in a client."""
-        base_url = urlsplit(settings.QUORATE["SITE_URL"])
+        base_url = urlsplit(app_settings.SITE_URL)
         return f"{base_url.scheme}://{self.token}@{base_url.netloc}/rpc/{self.key.vault_id}/{chain_id}"
 
 
@@ -142,7 +142,7 @@ def consume_rate_limit(key: RpcKey) -> int:
 
     The limit is the same as for API keys.
     """
-    per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
+    per_second, burst = app_settings.API_RATE, app_settings.API_BURST
     return rate_limiter.consume(f"rpc:{key.id}", per_second=per_second, burst=burst)
 
 

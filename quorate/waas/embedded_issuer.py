@@ -6,8 +6,8 @@ from uuid import uuid4
 import jwt
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from django.conf import settings
 
+from foundation.app_settings import app_settings
 from quorate.waas.models import Environment
 from vaults.errors import invalid
 from wire.wallets.user_token import Issuer
@@ -29,7 +29,7 @@ def issue_token(*, environment: Environment, subject: str, lifetime_s: int) -> s
 
 
 def _signing_key() -> Ed25519PrivateKey:
-    seed = settings.QUORATE["WALLET_TEST_ISSUER_KEY"]
+    seed = app_settings.WALLET_TEST_ISSUER_KEY
     if seed is None:
         raise invalid(
             "test-issuer",

@@ -4,12 +4,12 @@ import logging
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.core.mail import send_mail
 from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.events import outbox
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
@@ -87,7 +87,7 @@ def _handle_failure(lease: Lease[WebhookEndpoint], last: AttemptResult, now: dat
         lease.fenced_row().update(failing_since=now)
     if last.response.status == _GONE:
         _disable(endpoint, "the endpoint responded with 410 Gone")
-    elif now - since >= timedelta(seconds=settings.QUORATE["WEBHOOK_DISABLE_AFTER_S"]):
+    elif now - since >= timedelta(seconds=app_settings.WEBHOOK_DISABLE_AFTER_S):
         _disable(endpoint, f"all deliveries have failed since {since:%Y-%m-%d %H:%M} UTC")
 
 

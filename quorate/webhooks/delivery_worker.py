@@ -13,11 +13,11 @@ import time
 import uuid
 from dataclasses import dataclass, field
 
-from django.conf import settings
 from django.db import connection
 from django.db.models import QuerySet
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.events.models import Delivery, EndpointStatus, WebhookEndpoint
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease, LeaseLost
@@ -76,7 +76,7 @@ def release_all_leases() -> None:
 
 def lease_seconds() -> float:
     """Return the lease duration in seconds: one delivery attempt plus the normal lease of a job."""
-    seconds: float = settings.QUORATE["WEBHOOK_TIMEOUT_S"] + settings.QUORATE["JOB_LEASE_S"]
+    seconds: float = app_settings.WEBHOOK_TIMEOUT_S + app_settings.JOB_LEASE_S
     return seconds
 
 
@@ -143,7 +143,7 @@ class _ClientPool:
         target = parse_target(endpoint.url)
         if pooled is not None and pooled[1].target == target:
             return pooled[1]
-        return WebhookClient(target, timeout=settings.QUORATE["WEBHOOK_TIMEOUT_S"])
+        return WebhookClient(target, timeout=app_settings.WEBHOOK_TIMEOUT_S)
 
     def release(self, endpoint: WebhookEndpoint, client: WebhookClient) -> None:
         """Return a client to the pool, and close the clients that have been idle for too long."""

@@ -2,10 +2,10 @@
 
 from datetime import timedelta
 
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.events import outbox
 from foundation.events.models import NodePresence
 from foundation.runtime import db_clock
@@ -14,7 +14,7 @@ from vaults.models import Node, NodeKind, Organisation
 
 def announce_changes() -> None:
     """Emit an online or offline event for every node whose status differs from the last announced status."""
-    cutoff = db_clock.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    cutoff = db_clock.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     online_nodes = Node.objects.filter(last_seen_at__gte=cutoff)
     announced_online = NodePresence.objects.filter(online=True).values("tss_node_id")
     for node in online_nodes.exclude(pk__in=announced_online):

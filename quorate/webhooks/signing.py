@@ -11,9 +11,9 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 
-from django.conf import settings
 from nacl.signing import SigningKey
 
+from foundation.app_settings import app_settings
 from foundation.events.models import WebhookEndpoint
 from mpc.encoding import tagged_hash
 from vaults.api.signatures import sign_response
@@ -48,11 +48,9 @@ class EndpointSecrets:
         return f"v1,{v1} v1a,{v1a}"
 
 
-def derive_secrets(
-    endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_SIGNING_KEY"
-) -> EndpointSecrets:
-    """Derive the secrets of one generation of an endpoint. `key` names the setting that holds the seed."""
-    seed: bytes = settings.QUORATE[key]
+def derive_secrets(endpoint: WebhookEndpoint, generation: int, seed: bytes | None = None) -> EndpointSecrets:
+    """Derive the secrets of one generation of an endpoint, by default from the current response key."""
+    seed = seed or app_settings.RESPONSE_SIGNING_KEY
     root = tagged_hash(_TAG, seed, endpoint.pk.bytes, generation.to_bytes(8, "big"))
     return EndpointSecrets(
         hmac.digest(root, b"v1", "sha256"),
@@ -101,13 +99,13 @@ def upcoming_secrets(endpoint: WebhookEndpoint) -> EndpointSecrets | None:
 
     Return None if no next key is configured.
     """
-    if settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"] is None:
+    if app_settings.NEXT_RESPONSE_SIGNING_KEY is None:
         return None
-    return derive_secrets(endpoint, endpoint.secret_generation, "NEXT_RESPONSE_SIGNING_KEY")
+    return derive_secrets(endpoint, endpoint.secret_generation, app_settings.NEXT_RESPONSE_SIGNING_KEY)
 
 
 def build_signer(endpoint: WebhookEndpoint, now: datetime) -> WebhookSigner:
     """Return a signer with every secret that the receiver may be using: current, previous and upcoming."""
-    response_key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    response_key = SigningKey(app_settings.RESPONSE_SIGNING_KEY)
     upcoming = upcoming_secrets(endpoint)
     return WebhookSigner(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))

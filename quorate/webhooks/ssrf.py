@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from urllib.parse import urlsplit
 
-from django.conf import settings
+from foundation.app_settings import app_settings
 
 MAX_URL = 500
 _LABEL = re.compile(r"[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?", re.ASCII)
@@ -73,7 +73,7 @@ def parse_target(url: str) -> WebhookTarget:
     if port is None:
         port = 443 if parts.scheme == "https" else 80
     host = _validate_host(parts.hostname or "")
-    if port not in settings.QUORATE["WEBHOOK_PORTS"] and (port < 1024 or port in _FORBIDDEN_PORTS):
+    if port not in app_settings.WEBHOOK_PORTS and (port < 1024 or port in _FORBIDDEN_PORTS):
         raise ForbiddenUrlError(f"uses port {port}, which is not allowed")
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
     return WebhookTarget(parts.scheme, host, port, path)
@@ -139,12 +139,12 @@ def _check_address(address: IpAddress, target: WebhookTarget) -> None:
         address = address.ipv4_mapped
     if target.scheme == "http" and not address.is_loopback:
         raise ForbiddenUrlError(_NEEDS_TLS)
-    networks = [ipaddress.ip_network(text) for text in settings.QUORATE["WEBHOOK_NETWORKS"]]
+    networks = [ipaddress.ip_network(text) for text in app_settings.WEBHOOK_NETWORKS]
     if any(address.version == network.version and address in network for network in networks):
         return
     if not _is_public(address):
         raise ForbiddenUrlError("points to an IP address that is not public")
-    if target.port not in settings.QUORATE["WEBHOOK_PORTS"]:
+    if target.port not in app_settings.WEBHOOK_PORTS:
         raise ForbiddenUrlError(f"uses port {target.port}, which is not allowed")
 
 

@@ -42,7 +42,7 @@ class Stack:
     * `clocks` gives fake clocks to processes, by name.
     * `web_processes` is the number of web processes.
     * `pooler` is the PgBouncer through which the coordinator reaches Postgres.
-    * `settings` overrides limits of config/settings/base.py by name.
+    * `settings` overrides limits of foundation/app_settings.py by name.
     """
 
     def __init__(

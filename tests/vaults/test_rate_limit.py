@@ -84,7 +84,7 @@ def test_a_refused_write_is_no_stored_answer(tenant: Tenant, settings: LazySetti
 
 def test_all_processes_count_together(tenant: Tenant, settings: LazySettings) -> None:
     """Two that know nothing of each other but Redis; the embedded settings have one process."""
-    if "REDIS_URL" not in settings.QUORATE:
+    if not settings.QUORATE["REDIS_URL"]:
         pytest.skip("one process")
     allowed: list[int] = []
 
@@ -108,7 +108,7 @@ def test_all_processes_count_together(tenant: Tenant, settings: LazySettings) ->
 
 def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> None:
     """By ten minutes: that of Redis, by which the buckets are kept."""
-    if "REDIS_URL" not in settings.QUORATE:
+    if not settings.QUORATE["REDIS_URL"]:
         pytest.skip("no Redis, and a clock that is never set")
     client, key = redis.Redis.from_url(settings.QUORATE["REDIS_URL"]), f"{rate_limiter._PREFIX}set back"
     client.set(key, (client.time()[0] + 600) * 1_000_000)

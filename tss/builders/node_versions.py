@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from django.conf import settings
 from django.db.models import QuerySet
 
+from foundation.app_settings import app_settings
 from mpc.signing import (
     EXPORT,
     KEY_PROOF,
@@ -225,7 +225,7 @@ class RequestVoters:
 
         Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
         """
-        base_version = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[feature], key=parse_version)
+        base_version = max(app_settings.MIN_SOFTWARE, FEATURE_VERSIONS[feature], key=parse_version)
         choices = [
             (protocol, max(base_version, FEATURE_VERSIONS[protocol], key=parse_version))
             for protocol in protocols

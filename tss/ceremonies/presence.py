@@ -8,9 +8,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from tss.approval_cache import get_approvals
 from tss.ceremonies import attempts, rounds
@@ -32,7 +32,7 @@ class Lineup:
 
 def online_window() -> timedelta:
     """Return how long a node counts as online after its last request."""
-    return timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    return timedelta(seconds=app_settings.NODE_ONLINE_S)
 
 
 def choose_lineup(request: TssRequest, earlier: Collection[Ceremony], now: datetime) -> Lineup:

@@ -10,10 +10,10 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import Any
 
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.db.models import Q
 
+from foundation.app_settings import app_settings
 from foundation.db import BoundQuery, CompiledQuery, preload
 from foundation.runtime import db_clock
 from mpc.signing import EARLY
@@ -91,7 +91,7 @@ def waits_for_share_changes(intent: Intent) -> bool:
 
 def get_next_check_time(ceremony: Ceremony) -> datetime:
     """Return when an open ceremony times out: at its round timeout or its deadline, whichever is earlier."""
-    timeout = timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"])
+    timeout = timedelta(seconds=app_settings.ROUND_TIMEOUT_S)
     return min(ceremony.deadline, ceremony.progress_at + timeout)
 
 
@@ -342,4 +342,4 @@ def _mark_unsatisfiable(request: TssRequest, problem: str) -> None:
 
 def _compute_deadline(now: datetime) -> datetime:
     # R15: the deadline is fixed, however much progress the ceremony makes.
-    return now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"])
+    return now + timedelta(seconds=app_settings.CEREMONY_DEADLINE_S)

@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
 
-from django.conf import settings
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.db import RawSql
 from foundation.runtime import db_clock
 from mpc.certificate import Certificate
@@ -115,7 +115,7 @@ def _time_out(ceremony: Ceremony, now: datetime) -> datetime | None:
     verdict = _explain_timeout(ceremony, now)
     offline_at = None if _may_be_activated(ceremony) else presence.find_offline_time(ceremony)
     # A node that fell asleep just after the round began counts as online for a little longer than the round.
-    grace = timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"] / 4)
+    grace = timedelta(seconds=app_settings.ROUND_TIMEOUT_S / 4)
     if offline_at is None or offline_at > max(
         now, min(get_next_check_time(ceremony) + grace, ceremony.deadline)
     ):

@@ -13,11 +13,11 @@ from functools import lru_cache
 from itertools import chain
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import Count, Exists, F, Max, OuterRef, Q, QuerySet, Subquery
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.audit import throttle
 from tss.models import NodeReport, ShareBackup, ShareSet
 from tss.representation import milliseconds
@@ -202,7 +202,7 @@ def is_restore_test_overdue(drilled_at: datetime | None) -> bool:
 
 def get_restore_test_cutoff() -> datetime:
     """Return the time before which a restore test counts as overdue."""
-    return timezone.now() - timedelta(seconds=settings.QUORATE["DRILL_OVERDUE_S"])
+    return timezone.now() - timedelta(seconds=app_settings.DRILL_OVERDUE_S)
 
 
 def serialize_backup_status(vault: Vault) -> VaultBackups:

@@ -9,9 +9,9 @@ import time
 from typing import Any
 
 import redis
-from django.conf import settings
 from redis.exceptions import RedisError
 
+from foundation.app_settings import app_settings
 from foundation.runtime import pubsub
 from foundation.runtime.redis_client import redis_client
 from vaults.errors import ErrorCode, ServiceError
@@ -33,7 +33,7 @@ def relay_code(node: Node, digest: str, code: str, vote: PasskeyApproval | None 
     `vote` is a passkey vote that only the node can verify. Raises ServiceError 2000 if Redis is unavailable.
     """
     payload = json.dumps({"digest": digest, "code": code, "vote": vote.to_json() if vote else None})
-    if settings.QUORATE["WAKEUPS"] == "redis":
+    if app_settings.WAKEUPS == "redis":
         try:
             _get_redis().set(f"{_PREFIX}{node.pk}", payload, ex=_TTL_S)
         except RedisError:
@@ -49,7 +49,7 @@ def relay_code(node: Node, digest: str, code: str, vote: PasskeyApproval | None 
 
 def pop_code(node: Node) -> dict[str, Any] | None:
     """Remove and return the digest, code and vote that wait for the node, or None if there are none."""
-    if settings.QUORATE["WAKEUPS"] == "redis":
+    if app_settings.WAKEUPS == "redis":
         try:
             payload = _get_redis().getdel(f"{_PREFIX}{node.pk}")
         except RedisError:
@@ -62,4 +62,4 @@ def pop_code(node: Node) -> dict[str, Any] | None:
 
 
 def _get_redis() -> redis.Redis:
-    return redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S)
+    return redis_client(app_settings.REDIS_URL, _SOCKET_TIMEOUT_S)

@@ -10,11 +10,11 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import suppress
 
-from django.conf import settings
 from django.http import HttpRequest, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from django.views.decorators.csrf import csrf_exempt
 
+from foundation.app_settings import app_settings
 from foundation.runtime import pubsub, shutdown
 from foundation.runtime.thread_pool import run_in_thread
 from tss.nodes import handlers
@@ -75,7 +75,7 @@ class _NodeStream:
     async def lines(self) -> AsyncIterator[str]:
         """Yield JSON lines: a pushed event, an instruction to sync, or an empty object as a heartbeat."""
         clock = asyncio.get_running_loop().time
-        end = clock() + settings.QUORATE["STREAM_S"]
+        end = clock() + app_settings.STREAM_S
         try:
             async with pubsub.subscribe_with_payloads(self._node_id) as event_queue:
                 # The node must first fetch what happened before the subscription.

@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import Unpack
 
-from django.conf import settings
 from django.template.defaultfilters import pluralize
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from tss.ceremonies import attempts, presence, rounds, startup
 from tss.documents import load_participant_names, parse_intent
 from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
@@ -123,7 +123,7 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
             )
     if behind or any(reason.get("refusal_code") in _DATABASE_BEHIND_CODES for reason in waiting):
         return summary, waiting, _RESTORE_ADVICE
-    signer = settings.QUORATE["SIGNER_COMMAND"]
+    signer = app_settings.SIGNER_COMMAND
     approve = f"Approve the request on the holders' nodes: run {signer} requests, then {signer} approve."
     advice = _full_node_advice(full_nodes, names) or _trust_anchor_advice(request, waiting, names)
     return summary, waiting, advice or approve
@@ -151,7 +151,7 @@ def _trust_anchor_advice(request: TssRequest, waiting: list[WaitReason], names: 
     joining = [reason["node_ids"][0] for reason in waiting if reason.get("refusal_code") == "no_anchor"]
     if not joining:
         return ""
-    signer = settings.QUORATE["SIGNER_COMMAND"]
+    signer = app_settings.SIGNER_COMMAND
     # A node reports a refusal but not its end, so the advice has to cover what follows too.
     return (
         f"Confirm the vault's trust anchor on the nodes of {_join_names(joining, names)}: run {signer} "

@@ -11,12 +11,12 @@ import time
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from django.conf import settings
 from django.core.handlers.asgi import ASGIRequest
 from django.utils import timezone
 from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 
+from foundation.app_settings import app_settings
 from foundation.db import BoundQuery, CompiledQuery
 from vaults.actors import Actor
 from vaults.api import denial_audit
@@ -155,7 +155,7 @@ def _check_request(request: ASGIRequest, signature_valid: bool, nonce: str, api_
             f"{SIGNATURE_HEADER} is not the API key's signature of this method, path, nonce, query and body."
         )
     skew = int(nonce) - time.time_ns() // 1_000_000
-    max_skew = settings.QUORATE["API_CLOCK_SKEW_MS"]
+    max_skew = app_settings.API_CLOCK_SKEW_MS
     if abs(skew) > max_skew:
         if len(nonce) == _SECONDS_DIGITS:
             raise _bad_signature(f"{NONCE_HEADER} is in seconds, but must be in Unix milliseconds.")

@@ -14,11 +14,11 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 from http import HTTPStatus
 
-from django.conf import settings
 from django.core.handlers.asgi import ASGIRequest
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.db import BoundQuery, execute_deferred, insert_sql, preload, update_sql
 from mpc.encoding import tagged_hash
 from vaults.api import denial_audit
@@ -55,7 +55,7 @@ class _RequestClaim:
 
     @classmethod
     def for_signature(cls, credential: ApiCredential) -> "_RequestClaim":
-        retention = timedelta(milliseconds=_SIGNATURE_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
+        retention = timedelta(milliseconds=_SIGNATURE_REPLAY_WINDOWS * app_settings.API_CLOCK_SKEW_MS)
         return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
 
     @classmethod
@@ -81,7 +81,7 @@ class _RequestClaim:
             tagged_hash(
                 "quorate/idempotent-request/v1", *method_and_path, sha256(request.body).digest()
             ).hex(),
-            timezone.now() + timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"]),
+            timezone.now() + timedelta(seconds=app_settings.IDEMPOTENCY_S),
         )
 
 

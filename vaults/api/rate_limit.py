@@ -1,7 +1,6 @@
 """The rate limit per API key."""
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from foundation.runtime import rate_limiter
 from vaults.errors import RateLimitError
 from vaults.models import ApiKey
@@ -12,7 +11,7 @@ def check_rate_limit(api_key: ApiKey) -> None:
 
     An API_RATE of 0 means no limit.
     """
-    per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
+    per_second, burst = app_settings.API_RATE, app_settings.API_BURST
     if seconds := rate_limiter.consume(str(api_key.id), per_second=per_second, burst=burst):
         raise RateLimitError(
             f"The API key exceeded its rate limit of {per_second} requests per second, "

@@ -3,8 +3,7 @@
 from collections import Counter
 from typing import ClassVar
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from vaults.errors import RateLimitError
 
 # A client whose stream was rejected or closed should reconnect after this many seconds.
@@ -20,7 +19,7 @@ class StreamSlot:
     _open_streams: ClassVar[Counter[str]] = Counter()
 
     def __init__(self, name: str) -> None:
-        per_caller, all_callers = settings.QUORATE["STREAMS_PER_KEY"], settings.QUORATE["STREAMS"]
+        per_caller, all_callers = app_settings.STREAMS_PER_KEY, app_settings.STREAMS
         if self._open_streams[name] >= per_caller:
             raise RateLimitError(
                 f"This client already has {per_caller} open event streams. Close a stream first.", RETRY_S

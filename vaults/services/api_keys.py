@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from coincurve import PrivateKey, PublicKey
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
+from foundation.app_settings import app_settings
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
@@ -130,8 +130,7 @@ def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> Api
     `response_key` is the public key in hex. Raises ServiceError 2006 unless it is the coordinator's current
     or next key.
     """
-    names = ("RESPONSE_SIGNING_KEY", "NEXT_RESPONSE_SIGNING_KEY")
-    seeds = [settings.QUORATE[name] for name in names]
+    seeds = (app_settings.RESPONSE_SIGNING_KEY, app_settings.NEXT_RESPONSE_SIGNING_KEY)
     if response_key not in {bytes(SigningKey(seed).verify_key).hex() for seed in seeds if seed}:
         raise invalid(
             "response_key",

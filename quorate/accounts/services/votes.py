@@ -4,10 +4,10 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from django.conf import settings
 from django.contrib.auth.models import User
 from nacl.signing import SigningKey
 
+from foundation.app_settings import app_settings
 from foundation.audit import throttle
 from mpc.encoding import tagged_hash
 from quorate.accounts.errors import AccountError, field_error
@@ -257,7 +257,7 @@ def signed_vote_receipt(*, user: User, request_id: str, node_id: str) -> dict[st
         "received": int(row.received_at.timestamp() * 1000),
         "vote": row.signed,
     }
-    key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    key = SigningKey(app_settings.RESPONSE_SIGNING_KEY)
     signature = key.sign(tagged_hash(_RECEIPT_TAG, canonical_bytes(body))).signature
     return {**body, "signature": signature.hex()}
 

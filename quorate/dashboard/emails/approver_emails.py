@@ -11,11 +11,11 @@ import secrets
 from datetime import timedelta
 from uuid import UUID
 
-from django.conf import settings
 from django.core.mail import EmailMessage
 from django.db.models import Exists, F, OuterRef, QuerySet
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.dashboard.display.labels import request_title
 from quorate.dashboard.emails import offline_emails
@@ -42,7 +42,7 @@ def queue_due_emails() -> int:
     Concurrent sweeps create no duplicates.
     """
     now = timezone.now()
-    reminder_window = timedelta(seconds=settings.QUORATE["REMIND_BEFORE_S"])
+    reminder_window = timedelta(seconds=app_settings.REMIND_BEFORE_S)
     unnotified = _voters_without_email(LetterKind.WAITING)
     notified = Letter.objects.filter(
         request=OuterRef("request"),

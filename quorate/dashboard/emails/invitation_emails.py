@@ -16,6 +16,7 @@ from django.db.models import F, QuerySet
 from django.utils import timezone
 from nacl.exceptions import CryptoError
 
+from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.accounts.models import Delivery, Invitation
 from quorate.accounts.services import invitations, recovery
@@ -43,7 +44,7 @@ _MEMBER_STEPS = "Open this link to choose a password and add a passkey:"
 
 def is_smtp_configured() -> bool:
     """Return whether e-mails reach a mail server. The demo only prints them."""
-    return bool(settings.QUORATE["LETTERS"]) and settings.EMAIL_BACKEND == _SMTP_BACKEND
+    return app_settings.LETTERS and settings.EMAIL_BACKEND == _SMTP_BACKEND
 
 
 def due_invitation_ids() -> list[int]:
@@ -118,7 +119,7 @@ def _build_message(invitation: Invitation, code: str) -> EmailMessage:
         f"You are invited to join {member.organisation.name} on Quorate as an "
         f"{member.get_role_display().lower()}.\n"
         f"{_HOLDER_STEPS if invitations.enrolment_code_in(code) else _MEMBER_STEPS}\n\n"
-        f"{recovery.recovery_link(settings.QUORATE['SITE_URL'], code)}\n\n"
+        f"{recovery.recovery_link(app_settings.SITE_URL, code)}\n\n"
         f"Your username is {member.user.username}.\n\n"
         f"The link works until {invitation.code.expires_at:%Y-%m-%d %H:%M} UTC. Do not forward it,\n"
         "because whoever opens it first gets the account. If you did not expect this invitation,\n"

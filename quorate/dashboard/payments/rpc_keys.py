@@ -5,11 +5,11 @@ from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
-from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from chains.evm_networks import display_name
+from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import (
     MemberContext,
     add_service_error,
@@ -47,9 +47,7 @@ def rpc_key_list(request: HttpRequest, vault_id: str) -> HttpResponse:
         RpcKey.objects.filter(vault=vault).select_related("owner__user").order_by("revoked_at", "-created_at")
     )
     title = f"RPC keys of {vault.name}"
-    return ctx.render(
-        "rpc_keys", title=title, vault=vault, keys=keys, chains=settings.QUORATE["ETHEREUM_NODES"]
-    )
+    return ctx.render("rpc_keys", title=title, vault=vault, keys=keys, chains=app_settings.ETHEREUM_NODES)
 
 
 # The value for Solana in the list of chain ids, since Solana has no chain id.
@@ -70,7 +68,7 @@ class NewRpcKeyForm(forms.Form):
 
     def __init__(self, post_data: object, vault: Vault) -> None:
         super().__init__(post_data)  # type: ignore[arg-type]
-        chains = sorted(settings.QUORATE["ETHEREUM_NODES"])
+        chains = sorted(app_settings.ETHEREUM_NODES)
         choices = [
             *((chain_id, display_name(f"chain {chain_id}")) for chain_id in chains),
             (_SOLANA, "Solana"),
@@ -89,7 +87,7 @@ class NewRpcKeyForm(forms.Form):
 
 def _solana_key_context(created: NewRpcKey) -> dict[str, Any]:
     """Return the template context that shows how to configure a Solana client with a new key."""
-    context = {"token": created.token, "server": settings.QUORATE["SITE_URL"]}
+    context = {"token": created.token, "server": app_settings.SITE_URL}
     with suppress(WireError):  # The vault has no key yet.
         listing = addresses(created.key.vault, AddressQuery(chain="sol", count=1))
         context["account"] = listing["addresses"][0]["address"]

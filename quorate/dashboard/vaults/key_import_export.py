@@ -3,10 +3,10 @@
 from typing import Any
 
 from django import forms
-from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
+from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.forms.holder_fields import HoldersForm, offer_nodes
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
@@ -51,7 +51,7 @@ def _parse_node_output(
 def export_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create an Export request for the recipient whose offer the user has pasted."""
     ctx, vault = require_vault_member(request, vault_id)
-    command = f"{settings.QUORATE['SIGNER_COMMAND']} export offer {vault.id}"
+    command = f"{app_settings.SIGNER_COMMAND} export offer {vault.id}"
 
     def create(values: dict[str, Any]) -> TssRequest:
         recipient = _parse_node_output(values["printed"], ExportRecipient, command)
@@ -87,7 +87,7 @@ class ImportKeyForm(NodeOutputForm, HoldersForm):
 def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Main group and an Import request, which gives an empty vault an existing private key."""
     ctx, vault = require_vault_member(request, vault_id)
-    command = f"{settings.QUORATE['SIGNER_COMMAND']} import bring {vault.id} --curve secp256k1"
+    command = f"{app_settings.SIGNER_COMMAND} import bring {vault.id} --curve secp256k1"
 
     def create(values: dict[str, Any]) -> TssRequest:
         imported_keys = _parse_node_output(values["printed"], KeyImportBody, command).imported_keys()

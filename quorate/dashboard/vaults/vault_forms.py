@@ -4,10 +4,10 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
-from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
 
+from foundation.app_settings import app_settings
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import (
     MemberContext,
@@ -116,7 +116,7 @@ def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
         form,
         _keygen_request_factory(ctx, form),
         guide=_KEYGEN_GUIDE,
-        obstacle=_find_too_few_holders(offer, settings.QUORATE["REQUIRED_APPROVALS"]),
+        obstacle=_find_too_few_holders(offer, app_settings.REQUIRED_APPROVALS),
         left_out=offer.left_out,
         title="New vault",
         back=reverse("admin:vaults"),

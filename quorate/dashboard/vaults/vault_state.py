@@ -7,10 +7,10 @@ they include rules that only the nodes enforce, such as the ban on replaced node
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
-from django.conf import settings
 from django.db.models import Prefetch
 from django.urls import reverse
 
+from foundation.app_settings import app_settings
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import MemberContext
@@ -185,7 +185,7 @@ class VaultState:
 def explain_old_software(node: Node, policy: VaultPolicy | None = None) -> str:
     """Return why the node's software is too old for a vault with this policy, or "" if it is new enough."""
     feature = find_newest_feature(None, (), (policy,))
-    minimum = max(settings.QUORATE["MIN_SOFTWARE"], FEATURE_VERSIONS[feature], key=parse_version)
+    minimum = max(app_settings.MIN_SOFTWARE, FEATURE_VERSIONS[feature], key=parse_version)
     is_old = parse_version(node.software) < parse_version(minimum)
     return f"must first be upgraded to version {minimum} or newer" if is_old else ""
 

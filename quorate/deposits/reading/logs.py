@@ -10,8 +10,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, NoReturn, TypeVar
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from mpc.message_hash import hash_message
 from quorate.deposits.reading.blocks import BlockContents, Movement
 from quorate.payments.errors import ProviderUnavailable
@@ -30,7 +29,7 @@ class LogReader:
 
     def __init__(self, provider: RpcProvider, block: BlockContents) -> None:
         self._provider, self._block = provider, block
-        self._checks_blooms = provider.chain_id not in settings.QUORATE["CHAINS_WITHOUT_BLOOMS"]
+        self._checks_blooms = provider.chain_id not in app_settings.CHAINS_WITHOUT_BLOOMS
         self._saw_missing_logs = False
 
     def add_events(self) -> None:

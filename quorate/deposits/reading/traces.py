@@ -5,8 +5,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any
 
-from django.conf import settings
-
+from foundation.app_settings import app_settings
 from quorate.deposits.reading.blocks import BlockContents, Movement, parse_address
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
@@ -22,7 +21,7 @@ _Call = tuple[Any, Any, Any]
 
 def add_internal_calls(provider: RpcProvider, block: BlockContents) -> None:
     """Add the internal calls, or set `trace_error`. A provider that has no traces causes no error."""
-    if not block.transactions or provider.chain_id in settings.QUORATE["CHAINS_WITHOUT_TRACES"]:
+    if not block.transactions or provider.chain_id in app_settings.CHAINS_WITHOUT_TRACES:
         return
     for parse, method, parameters in (
         (_parse_call_trees, "debug_traceBlockByHash", (block.header.hash, {"tracer": "callTracer"})),

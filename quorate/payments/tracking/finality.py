@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.db.models import F, Q
 
+from foundation.app_settings import app_settings
 from quorate.payments.models import ChainFinality
 from quorate.payments.provider import Block, RpcProvider
 
@@ -39,7 +39,7 @@ def in_final_block(provider: RpcProvider, head: Block) -> Q:
 
 def read_finality(provider: RpcProvider, head: Block) -> Finality:
     """Return which blocks are final. Raises `ProviderUnavailable`."""
-    depth = settings.QUORATE["ETHEREUM_CONFIRMATIONS"].get(provider.chain_id)
+    depth = app_settings.ETHEREUM_CONFIRMATIONS.get(provider.chain_id)
     if depth is not None:
         return Finality(head.number + 1 - depth)
     known, _ = ChainFinality.objects.get_or_create(chain_id=provider.chain_id)

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
 
-from django.conf import settings
 from django.db.models import F, Q
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from quorate.payments import lifecycle, queue
 from quorate.payments.models import Account, Attempt, Transfer, TransferState
 from quorate.payments.provider import Block, RpcProvider
@@ -128,7 +128,7 @@ def recheck_unknown(
 
 def explain_overdue(account: Account, head: Block, limit: int) -> None:
     """Give a reason to at most `limit` transfers that should be final by now (TRANSFER_FINAL_S)."""
-    oldest = max(timezone.now(), head.time) - timedelta(seconds=settings.QUORATE["TRANSFER_FINAL_S"])
+    oldest = max(timezone.now(), head.time) - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
     overdue = queue.open_transfers(account).filter(mined_at__lt=oldest).exclude(outcome=TransferState.MINED)
     for transfer in overdue.exclude(state_reason__endswith=_OVERDUE)[:limit]:
         reason = transfer.state_reason or f"Block {transfer.block_number} is not final yet."

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 
-from django.conf import settings
 from django.db.models import Q, QuerySet
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, unleased
@@ -40,7 +40,7 @@ def due_accounts() -> "QuerySet[Account]":
 def track_next_account(chain_id: int) -> bool:
     """Make one pass over the chain's next due account, and return whether there was one."""
     try:
-        due, lease_s = due_accounts().filter(chain_id=chain_id), settings.QUORATE["JOB_LEASE_S"]
+        due, lease_s = due_accounts().filter(chain_id=chain_id), app_settings.JOB_LEASE_S
         # A wake-up during the pass overwrites this time, and thereby causes another pass.
         marker = db_clock.now() + timedelta(seconds=lease_s)
         lease = Lease.claim(due, seconds=lease_s, look_at=marker)

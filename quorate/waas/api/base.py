@@ -13,6 +13,7 @@ from django.utils.decorators import method_decorator
 from django.views import View
 from django.views.decorators.csrf import csrf_exempt
 
+from foundation.app_settings import app_settings
 from foundation.audit import throttle
 from foundation.runtime import rate_limiter
 from foundation.runtime.thread_pool import run_in_thread
@@ -153,7 +154,7 @@ def _record_denial(caller: WalletCaller, request: ASGIRequest, error: WalletErro
 
 def _enforce_rate_limit(caller: WalletCaller) -> None:
     user = f"{caller.environment.pk}:{caller.token.subject}"
-    per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
+    per_second, burst = app_settings.API_RATE, app_settings.API_BURST
     if seconds := rate_limiter.consume(user, per_second=per_second, burst=burst):
         raise RateLimitError(
             f"The rate limit of {per_second} requests per second per user was exceeded. "

@@ -6,10 +6,10 @@ Nothing in this module activates a share set.
 from datetime import timedelta
 from typing import Any
 
-from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, pruning, pubsub
 from mpc.certificate import Certificate, Statement
 from mpc.errors import MPCError
@@ -111,7 +111,7 @@ def parse_order(ceremony: Ceremony) -> WalletOrder:
 
 def delete_old_ceremonies() -> None:
     """Delete ceremonies that ended long ago, except those that created a share set."""
-    cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
+    cutoff = timezone.now() - timedelta(seconds=app_settings.MAILBOX_RETENTION_S)
     expired = Ceremony.objects.filter(ended_at__lt=cutoff, new_set=None)
     pruning.run_in_turns({"ceremonies": pruning.delete_in_batches(expired, order_by="ended_at")})
 

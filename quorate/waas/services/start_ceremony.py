@@ -6,11 +6,11 @@ from hashlib import sha256
 from typing import Any
 from uuid import UUID
 
-from django.conf import settings
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from chains.wallet_chains import ChainError, get_wallet_chain
+from foundation.app_settings import app_settings
 from foundation.events import outbox
 from foundation.runtime import db_clock, pubsub
 from mpc.encoding import tagged_hash
@@ -251,7 +251,7 @@ def _create_ceremony(
                 threshold=layout.threshold,
                 client_shares=layout.client,
                 server_shares=layout.server,
-                until=now + timedelta(seconds=settings.QUORATE["WALLET_PENDING_S"]),
+                until=now + timedelta(seconds=app_settings.WALLET_PENDING_S),
             )
         size = layout.size if layout else share_set.threshold if share_set else 0
         room_id = room_id or relay.create_room(size=size).pk
@@ -280,7 +280,7 @@ def _create_ceremony(
             message=message,
             token=caller.text,
             once=_hash_idempotency_key(caller, idempotency_key) if idempotency_key else None,
-            expires_at=now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"]),
+            expires_at=now + timedelta(seconds=app_settings.CEREMONY_DEADLINE_S),
         )
         pubsub.notify([signer_key(ceremony.signer_id)])
         _audit(caller, ceremony, {"operation": operation.value, "room_id": str(room_id)})
@@ -297,14 +297,14 @@ def _check_open_ceremony_limits(caller: WalletCaller, wallet: Wallet) -> None:
         signer=signer, state__in=RUNNING_STATES, expires_at__gt=db_clock.now_for_write()
     )
     for scope, ceremonies, limit in (
-        ("user", running.filter(wallet__user=wallet.user_id), "WALLET_CEREMONIES"),
+        ("user", running.filter(wallet__user=wallet.user_id), app_settings.WALLET_CEREMONIES),
         (
             "application",
             running.filter(wallet__user__environment=caller.environment),
-            "ENVIRONMENT_CEREMONIES",
+            app_settings.ENVIRONMENT_CEREMONIES,
         ),
     ):
-        if (count := ceremonies.count()) >= settings.QUORATE[limit]:
+        if (count := ceremonies.count()) >= limit:
             raise RateLimitError(
                 f"This {scope} already has {count} open ceremonies. Finish or cancel a ceremony first.",
                 _RETRY_S,

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db.models import Q
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from tss import services
 from tss.models import OPEN_STATES, State, TssRequest
 from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
@@ -108,7 +108,7 @@ def _next_steps(request: TssRequest) -> list[str]:
     ]
     if not waiting:
         return ["All holders have voted. Run the same command again to see the result."]
-    signer = settings.QUORATE["SIGNER_COMMAND"]
+    signer = app_settings.SIGNER_COMMAND
     return [
         f"Each of these holders must approve on their own node before {request.expires_at:%Y-%m-%d %H:%M} "
         "UTC:",
