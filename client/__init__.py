@@ -5,9 +5,7 @@ The package imports nothing else from the project. It uses relative imports, bec
 the repository and `quorate_client` when it is installed.
 """
 
-import sys
-
-from . import endpoint, responses
+from ._aliases import add_deprecated_aliases
 from .asynchronous import AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
 from .blocking import Quorate, Request, Transfer, Vault
 from .deposits import AddressBalance, AllocatedAddress, Deposit, RecordedBalance, TotalBalances
@@ -42,9 +40,7 @@ from .signing import SignedCalls
 from .transfers import SweepResult
 from .webhooks import verify_webhook
 
-# The names that these two modules had in 0.2.0.
-answers = sys.modules[f"{__name__}.answers"] = responses
-site = sys.modules[f"{__name__}.site"] = endpoint
+add_deprecated_aliases(globals(), answers="responses", site="endpoint")
 
 __all__ = [
     "AccountBalances",

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from . import steps
+from ._aliases import add_deprecated_aliases
 from .blocking import Request, Vault
 from .errors import ApiError, QuorateError, StillWaiting
 from .payloads import SignParams
@@ -130,6 +131,4 @@ def _wait_or_cancel(request: Request) -> Request:
         ) from None
 
 
-# Aliases for the names in release 0.2.0.
-Signer = ExternalSigner
-whole = sign_psbt_fully
+add_deprecated_aliases(globals(), Signer="ExternalSigner", whole="sign_psbt_fully")

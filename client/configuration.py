@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+from ._aliases import add_deprecated_aliases
 from .blocking import Quorate, Vault
 from .errors import QuorateError
 
@@ -59,5 +60,4 @@ class Configuration:
         return quorate.vault(self.vault)
 
 
-# An alias for the name in release 0.2.0.
-USUAL = DEFAULT_PATH
+add_deprecated_aliases(globals(), USUAL="DEFAULT_PATH")

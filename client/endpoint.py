@@ -5,6 +5,7 @@ from urllib.parse import urlsplit
 
 import httpx2
 
+from ._aliases import add_deprecated_aliases
 from .signing import SignedCalls
 from .steps import HttpStep
 
@@ -48,5 +49,4 @@ class ApiEndpoint:
         }
 
 
-# An alias for the name in release 0.2.0.
-Site = ApiEndpoint
+add_deprecated_aliases(globals(), Site="ApiEndpoint")

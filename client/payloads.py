@@ -6,6 +6,7 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
+from ._aliases import add_deprecated_aliases
 from .ethereum_transaction import unsigned
 
 # The path of each chain's first address, which is the vault's default address.
@@ -124,5 +125,4 @@ _KINDS: Mapping[str, Any] = {
 }
 
 
-# An alias for the name in release 0.2.0.
-Wanted = SignParams
+add_deprecated_aliases(globals(), Wanted="SignParams")

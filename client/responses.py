@@ -6,6 +6,8 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 
+from ._aliases import add_deprecated_aliases
+
 ResponseBody = Mapping[str, Any]
 
 
@@ -316,5 +318,4 @@ class Estimate:
     refusal: Refusal | None
 
 
-# An alias for the name in release 0.2.0.
-Answer = ResponseBody
+add_deprecated_aliases(globals(), Answer="ResponseBody")

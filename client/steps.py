@@ -15,6 +15,7 @@ from typing import Any, Generic, TypeVar
 
 import httpx2
 
+from ._aliases import add_deprecated_aliases
 from .derivation import check_address
 from .errors import ENDS, ApiError, NotVerified, QuorateError, StillWaiting, Unreachable
 from .responses import Address, Descriptors, Explanation, Origin, RequestData, ResponseBody
@@ -324,7 +325,4 @@ def explain(id: str) -> Steps[Explanation]:
     return Explanation(body["summary"], body["next"])
 
 
-# Aliases for the names in release 0.2.0.
-Call = HttpStep
-ask = request_json
-Requests = RequestSteps
+add_deprecated_aliases(globals(), Call="HttpStep", ask="request_json", Requests="RequestSteps")

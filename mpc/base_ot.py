@@ -14,6 +14,7 @@ CSPRNG, and both points are uniform for either choice.
 import hashlib
 from dataclasses import dataclass
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.bits import Bits, from_rows, np, to_rows, unpack
 from mpc.curves import SECP256K1, Point
 from mpc.encoding import HASH_SIZE, encode_field, encode_fields
@@ -150,6 +151,4 @@ def _point_pair(offer: bytes, number: int) -> bytes:
     return offer[number * 2 * POINT_SIZE : (number + 1) * 2 * POINT_SIZE]
 
 
-# Aliases for the names in release 0.2.0.
-Chosen = OtReceiverSeeds
-Offered = OtSenderSeeds
+add_deprecated_aliases(globals(), Chosen="OtReceiverSeeds", Offered="OtSenderSeeds")

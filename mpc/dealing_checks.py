@@ -7,6 +7,7 @@ give the same result everywhere.
 
 from collections.abc import Mapping, Sequence
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import (
     Certificate,
     CurveResult,
@@ -383,5 +384,4 @@ def check_activated(
             )
 
 
-# An alias for the name in release 0.2.0.
-judge_complaint = blame_for_complaint
+add_deprecated_aliases(globals(), judge_complaint="blame_for_complaint")

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import SIGNATURE_SIZE, is_signed
 from mpc.curves import SCALAR_SIZE, SECP256K1, Point
 from mpc.encoding import HASH_SIZE, Reader, parse_record, tagged_hash
@@ -218,5 +219,4 @@ def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
         raise MalformedMessage(sender, error.field, error.detail) from None
 
 
-# An alias for the name in release 0.2.0.
-Request = OtRequest
+add_deprecated_aliases(globals(), Request="OtRequest")

@@ -12,6 +12,7 @@ from enum import Enum
 from functools import cached_property, lru_cache
 from typing import NamedTuple, Protocol
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.certificate import Statement
 from mpc.curves import SCALAR_SIZE, SECP256K1, Curve, Point, curve_named
 from mpc.encoding import HASH_SIZE, Writer, tagged_hash
@@ -308,6 +309,4 @@ def is_low(s: bytes) -> bool:
     return int.from_bytes(s, "big") <= SECP256K1.order // 2
 
 
-# Aliases for the names in release 0.2.0.
-Delivery = RoundDelivery
-Item = SigningItem
+add_deprecated_aliases(globals(), Delivery="RoundDelivery", Item="SigningItem")

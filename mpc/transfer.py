@@ -3,6 +3,7 @@
 import hashlib
 from typing import NamedTuple
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.encoding import encode_fields, encode_first, tagged_hash
 
 
@@ -37,5 +38,4 @@ class OtContext(NamedTuple):
         return self.session, self.sender.to_bytes(2, "big"), self.receiver.to_bytes(2, "big")
 
 
-# An alias for the name in release 0.2.0.
-Transfer = OtContext
+add_deprecated_aliases(globals(), Transfer="OtContext")

@@ -23,6 +23,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
+from mpc._aliases import add_deprecated_aliases
 from mpc.base_ot import OtSenderSeeds
 from mpc.bits import unpack
 from mpc.curves import SCALAR_SIZE, SECP256K1
@@ -181,5 +182,4 @@ def _check_digest(transfer: OtContext, item: int, checks: bytes) -> bytes:
     return transfer.hash("quorate/product-check/v1", item.to_bytes(2, "big"), checks)
 
 
-# An alias for the name in release 0.2.0.
-Wanted = BobSecrets
+add_deprecated_aliases(globals(), Wanted="BobSecrets")

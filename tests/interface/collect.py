@@ -13,6 +13,7 @@ import os
 import pkgutil
 import re
 import sys
+import warnings
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -32,9 +33,8 @@ PACKAGES = ("config", "foundation", "quickstart", "quorate", "signers", "tss", "
 # Every module of these packages is public.
 PUBLIC_PACKAGES = ("client", "mpc")
 PUBLIC_MODULES = (
-    "client.answers",
-    "client.site",
     "quickstart.api",
+    "quorate.audit.models",
     "tss.builders",
     "tss.services",
     "vaults.services",
@@ -207,9 +207,10 @@ def members(path, cls):
 
 def public_names(module):
     """The names in `__all__`, or else those that the module defines and does not merely import."""
-    if hasattr(module, "__all__"):
+    if "__all__" in vars(module):
         return module.__all__
-    names = []
+    # Deprecated aliases are not in the module's namespace.
+    names = [name for name in getattr(module, "__all__", ()) if name not in vars(module)]
     for node in ast.parse(inspect.getsource(module) or "pass").body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             names.append(node.name)
@@ -238,7 +239,8 @@ def python_names():
     roots = (app.label if find_spec(app.label) else app.name for app in our_apps() if app.models_module)
     modules = [*PUBLIC_MODULES, *(f"{root}.models" for root in roots)]
     for package in PUBLIC_PACKAGES:
-        modules += [package, *(f"{package}.{each.name}" for each in pkgutil.iter_modules([ROOT / package]))]
+        names = [each.name for each in pkgutil.iter_modules([ROOT / package])]
+        modules += [package, *(f"{package}.{name}" for name in names if not name.startswith("_"))]
     for module_name in modules:
         prefix = re.sub(r"^client\b", "quorate_client", module_name)
         if module_name in NEED_EXTRAS:
@@ -259,6 +261,7 @@ def python_names():
 def interface():
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.embedded"
     django.setup()
+    warnings.simplefilter("ignore", DeprecationWarning)
     sections = (routes, vertex_routes, commands, configuration, tasks, tables, metrics, python_names)
     return sorted({line for section in sections for line in section()})
 

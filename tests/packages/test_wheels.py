@@ -1,13 +1,15 @@
 """Tests of the contents of the wheels and the dependencies that they declare."""
 
 import re
+import sys
+import sysconfig
 import zipfile
 from email.parser import Parser
 
 import pytest
 
 import product
-from tests.packages.building import FOLDERS, build
+from tests.packages.building import FOLDERS, build, run
 
 # Folders of a checkout that no user of a package needs.
 NOT_SHIPPED = {"benchmarks", "bin", "dist", "docker", "requirements", "tests", "var"}
@@ -87,3 +89,41 @@ def test_they_ask_for_what_was_tested(wheels):
     # Only nodes need the notification library, so its version is the one that the tests use.
     tested = set((product.ROOT / "requirements" / "dev.in").read_text().splitlines())
     assert {line.replace("[binary]", "[binary,pool]") for line in extras} <= asked["site"] | tested
+
+
+@pytest.fixture(scope="module")
+def installed(wheels, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("installed")
+    for name in ("quorate", "quorate-signer"):
+        wheels[name].extractall(folder)
+    return folder
+
+
+def run_python(installed, folder, own_files, *arguments):
+    """Run Python in a program's folder that has `own_files`. With -S, the checkout is not on its path."""
+    for name in own_files:
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).touch()
+    path = f"{installed}:{sysconfig.get_path('purelib')}"
+    return run(sys.executable, "-S", *arguments, cwd=folder, PYTHONPATH=path)
+
+
+@pytest.mark.parametrize(
+    ("file", "module"),
+    [("config.py", "config"), ("client/__init__.py", "client"), ("config/local.py", "config.local")],
+)
+def test_importing_the_packages_shadows_no_module_of_the_program(installed, tmp_path, file, module):
+    program = f"import quorate, quorate_signer, mpc.xpub, {module}; print({module}.__file__)"
+    assert run_python(installed, tmp_path, [file], "-c", program).strip() == str(tmp_path / file)
+
+
+def test_a_folder_of_data_files_hides_no_module_of_the_package(installed, tmp_path):
+    program = "import quorate, config; print(config.__file__)"
+    found = run_python(installed, tmp_path, ["config/app.yaml"], "-c", program)
+    assert found.strip() == str(installed / "quorate/tree/config/__init__.py")
+
+
+@pytest.mark.parametrize("package", ["quorate", "quorate_signer"])
+def test_a_command_runs_its_own_modules_in_any_folder(installed, tmp_path, package):
+    others = ["product.py", "signers.py", "wire.py"]
+    assert product.VERSION in run_python(installed, tmp_path, others, "-m", package, "--version")

@@ -5,6 +5,7 @@ The package also holds what the builders share: rosters, source holders, quorum 
 
 from collections.abc import Callable
 
+from mpc._aliases import add_deprecated_aliases
 from tss.builders.draft import Draft
 from tss.builders.erase import build_erase
 from tss.builders.governance_changes import build_policy_change, build_role_change
@@ -36,6 +37,5 @@ BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
 
 __all__ = ["BUILDERS", "Draft", "RequestParams"]
 
-# An alias for the name in release 0.2.0.
-Wish = RequestParams
+add_deprecated_aliases(globals(), Wish="RequestParams")
 __all__ += ["Wish"]
