@@ -18,7 +18,7 @@ _LONG = (
     "tests/live/chaos",
     "tests/live/wallets",
     LIVE,
-    "tests/signers/test_resume.py",
+    "tests/signers/workflow/test_crash_recovery.py",
     "tests/tss/test_query_cost.py",
     "tests/quorate/dashboard/test_query_cost.py",
 )

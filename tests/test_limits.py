@@ -33,7 +33,7 @@ from tests.signers.conftest import _world_template, world
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.simulation import SYSTEM
 from tests.vaults.conftest import tenant
-from tests.vaults.test_api_keys import register
+from tests.vaults.services.test_api_keys import register
 from tests.wire import builders
 from tss.nodes import handlers
 from vaults import services as vaults
@@ -57,7 +57,7 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "Days": 24 * 3600 * 1000, "Seconds": 10
 OPEN = "wire.node_api.open_request_limits:MAX_OPEN_REQUESTS"
 SIGN_RESERVE = f"{OPEN} + wire.node_api.open_request_limits:RESERVED_FOR_SIGN"
 OTHER_RESERVE = f"{SIGN_RESERVE} + wire.node_api.open_request_limits:RESERVED_FOR_OTHER_TYPES"
-OPEN_TEST = "tss/test_open_request_limits.py::test_each_request_has_room_up_to_its_limit"
+OPEN_TEST = "tss/services/test_open_request_limits.py::test_each_request_has_room_up_to_its_limit"
 # The rows of the table in their order: the start of the label, the constant, and the test at the edge. A test
 # without a file is in this module.
 LIMITS = [
@@ -75,7 +75,7 @@ LIMITS = [
     (
         "Recipients",
         "wire.policy.address_book:MAX_RECIPIENTS",
-        "wire/test_recipient_names.py::test_an_address_book_has_at_most_5000_recipients",
+        "wire/policy/test_recipient_names.py::test_an_address_book_has_at_most_5000_recipients",
     ),
     ("Tokens", "wire.policy.address_book:MAX_TOKENS", "test_lists_of_signed_objects"),
     ("Contracts", "wire.policy.address_book:MAX_CONTRACTS", "test_lists_of_signed_objects"),
@@ -97,13 +97,13 @@ LIMITS = [
     (
         "Watched addresses",
         "chains.bitcoin.change_outputs:MAX_INDEX",
-        "chains/test_bitcoin_ownership.py::test_change_goes_only_where_a_wallet_finds_it",
+        "chains/bitcoin/test_ownership.py::test_change_goes_only_where_a_wallet_finds_it",
     ),
     ("Days until", "wire.intents.intent:MAX_LIFETIME_MS", "test_lifetime_of_a_request"),
     (
         "Attempts of a request",
         "wire.ceremonies.ceremony_context:MAX_ATTEMPTS",
-        "signers/test_approval_checks.py::test_r20_the_last_allowed_attempt_starts",
+        "signers/checks/test_approval_checks.py::test_r20_the_last_allowed_attempt_starts",
     ),
     ("Messages in a Sign", "mpc.signing:MAX_ITEMS", "test_lists_of_signed_objects"),
     ("Size of all messages", "wire.intents.sign_batch:MAX_MESSAGE_BYTES", "test_lists_of_signed_objects"),
@@ -141,7 +141,7 @@ LIMITS = [
     (
         "Concurrent ceremonies of all",
         "wire.node_api.node_api_limits:MAX_CEREMONIES",
-        "tss/test_push_events.py::test_more_signatures_than_a_node_has_room_for_wait_for_their_turn",
+        "tss/sync/test_push_events.py::test_more_signatures_than_a_node_has_room_for_wait_for_their_turn",
     ),
     (
         "Groups whose epoch",
@@ -160,27 +160,27 @@ LIMITS = [
     (
         "Size of the attachments",
         "signers.store.tables.attachments:MAX_UNAPPROVED_BYTES",
-        "tss/test_policy_attachments.py::test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book",
+        "tss/nodes/test_policy_attachments.py::test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book",
     ),
     (
         "Passkeys on a holder's",
         "wire.holders.passkey_credential:MAX_CREDENTIALS",
-        "signers/test_passkeys.py::test_r7_what_a_card_cannot_be",
+        "signers/checks/test_passkeys.py::test_r7_what_a_card_cannot_be",
     ),
     (
         "Pairings of a node",
         "signers.workflow.pairing:MAX_RUNS_PER_DAY",
-        "signers/test_pairing.py::test_r37_ten_runs_a_day_are_the_limit_also_after_a_restart_and_in_parallel",
+        "signers/workflow/test_pairing.py::test_r37_ten_runs_a_day_are_the_limit_also_after_a_restart_and_in_parallel",
     ),
     (
         "Attempts at a request's",
         "signers.store.tables.notification_log:MAX_CODE_ATTEMPTS",
-        "signers/test_notifier.py::test_r33_a_code_is_good_for_one_request_and_three_tries",
+        "signers/workflow/test_notifier.py::test_r33_a_code_is_good_for_one_request_and_three_tries",
     ),
     (
         "Wrong backup passwords",
         "signers.web.backup_pages:MAX_PASSWORD_ATTEMPTS",
-        "signers/test_backup_and_freeze_pages.py::test_r30_the_page_accepts_five_wrong_backup_passwords_an_hour",
+        "signers/web/test_backup_and_freeze_pages.py::test_r30_the_page_accepts_five_wrong_backup_passwords_an_hour",
     ),
     ("Seconds between", "wire.node_api.node_request_signature:MAX_SKEW_MS", "test_clock_of_a_node"),
     (
@@ -204,7 +204,7 @@ LIMITS = [
     (
         "Waiting `Prefer",
         "foundation.runtime.prefer_wait:MAX_WAITING",
-        "tss/test_prefer_wait.py::test_of_too_many_the_oldest_is_answered",
+        "tss/api/test_prefer_wait.py::test_of_too_many_the_oldest_is_answered",
     ),
     ("Networks", "vaults.services.api_keys:_MAX_VALID_IPS", "test_networks_of_an_api_key"),
     (

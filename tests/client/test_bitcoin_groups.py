@@ -7,7 +7,7 @@ from client import bitcoin_core
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.client.test_bitcoin import build_psbt, command, latest_request
-from tests.tss.test_shared_keys import group_with_shares
+from tests.tss.api.test_groups import group_with_shares
 from tss.documents import parse_intent
 
 __all__ = ["command"]

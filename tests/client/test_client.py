@@ -12,8 +12,8 @@ from chains.decoders.ethereum import EvmTransaction
 from client import ApiError, Cancelled, NotVerified, QuorateError, Rejected, StillWaiting, Unreachable
 from client.endpoint import ApiEndpoint
 from mpc.signing import Signature
+from tests.chains.decoders.test_solana import LASTING, TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
-from tests.chains.test_solana import LASTING, TRANSFER
 from tests.client.conftest import ClientWorld
 from tss.models import TssRequest
 from vaults import services

@@ -13,8 +13,8 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from foundation.audit.sequencer import current_rows
+from tests.vaults.api.test_tenant_isolation import ids_of
 from tests.vaults.conftest import ACTOR, Tenant
-from tests.vaults.test_tenants import ids_of
 from vaults import services
 from vaults.models import ApiKey, EnrolmentCode, Member, SignedRequest
 

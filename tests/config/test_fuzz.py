@@ -21,10 +21,10 @@ from hypothesis.errors import Unsatisfiable
 from schemathesis import GenerationMode
 from schemathesis.core.result import Ok
 
+from tests.vaults.api.test_tenant_isolation import ids_of
 from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document
-from tests.vaults.test_tenants import ids_of
 
 SITE = "http://127.0.0.1"
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)

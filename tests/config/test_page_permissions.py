@@ -17,8 +17,8 @@ from django.urls import get_resolver, reverse
 
 from quorate.accounts.models import Passkey
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.vaults.api.test_tenant_isolation import ids_of, patterns
 from tests.vaults.conftest import ACTOR, Tenant
-from tests.vaults.test_tenants import ids_of, patterns
 from vaults import services
 
 ALL = (200, 200, 200, 200, 200)
@@ -75,7 +75,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET admin/request/<id:request_id>/ceremony/live/": HERE,
     "GET admin/request/<id:request_id>/intent.json": HERE,
     "GET admin/request/<id:request_id>/audit.json": HERE,
-    # It has signed no payment: tests/quorate/dashboard/forms/test_bitcoin_payments.py.
+    # It has signed no payment: tests/quorate/dashboard/payments/test_bitcoin_payments.py.
     "GET admin/request/<id:request_id>/signed-<int:number>.<str:form>": (302, 404, 404, 404, 404),
     "GET admin/vault/": PEOPLE,
     "GET admin/vault/<id:vault_id>/": HERE,
@@ -89,7 +89,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET admin/vault/<id:vault_id>/transfers/": HERE,
     "GET admin/vault/<id:vault_id>/balances/": HERE,
     "GET admin/deposit/<id:deposit_id>/": HERE,
-    # There is no such transfer. tests/quorate/dashboard/forms/test_transfers.py tries an existing one.
+    # There is no such transfer. tests/quorate/dashboard/payments/test_transfers.py tries an existing one.
     "GET admin/transfer/<id:transfer_id>/": (302, 404, 404, 404, 404),
     "GET admin/transfer/<id:transfer_id>/live/": (302, 404, 404, 404, 404),
     "GET admin/nodes/": PEOPLE,

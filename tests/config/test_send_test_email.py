@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from quickstart.processes import python_command
-from tests.config.test_production_settings import GOOD
+from tests.config.settings.test_production_settings import GOOD
 from tests.services.smtp import provide_smtp
 
 

@@ -10,7 +10,7 @@ import pytest
 import urllib3
 
 from product import ROOT
-from tests.config.test_production_settings import GOOD
+from tests.config.settings.test_production_settings import GOOD
 from tests.packages.building import plain_environment, run
 from tests.services import provide_redis
 from tests.services.databases import temporary_database

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from quickstart.processes import ROOT, python_command
-from tests.config.test_production_settings import GOOD
+from tests.config.settings.test_production_settings import GOOD
 
 NOT_THE_PRODUCT = {"bin", "tests", "benchmarks"}
 PROGRAM = """

@@ -12,7 +12,7 @@ from signers.rooms.party import RoomParty
 from signers.store.engine.encryption import read_key_file
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import make_context, signer
-from tests.signers.test_cli import run_ok
+from tests.signers.cli.test_commands import run_ok
 from verifier import quorate_recover
 
 _CONTEXT = replace(make_context(2, 2, curves=("secp256k1",)), domain="wallet")

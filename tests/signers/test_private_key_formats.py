@@ -29,7 +29,7 @@ from signers.hd_keys import derive_ed25519_seed, parse_hardened_path
 from signers.private_key_formats import parse_private_key
 from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
 from tests.shared_files import require
-from tests.signers.test_cli import as_key_file, run
+from tests.signers.cli.test_commands import as_key_file, run
 from tests.signers.world import VAULT, World
 
 SECP, ED = SECP256K1.name, ED25519.name

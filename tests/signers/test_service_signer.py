@@ -16,6 +16,7 @@ import pytest
 from celery import signals
 from click.testing import CliRunner
 
+from product import ROOT
 from quickstart.processes import python_command
 from signers.backups import backup_restore, file_format
 from signers.cli import main
@@ -26,14 +27,12 @@ from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode, create_node
 from tests.services import provide_pgbouncer
 from tests.services.server import free_port
+from tests.signers.coordinator.test_transport import EMPTY, reply, server
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
-from tests.signers.test_transport import EMPTY, reply, server
 from tests.signers.world import CHEAP, DEMO_POLICY, World
 
 # Some of the node's processes are others than this one.
 pytestmark = [pytest.mark.paired, pytest.mark.slow]
-
-ROOT = Path(__file__).resolve().parent.parent.parent
 
 
 class ServiceWorld(World):

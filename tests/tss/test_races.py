@@ -14,6 +14,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from foundation.audit import services as audit
+from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.consistency import assert_records_agree
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.simulation import (
@@ -24,7 +25,6 @@ from tests.tss.simulation import (
     submit_envelope,
 )
 from tests.tss.submitting import SigningTranscript, submit_items, vote
-from tests.tss.test_signing import sign_params
 from tss import job_queue, services
 from tss.ceremonies import driver, startup, supervisor
 from tss.errors import ItemRefused

@@ -10,9 +10,9 @@ from django.conf import settings
 from bin._bootstrap import ROOT
 from foundation.audit.sequencer import current_rows
 from tests.chains.evm_builders import BOOK
+from tests.vaults.api.test_replay import in_parallel
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
-from tests.vaults.test_replay import in_parallel
 from tests.wire.builders import many_recipients
 from tss.models import TssRequest
 from tss.services import guarded_group_changes

@@ -23,6 +23,21 @@ from chains.decoders.effects import DecodeError
 from chains.decoders.eip712 import TypedData
 from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
+from tests.chains.bitcoin.test_psbt import BTC, LIES, ROOT, SEEDS, payment_psbt
+from tests.chains.decoders.test_cosmos import PAYMENT, UNKNOWN_PARTS, WITH_A_NOTE
+from tests.chains.decoders.test_effects import (
+    EXECUTE,
+    MULTI_SEND,
+    OTHER,
+    SAFE,
+    TO,
+    multi_send_entry,
+    safe_exec_call,
+)
+from tests.chains.decoders.test_eip712 import PERMIT2, permit2
+from tests.chains.decoders.test_solana import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
+from tests.chains.decoders.test_tron import COINS
+from tests.chains.decoders.test_tron import TOKENS as TETHERS
 from tests.chains.eip712_builders import (
     EVERYTHING,
     OWNER_TEXT,
@@ -37,21 +52,6 @@ from tests.chains.library_transactions import MESSAGES
 from tests.chains.misdecoded_transactions import amino
 from tests.chains.psbt_builders import PATHS, Coin, payment
 from tests.chains.psbt_builders import PAYEE as STRANGER
-from tests.chains.test_bitcoin import BTC, LIES, ROOT, SEEDS, payment_psbt
-from tests.chains.test_cosmos import PAYMENT, UNKNOWN_PARTS, WITH_A_NOTE
-from tests.chains.test_effects import (
-    EXECUTE,
-    MULTI_SEND,
-    OTHER,
-    SAFE,
-    TO,
-    multi_send_entry,
-    safe_exec_call,
-)
-from tests.chains.test_eip712 import PERMIT2, permit2
-from tests.chains.test_solana import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
-from tests.chains.test_tron import COINS
-from tests.chains.test_tron import TOKENS as TETHERS
 from tests.shared_files import load
 from tests.wire.builders import policy
 from verifier import quorate_read as reader

@@ -6,9 +6,9 @@ import pytest
 
 from tests.chains.erc7730.builders import CONTRACT, call_data
 from tests.chains.evm_builders import BOOK, USDC_TEXT
-from tests.signers.test_spending_limits import make_batch
-from tests.tss import test_policy_attachments
-from tests.tss.test_database_restore import current_main_group
+from tests.signers.checks.test_spending_limits import make_batch
+from tests.tss.nodes import test_policy_attachments
+from tests.tss.restore.test_database_restore import current_main_group
 from tests.verifier.test_coordinator_documents import anchor_of
 from tests.wire.contract_builders import ROUTER, SWAP, THIEF, call, many_contracts, swap_data
 from tss.models import TssRequest

@@ -11,7 +11,7 @@ import pytest
 
 from tests.verifier.sample_vault import NAMES, Document, imported_vault, node_id, vault
 from tests.wire.builders import NOW, approval
-from tests.wire.test_intent import leaves, with_leaf
+from tests.wire.intents.test_intent import leaves, with_leaf
 from verifier.quorate_verify import Fault, VerificationReport, verify
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.intent import REQUEST_TYPES, intent_digest

@@ -17,14 +17,14 @@ from mpc.curves import curve_named
 from mpc.message_hash import hash_message
 from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
-from tests.chains import test_bitcoin
+from tests.chains.bitcoin import test_psbt
+from tests.chains.bitcoin.test_psbt import BTC
 from tests.chains.call_builders import ACCOUNT, batch_of, user_operation
+from tests.chains.decoders.test_solana import TRANSFER, TWO
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.chains.misdecoded_transactions import TIERS, UNDERSTATED
 from tests.chains.psbt_builders import Coin, payment
-from tests.chains.test_bitcoin import BTC
-from tests.chains.test_solana import TRANSFER, TWO
 from tests.shared_files import load
 from tests.verifier.sample_vault import Document, Vault, imported_vault, node_id
 from tests.wire.builders import EXPECTED, VAULT, intent, policy
@@ -166,7 +166,7 @@ def test_r34_a_user_operation_is_shown_and_is_what_was_signed() -> None:
 def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
     root = EXPECTED[0].extended()
     coins = payment(
-        root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, test_bitcoin.PAYEE)]
+        root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, test_psbt.PAYEE)]
     )
     batch = complete_new_batch(SignBatch("ecdsa", "", (), (SignPayload("psbt", coins.serialize()),)), root)
     made = [Signature(signature(batch, item), b"") for item in batch.items]
@@ -174,7 +174,7 @@ def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
     transaction = BitcoinTransaction.parse(bytes.fromhex(reading.signed(made)["transaction"]))
     words = receipt_text(receipt(batch))
     assert (
-        f"  Pay 1 BTC to {test_bitcoin.PAYEE_TEXT} on Bitcoin.\n  Pay a fee of at most 2 BTC.\n  | Input 0: "
+        f"  Pay 1 BTC to {test_psbt.PAYEE_TEXT} on Bitcoin.\n  Pay a fee of at most 2 BTC.\n  | Input 0: "
         in words
     )
     assert f"  Transaction {transaction.txid[::-1].hex()}\n\nAPPROVED BY" in words

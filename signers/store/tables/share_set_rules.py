@@ -1,8 +1,8 @@
 """The rules for when a node may prepare, activate, adopt, abandon or erase a share set (R26).
 
 These are pure functions of what the node holds and has been shown. The ceremony runner obeys them, and a
-model checker (tests/signers/test_share_set_model.py) explores everything that lying participants, crashes and
-a withholding coordinator can do.
+model checker (tests/signers/store/tables/test_share_set_model.py) explores everything that lying
+participants, crashes and a withholding coordinator can do.
 
 Two sets of one group conflict unless the earlier one has a lower epoch, and only one of them may ever become
 final. An `activated` signature cannot be taken back. So a node moves on from a set that it has activated only

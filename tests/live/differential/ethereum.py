@@ -12,8 +12,8 @@ from chains.decoders.eip712 import TypedData
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains import eip712_builders
+from tests.chains.decoders.test_effects import EXECUTE, multi_send_entry
 from tests.chains.evm_builders import abi_call
-from tests.chains.test_effects import EXECUTE, multi_send_entry
 from tests.live.differential.anvil import PACKAGES, PRESETS
 from tests.live.differential.oracle import (
     DECODED,

@@ -13,7 +13,7 @@ from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
 from tests.live.differential.anvil import anvil, run_node
 from tests.live.differential.evm_operations import EvmOperations
 from tests.live.differential.test_differential import run
-from tests.signers.test_call_rules import MOST, decide, describe
+from tests.signers.checks.test_call_rules import MOST, decide, describe
 from verifier import quorate_verify
 
 

@@ -14,7 +14,7 @@ from signers.workflow.node import SignerNode, create_node, open_store
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
 from tests.quorate.accounts.test_votes import vote
 from tests.quorate.webhooks.receiver import Receiver
-from tests.signers.test_passkeys import ALONE
+from tests.signers.checks.test_passkeys import ALONE
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request

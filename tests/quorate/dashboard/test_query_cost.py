@@ -14,7 +14,7 @@ from quorate.dashboard.emails import approver_emails
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_sign_request, create_transfers
-from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
 from tests.quorate.dashboard.test_pages import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page
 from tests.tss.request_helpers import create_member

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate.payments import addresses
-from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.payments.conftest import pipeline
 from tests.tss.request_helpers import create_member
 

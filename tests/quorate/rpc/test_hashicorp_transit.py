@@ -8,7 +8,7 @@ import pytest
 from nacl.signing import VerifyKey
 
 from quorate.rpc import rpc_keys
-from tests.chains.test_solana import LASTING, TRANSFER
+from tests.chains.decoders.test_solana import LASTING, TRANSFER
 from tests.quorate.rpc.conftest import VaultRpcClient
 from tests.tss.simulation import SYSTEM
 from tests.vaults.client import ApiReply, SignedApiRequest, send

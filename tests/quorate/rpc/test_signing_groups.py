@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from quorate.rpc import rpc_keys
-from tests.chains.test_solana import LASTING
+from tests.chains.decoders.test_solana import LASTING
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.rpc.test_hashicorp_transit import call_transit
+from tests.tss.api.test_groups import group_with_shares
 from tests.tss.simulation import SYSTEM
-from tests.tss.test_shared_keys import group_with_shares
 from tss.models import TssRequest
 
 

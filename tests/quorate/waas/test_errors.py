@@ -12,7 +12,7 @@ from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, ShareSet
 from quorate.waas.services import environments
 from quorate.waas.signer_sync import WalletSignerWork
-from tests.config.test_event_stream import in_thread, open_stream
+from tests.config.views.test_event_stream import in_thread, open_stream
 from tests.quorate.waas.test_refresh import active_share_set
 from tests.quorate.waas.wallet_environment import ACTOR, SIGNER_PATH, WalletTestEnvironment, share_set_states
 from tests.tss.node_api_client import post_as_node

@@ -11,9 +11,9 @@ from signers.backups import backup_restore, file_format
 from signers.backups.password import generate_password
 from signers.store.engine import encryption
 from tests.services.browser import chromium, tab
+from tests.signers.cli.test_join import enrolment_handler
+from tests.signers.coordinator.test_transport import reply, server
 from tests.signers.desktop.computer import Computer, take_password, wait_for
-from tests.signers.test_join import enrolment_handler
-from tests.signers.test_transport import reply, server
 
 pytestmark = [pytest.mark.slow, pytest.mark.story]
 

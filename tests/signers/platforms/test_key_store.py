@@ -4,9 +4,9 @@ import pytest
 
 from signers.platforms import desktop
 from signers.store.engine import encryption
+from tests.signers.cli.test_join import ENROLLED
+from tests.signers.coordinator.test_transport import reply, server
 from tests.signers.platforms.helpers import signer
-from tests.signers.test_join import ENROLLED
-from tests.signers.test_transport import reply, server
 
 PASSWORD = "written down on paper"
 

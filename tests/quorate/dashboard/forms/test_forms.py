@@ -16,7 +16,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.accounts.models import RecoveryCode
 from quorate.rpc.models import RpcKey
-from tests.quorate.dashboard.forms.conftest import recently_logged_in
+from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.documents import parse_intent

@@ -1,0 +1,58 @@
+"""Tests of signed transactions and encoded signatures, against those of other implementations."""
+
+from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.signed_output import build_signed_output
+from mpc.signing import Signature
+from tests.chains.decoders.test_solana import LASTING, NEWEST, TRANSFER
+
+# EIP-155's own example.
+UNSIGNED = bytes.fromhex(
+    "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080"
+)
+SIGNED = (
+    "f86c098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a76400008025"
+    "a028ef61340bd939bc2195fe537567866003e1a15d3c71ff63e1590620aa636276"
+    "a067cbe9d8997f761aecb703304b3800ccf555c9f3dc64214b297fb1966a3b6d83"
+)
+
+
+def make_signature(signature: str, recovery_id: int = 0, key: bytes = b"") -> Signature:
+    return Signature(bytes.fromhex(signature), key, recovery_id)
+
+
+def test_a_transaction_of_ethereum() -> None:
+    signature = make_signature(SIGNED[-130:-66] + SIGNED[-64:])
+    assert build_signed_output("ecdsa", "keccak256", UNSIGNED, signature) == {"transaction": SIGNED}
+    assert build_signed_output("ecdsa", "sha256", UNSIGNED, signature) == {}
+    assert (
+        EvmTransaction.parse(UNSIGNED)
+        .signed(make_signature("00" * 31 + "01" + "00" * 31 + "02", 1))
+        .hex()[-6:]
+        == "260102"
+    )
+
+
+def test_a_text_that_people_sign() -> None:
+    """By eth-account, from its manual."""
+    text = "I\u2665SF".encode()
+    signature = (
+        "e6ca9bba58c88611fad66a6ce8f996908195593807c4b38bd528d2cff09d4eb3"
+        "3e5bfbbf4d3e39b1a2fd816a7680c19ebebaf3a141b239934ad43cb33fcec8ce"
+    )
+    message = b"\x19Ethereum Signed Message:\n6" + text
+    assert build_signed_output("ecdsa", "keccak256", message, make_signature(signature, 1)) == {
+        "signature": signature + "1c"
+    }
+    assert build_signed_output("ecdsa", "keccak256", text, make_signature(signature, 1)) == {}
+
+
+def test_a_transaction_of_solana_that_nobody_else_signs() -> None:
+    """LASTING needs another signature, which nobody here has."""
+    ours = make_signature("aa" * 64, key=b"\1" * 32)
+    assert build_signed_output("ed25519", "none", TRANSFER, ours) == {
+        "transaction": "01" + "aa" * 64 + TRANSFER.hex()
+    }
+    assert build_signed_output("ed25519", "none", TRANSFER, make_signature("aa" * 64, key=b"\2" * 32)) == {}
+    assert build_signed_output("ed25519", "none", LASTING, ours) == {}
+    # Version 1 has the signatures behind it.
+    assert build_signed_output("ed25519", "none", NEWEST, ours) == {"transaction": NEWEST.hex() + "aa" * 64}

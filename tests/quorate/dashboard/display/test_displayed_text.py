@@ -1,0 +1,86 @@
+"""Pages replace the API's terms cleanly, show fingerprints as codes, and say where a test event goes."""
+
+import re
+
+import pytest
+from django.test import Client as Browser
+from django.urls import reverse
+
+from foundation.events.models import Delivery, EndpointStatus
+from quorate.dashboard.display.fingerprints import node_fingerprint
+from quorate.dashboard.display.labels import as_sentence, humanize_sentence, replace_ids_with_names
+from quorate.webhooks import services as webhooks
+from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
+
+
+@pytest.mark.parametrize(
+    ("original", "shown"),
+    [
+        ("the MainGroup group is busy", "the Main group is busy"),
+        ("two SigningGroup key share holder groups", "two Signing groups"),
+        ("a KeyGen request", "a key generation request"),
+        ("a KeyGenFromKeyGroup request", "a share creation request"),
+        ("PolicyChange requests need approval.", "Policy change requests need approval."),
+        ("KeyGenerator is offline", "KeyGenerator is offline"),
+        ("an older node refused (R14, P07)", "an older node refused"),
+    ],
+)
+def test_api_terms_are_replaced_without_repeating_a_noun(original: str, shown: str) -> None:
+    assert humanize_sentence(original) == shown
+
+
+@pytest.mark.parametrize("message", ["the name is taken", "The name is taken."])
+def test_a_message_ends_with_one_full_stop(message: str) -> None:
+    assert as_sentence(message) == "The name is taken."
+
+
+def test_a_group_has_one_article_after_its_id_is_removed(keyed: SimulatedCoordinator) -> None:
+    sentence = "Main group 0123abcd replaces the former Main group 0123abcd and Signing group 0123abcd."
+    assert replace_ids_with_names(sentence, keyed.request(type="Refresh")) == (
+        "The Main group replaces the former Main group and the Signing group."
+    )
+
+
+def test_the_code_comes_before_the_labelled_words(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    request = keyed.request(type="Refresh")
+    node = node_fingerprint(keyed.signers[0].node_id)
+    assert node is not None
+    request_page = read_page(ann, "request", request.id)
+    for page, digest in (
+        (request_page, bytes.fromhex(request.digest)),
+        (request_page, node.digest),
+        (read_page(ann, "nodes"), node.digest),
+    ):
+        text = re.sub(r"<[^>]+>", "", page)
+        assert text.index(grouped_code(digest)) < text.index(f"({WORDS_LABEL}): {comparison_words(digest)}")
+    # Browsers open only one of the details that share a name.
+    qr_code, words = re.findall(r'<details name="digest-form">(.*?)</details>', request_page, re.DOTALL)
+    assert "<svg" in qr_code
+    assert WORDS_LABEL in words
+
+
+def test_the_webhook_page_says_that_all_subscribers_get_a_test_event(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    create_member(coordinator, "olga", "operator")
+    browser = recently_logged_in("olga")
+    first, second = (
+        webhooks.create_endpoint(
+            actor=SYSTEM,
+            organisation=coordinator.organisation,
+            url=f"https://hooks.example.com/{name}",
+            subscribed_events=["mpc_vaults.created"],
+        )
+        for name in "ab"
+    )
+    url = reverse("desk:webhook", args=[first.id])
+    assert "to every other active endpoint" in browser.get(url).content.decode()
+    browser.post(url, {"act": "test"})
+    assert {delivery.endpoint for delivery in Delivery.objects.all()} == {first, second}
+    # A test from the page of a disabled endpoint would reach only the other endpoints.
+    browser.post(url, {"act": EndpointStatus.INACTIVE})
+    assert 'value="test"' not in browser.get(url).content.decode()

@@ -1,0 +1,115 @@
+"""Bitcoin payments from a vault's page: uploading a wallet's PSBT and downloading the signed result."""
+
+from base64 import b64encode
+from html import unescape
+
+from django.contrib.auth.models import User
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.test import Client as Browser
+from django.urls import reverse
+from embit.psbt import PSBT
+
+from mpc.xpub import ExtendedPublicKey
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.payments.test_transfers import hidden_fields
+from tests.quorate.dashboard.requests.test_signed_messages import mark_signed
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator
+from tests.wire.test_address_list import ROOT
+from tss.documents import parse_intent
+from tss.models import TssRequest
+from vaults import services as vaults
+
+
+def build_psbt(site: SimulatedCoordinator, *kinds: str) -> PSBT:
+    """Return a PSBT that spends a coin of each script type."""
+    xpub = site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    coins = [Coin(10**8, kind) for kind in kinds]
+    return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
+
+
+def mark_psbt_signed(request: TssRequest) -> None:
+    TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
+    mark_signed(request, recovery_id=0, der="")
+
+
+def test_a_file_goes_in_and_comes_out_signed(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    psbt = build_psbt(keyed, "p2wpkh")
+    file = SimpleUploadedFile("payment.psbt", psbt.serialize())
+    # The second press of the button brings no file.
+    preview = unescape(response_text(submit_form(olga, "bitcoins", keyed.vault.id, file=file)))
+    assert "Pay 0.1 BTC" in preview
+    assert f'name="data" value="{b64encode(psbt.serialize()).decode()}"' in preview
+    request = preview_and_submit(
+        olga, "bitcoins", keyed.vault.id, data=psbt.to_base64(), description="September"
+    )
+    assert (request.description, len(parse_intent(request.intent).decoded_payloads)) == ("September", 1)
+
+    page = reverse("admin:request", args=[request.id])
+    assert ".psbt" not in response_text(olga.get(page))
+    mark_psbt_signed(request)
+    links = [reverse("admin:request_signed", args=[request.id, 1, form]) for form in ("psbt", "txn")]
+    assert [each for each in links if each in response_text(olga.get(page))] == links
+    answer, transaction = map(olga.get, links)
+    assert answer.headers["Content-Disposition"] == f'attachment; filename="{request.id}-1.psbt"'
+    witness = PSBT.parse(answer.content).inputs[0].final_scriptwitness
+    assert witness.serialize().hex() in transaction.content.decode()
+    for number, form in ((2, "psbt"), (1, "exe")):
+        assert olga.get(reverse("admin:request_signed", args=[request.id, number, form])).status_code == 404
+    other = vaults.create_organisation(actor=SYSTEM, name="Globex")
+    user = User.objects.create(username="gus")
+    vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
+    assert recently_logged_in("gus").get(links[0]).status_code == 404
+
+
+def test_a_text_file_with_a_wallets_default_path_is_accepted(keyed, olga):
+    psbt = build_psbt(keyed, "p2wpkh")
+    next(iter(psbt.inputs[0].bip32_derivations.values())).derivation[:3] = 84 + 2**31, 2**31, 2**31
+    for text in (f"{psbt.to_base64()}\r\n", psbt.serialize().hex()):
+        file = SimpleUploadedFile("payment.txt", text.encode())
+        fields = hidden_fields(submit_form(olga, "bitcoins", keyed.vault.id, file=file))
+        (spend,) = parse_intent(
+            preview_and_submit(olga, "bitcoins", keyed.vault.id, **fields).intent
+        ).decoded_payloads
+        assert spend.keys[0].path == (84, 0, 0, 0, 3)
+
+
+def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
+    request = preview_and_submit(
+        olga, "bitcoins", keyed.vault.id, data=build_psbt(keyed, "p2wpkh", "p2tr").to_base64()
+    )
+    mark_psbt_signed(request)
+    more = f"{reverse('desk:bitcoins', args=[keyed.vault.id])}?of={request.id}"
+    page = response_text(olga.get(reverse("admin:request", args=[request.id])))
+    assert (f'href="{more}"' in page, "Speed up or cancel" in page) == (True, False)
+    form = unescape(response_text(olga.get(more)))
+    (half,) = [line for line in form.splitlines() if line.startswith("cHNidP")]
+    rest = preview_and_submit(olga, "bitcoins", keyed.vault.id, data=half.partition("<")[0])
+    batch = parse_intent(rest.intent).sign
+    assert batch is not None
+    assert batch.scheme == "bip340"
+
+
+def test_what_cannot_be_paid_is_refused_beside_its_field(keyed: SimulatedCoordinator, olga: Browser) -> None:
+    def refusal(data: str) -> str:
+        return unescape(response_text(submit_form(olga, "bitcoins", keyed.vault.id, data=data), 400))
+
+    assert "Choose a PSBT file, or paste the PSBT as text." in refusal("")
+    assert "The PSBT cannot be decoded" in refusal("bitcoin:bc1")
+    foreign = payment(ROOT, [Coin(10**8)], [(10**7, PAYEE)])
+    assert "nothing for this vault to sign" in refusal(foreign.to_base64())
+
+
+def test_a_preview_that_is_submitted_twice_creates_one_request(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
+    data = build_psbt(keyed, "p2wpkh").to_base64()
+    fields = hidden_fields(submit_form(olga, "bitcoins", keyed.vault.id, data=data))
+    for _ in range(2):
+        response = submit_form(olga, "bitcoins", keyed.vault.id, **fields, act="send")
+    request = TssRequest.objects.get(type="Sign")
+    mark_psbt_signed(request)
+    assert "Signed, not broadcast" in response_text(olga.get(response.headers["Location"]))

@@ -1,0 +1,47 @@
+"""The page of a completed Sign request shows the signed transactions, ready to broadcast."""
+
+from base64 import b64encode
+from typing import Any
+
+from django.test import Client as Browser
+from django.urls import reverse
+
+from chains.wallet_chains import personal_sign_message
+from mpc.signing import Signature
+from tests.chains.decoders.test_solana import TRANSFER
+from tests.quorate.dashboard.test_pages import read_page
+from tests.tss.services.test_fee_bump import PAYMENT, signed_payment
+from tests.tss.simulation import SimulatedCoordinator
+from tss.models import SigningResult, TssRequest
+from wire.intents.sign_batch import BatchItem, SignBatch
+
+READY = '>download the file</a></p>\n      <pre class="q-whole">'
+
+
+def mark_signed(request: TssRequest, **more: Any) -> None:
+    """Complete the request as a ceremony would, with a dummy signature."""
+    rows = [{"signature": "01" * 64, "public_key": "01" * 32, **more}]
+    SigningResult.objects.create(request=request, signatures=rows)
+
+
+def test_a_transaction_is_shown_as_its_chain_takes_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    ethereum = signed_payment(keyed, PAYMENT.encode())
+    assert "Signed transaction" not in read_page(ann, "request", ethereum.id)
+    mark_signed(ethereum, recovery_id=1, der="")
+    ready = PAYMENT.signed(Signature(b"\1" * 64, b"", 1))
+    assert f"{READY}0x{ready.hex()}</pre>" in read_page(ann, "request", ethereum.id)
+
+    batch = SignBatch("ed25519", "none", (BatchItem(TRANSFER, (44, 501)),))
+    solana = keyed.request(type="Sign", batch=batch, target_group_id="")
+    assert "will probably expire before people have approved it" in read_page(ann, "request", solana.id)
+    TssRequest.objects.filter(pk=solana.pk).update(state="Succeeded")
+    mark_signed(solana)
+    ready = b64encode(b"\1" * 65 + TRANSFER).decode()
+    assert f"{READY}{ready}</pre>" in read_page(ann, "request", solana.id)
+    assert ann.get(reverse("admin:request_signed", args=[solana.id, 1, "txn"])).content.decode() == ready
+    assert read_page(ann, "requests").count(">Signed, not broadcast</span>") == 2
+
+
+def test_a_signed_text_is_not_called_a_payment(keyed: SimulatedCoordinator, ann: Browser) -> None:
+    text = signed_payment(keyed, personal_sign_message(b"It is ours"))
+    assert "Signing is complete." in read_page(ann, "request", text.id)

@@ -1,0 +1,111 @@
+"""What a restored node remembers of its payments, and how it treats what it has forgotten (R30, R35)."""
+
+from dataclasses import replace
+
+import pytest
+
+from signers.backups import rotation
+from signers.checks.gap_fillers import load_nonce_history
+from signers.checks.request_warnings import is_restored
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.backups.test_backup_restore import PASSWORD, back_up, restore_from
+from tests.signers.checks.test_decided_payments import (
+    ASK,
+    NEXT_NONCE,
+    move_clock,
+    present_later,
+    reject,
+    shown,
+)
+from tests.signers.checks.test_passkeys import stored_record
+from tests.signers.checks.test_requesters import AUTO, RULE
+from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.world import DAY, now_ms
+
+pytestmark = pytest.mark.slow
+BY_PASSKEY = f'version = 2\n{RULE}to = ["*"]\nmost = {{ ETH = "2" }}\naction = "passkey"\n'
+
+
+def action(transfers, request) -> str:
+    transfers.world.sync("a")
+    return transfers.world.nodes["a"].check(stored_record(transfers.world, request)).verdict.action
+
+
+@pytest.mark.parametrize(
+    ("rules", "before", "after"),
+    [
+        (AUTO, "auto", "node"),
+        (BY_PASSKEY, "passkey", "node"),
+        (f'version = 3\npasskey_alone = ["Sign"]\n{ASK}', "passkey", "node"),
+        (f"version = 3\n{ASK}", "ask", "ask"),
+    ],
+    ids=["auto", "passkey", "passkey alone", "ask"],
+)
+def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed, rules, before, after):
+    transfers = Transfers(keyed, rules)
+    keyed.nodes["a"].add_passkey(Authenticator().credential("key"))
+    keyed.nodes["a"].set_method("passkey")
+    restore_from(keyed, "a", back_up(keyed))
+    request = transfers.present(PAYMENT, transfers.create())
+    assert action(transfers, request) == after
+    assert "may have been paid or rejected since the backup" in shown(keyed, request)
+    assert "backup resume-rules" in keyed.command("a", "changes", "list").output
+    assert keyed.command("a", "backup", "resume-rules", input="n\n").exit_code == 1
+    assert action(transfers, request) == after
+    assert keyed.command("a", "backup", "resume-rules", "--yes").exit_code == 0
+    assert action(transfers, request) == before
+    assert "RESTORED" not in shown(keyed, request)
+    assert "not suspended" in keyed.command("a", "backup", "resume-rules", "--yes").output
+
+
+def test_the_rules_resume_after_the_longest_request_lifetime(keyed, monkeypatch):
+    transfers = Transfers(keyed, AUTO)
+    restore_from(keyed, "a", back_up(keyed))
+    for delay, verdict in ((7 * DAY - 60_000, "ask"), (7 * DAY, "auto")):
+        move_clock(monkeypatch, delay)
+        assert transfers.verdict(present_later(transfers, PAYMENT, delay)) == verdict
+
+
+def test_a_service_signer_is_exempt(make_world):
+    world = make_world("a", "s", kinds={"s": "service"})
+    for name, restored in (("a", True), ("s", False)):
+        assert is_restored(restore_from(world, name, back_up(world, name)).store, now_ms()) == restored
+
+
+@pytest.mark.paired
+def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed):
+    transfers = Transfers(keyed, AUTO.replace('"9"', '"2.5"') + ASK)
+    assert transfers.sign_by("ab", transfers.present(PAYMENT, transfers.create()))
+    rejected, cancelled = (transfers.present(replace(NEXT_NONCE, value=value)) for value in (1, 2))
+    reject(keyed, rejected)
+    cancelled.state = "Cancelled"
+    keyed.sync("a")
+    restore_from(keyed, "a", back_up(keyed)).resume_rules()
+
+    assert "already signed different payments" in shown(
+        keyed, transfers.present(NEXT_NONCE, transfers.create())
+    )
+    for amount, verdict in ((2, "ask"), (1, "auto")):
+        call = transfers.create(amount=str(amount), external_id=f"inv-{amount}")
+        assert (
+            transfers.verdict(transfers.present(replace(NEXT_NONCE, value=amount * PAYMENT.value), call))
+            == verdict
+        )
+    assert load_nonce_history(keyed.store("a"), transfers.present(transfers.empty).intent).has_payment
+    for request, code in ((rejected, "rejected"), (cancelled, "already_ended")):
+        request.state, request.decisions = "open", {}
+        keyed.sync("a")
+        assert stored_record(keyed, request).code == code
+
+
+def test_the_rotation_renews_a_backup_for_new_decisions_once_a_day(keyed, tmp_path, monkeypatch):
+    transfers, folder = Transfers(keyed, AUTO), tmp_path / "backups"
+    folder.mkdir()
+
+    def rotates(after: int) -> bool:
+        monkeypatch.setattr(rotation, "clock", lambda: now_ms() + after)
+        return rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7).created
+
+    assert [rotates(0), rotates(DAY)] == [True, False]
+    reject(keyed, transfers.present(PAYMENT, transfers.create()))
+    assert [rotates(DAY // 2), rotates(DAY)] == [False, True]

@@ -1,0 +1,265 @@
+"""A rule that relies on `external_id` never signs a payment on which holders have already decided (R35)."""
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from signers.checks import decision_facts, double_payments, request_warnings
+from signers.checks.requesters import VerifiedRequester
+from signers.daemon import StopSignal
+from signers.store import store as store_module
+from signers.workflow import compaction, request_status
+from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.backups.test_backup_restore import back_up, restore_from
+from tests.signers.checks.test_passkeys import stored_record, vote
+from tests.signers.checks.test_requesters import (
+    AUTO,
+    FIRST,
+    RULE,
+    SECOND,
+    client_signed_request,
+    replacement_request,
+    unsigned_request,
+)
+from tests.signers.checks.test_spending_limits import make_batch
+from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.notifications import NotificationInbox
+from tests.signers.world import DAY, now_ms
+from tests.wire.signed_requests import ApiClient
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.votes.approval import REJECT, NodeApproval
+
+ASK = f'{RULE}action = "ask"\n'
+NEXT_NONCE = replace(PAYMENT, nonce=PAYMENT.nonce + 1)
+
+
+@pytest.fixture
+def transfers(keyed):
+    return Transfers(keyed, AUTO + ASK)
+
+
+def reject(world, request, names="a"):
+    world.sync(*names)
+    for name in names:
+        world.nodes[name].reject(stored_record(world, request, name), "the invoice is false")
+
+
+def shown(world, request):
+    world.sync("a")
+    return " ".join(request_status.full_description(world.store("a"), stored_record(world, request)).split())
+
+
+def move_clock(monkeypatch, milliseconds):
+    for module in (store_module, request_warnings, double_payments, decision_facts):
+        monkeypatch.setattr(module, "clock", lambda: now_ms() + milliseconds)
+
+
+def present_later(transfers, transaction, delay):
+    start = now_ms() + delay
+    return transfers.present(transaction, transfers.create(age=-delay), not_before=start, expires=start + DAY)
+
+
+@pytest.mark.paired
+def test_a_payment_that_holders_approved_without_its_id_is_not_paid_again_by_rule(transfers, monkeypatch):
+    world, phone = transfers.world, NotificationInbox(transfers.world, monkeypatch)
+    world.nodes["a"].add_passkey(Authenticator().credential("key"))
+    stripped = transfers.present(PAYMENT)
+    world.approve(stripped, "a", "b")
+    assert transfers.sign_by("ab", stripped)
+    phone.news()
+    assert not transfers.sign_by("ab", transfers.present(NEXT_NONCE, transfers.create()))
+    (notification,) = phone.news()
+    assert notification.count("POSSIBLE DOUBLE PAYMENT") == 1
+    assert "Code " not in notification
+
+
+def test_only_the_same_payment_in_another_transaction_goes_to_the_holder(transfers):
+    transfers.world.approve(transfers.present(PAYMENT), "a")
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "ask"
+    faster = replace(PAYMENT, gas_price=PAYMENT.gas_price + 1)
+    assert transfers.verdict(transfers.present(faster, transfers.create())) == "auto"
+    other = replace(NEXT_NONCE, value=2 * PAYMENT.value)
+    assert transfers.verdict(transfers.present(other, transfers.create(amount="2"))) == "auto"
+
+
+def test_an_approval_with_an_id_binds_that_id_and_no_other(transfers):
+    first = transfers.present(PAYMENT, transfers.create())
+    transfers.world.approve(first, "a")
+    assert transfers.world.nodes["a"].check(stored_record(transfers.world, first)).automatic
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "ask"
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create(external_id="inv-18"))) == "auto"
+
+
+@pytest.mark.paired
+def test_a_rule_s_earlier_approval_is_not_used_after_the_holder_approved_the_same_payment(transfers):
+    world, by_rule = transfers.world, transfers.present(NEXT_NONCE, transfers.create())
+    assert transfers.verdict(by_rule) == "auto"
+    world.approve(transfers.present(PAYMENT), "a")
+    assert not transfers.sign_by("ab", by_rule)
+    assert request_status.waits_for_holder(world.store("a"), stored_record(world, by_rule))
+
+
+def test_a_rule_for_any_requester_is_unchanged_but_its_holder_is_told(keyed, monkeypatch):
+    transfers = Transfers(keyed, AUTO.replace('requesters = ["', 'requesters = ["*", "'))
+    phone = NotificationInbox(keyed, monkeypatch)
+    keyed.approve(transfers.present(PAYMENT), "a")
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "auto"
+    assert ["POSSIBLE DOUBLE PAYMENT" in text for text in phone.news()] == [True]
+
+
+def test_two_ids_for_equal_payments_bring_no_notice(transfers, monkeypatch):
+    phone = NotificationInbox(transfers.world, monkeypatch)
+    assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "auto"
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create(external_id="inv-18"))) == "auto"
+    assert phone.news() == []
+
+
+def test_a_contract_call_counts_like_a_payment(keyed):
+    Transfers(keyed, ASK.join(("version = 3\n", "")))
+    first, second = (transaction(PAYEE, abi_call("claim(uint256)", 1), nonce=nonce) for nonce in (1, 2))
+    keyed.approve(unsigned_request(keyed, make_batch(first)), "a")
+    assert "POSSIBLE DOUBLE PAYMENT" in shown(keyed, client_signed_request(keyed, second))
+
+
+@pytest.mark.parametrize("by", ["own node", "own passkey", "another holder"])
+def test_a_payment_that_was_rejected_without_its_id_is_not_paid_by_rule(transfers, by):
+    world, stripped = transfers.world, transfers.present(PAYMENT)
+    if by == "own node":
+        reject(world, stripped)
+    elif by == "own passkey":
+        world.nodes["a"].add_passkey((device := Authenticator()).credential("key"))
+        world.sync("a")
+        world.nodes["a"].passkey_handler.receive([vote(world, stripped, device, decision=REJECT)])
+    else:
+        rejection = NodeApproval(stripped.intent.digest(), REJECT, world.node_id("b"), now_ms())
+        stripped.decisions["b"] = rejection.signed_by(world.nodes["b"].identity.sign)
+        world.sync("a")
+    again = transfers.present(PAYMENT, transfers.create())
+    assert transfers.verdict(again) == "ask"
+    assert f"same payment in request {stripped.intent.request_id}" in shown(world, again)
+
+
+@pytest.mark.parametrize("decision", ["approve", "reject"])
+def test_a_copy_that_another_key_signed_has_no_id_of_its_own(transfers, decision):
+    world = transfers.world
+    copy = client_signed_request(world, SECOND, ApiClient(2), external_id="inv-99")
+    world.approve(copy, "a") if decision == "approve" else reject(world, copy)
+    assert transfers.verdict(client_signed_request(world, FIRST)) == "ask"
+
+
+def test_one_shared_nonce_does_not_hide_the_other_payments_of_a_batch(transfers):
+    def batch(*nonces):
+        messages = (transaction(PAYEE, value=PAYMENT.value, nonce=nonce) for nonce in nonces)
+        return unsigned_request(transfers.world, make_batch(*messages))
+
+    transfers.world.approve(batch(1, 9), "a")
+    store, client = transfers.world.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
+    for nonces, is_warned in (((1, 2), True), ((9, 1), False)):
+        assert (
+            bool(decision_facts.explain_decided_payment(store, batch(*nonces).intent, client, now_ms()))
+            == is_warned
+        )
+
+
+def test_a_rejected_allowance_is_remembered_too(keyed):
+    Transfers(keyed, f"version = 3\n{ASK}")
+
+    def allow(amount, nonce):
+        return transaction(
+            USDC, abi_call("approve(address,uint256)", int.from_bytes(PAYEE), amount), nonce=nonce
+        )
+
+    reject(keyed, unsigned_request(keyed, make_batch(allow(5, nonce=1))))
+    assert "REJECTED BEFORE" in shown(keyed, client_signed_request(keyed, allow(5, nonce=2)))
+    assert "REJECTED BEFORE" not in shown(keyed, client_signed_request(keyed, allow(6, nonce=2)))
+
+
+def test_a_rejected_digest_says_nothing_about_other_digests(keyed):
+    first, same, other = (
+        keyed.ask.sign(SignBatch("ed25519", "none", (BatchItem(bytes([n]) * 32),))) for n in (1, 1, 2)
+    )
+    reject(keyed, first)
+    store, client = keyed.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
+    warnings = [
+        decision_facts.explain_decided_payment(store, each.intent, client, now_ms()) for each in (same, other)
+    ]
+    assert [bool(each) for each in warnings] == [True, False]
+
+
+def test_a_rejected_payment_can_be_sent_again_under_a_new_id(transfers):
+    reject(transfers.world, transfers.present(PAYMENT, transfers.create()))
+    assert transfers.verdict(transfers.present(PAYMENT, transfers.create(external_id="inv-18"))) == "auto"
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "ask"
+
+
+@pytest.mark.paired
+def test_signing_the_cancellation_of_a_transfer_lifts_no_veto(transfers):
+    world, first = transfers.world, transfers.create()
+    reject(world, transfers.present(PAYMENT, first), "ab")
+    cancellation = transfers.present(transfers.empty, first, transfers.replace("cancel"))
+    world.approve(cancellation, "a", "b")
+    assert transfers.sign_by("ab", cancellation)
+    assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "ask"
+
+
+@pytest.mark.paired
+@pytest.mark.parametrize(("call_off", "verdict"), [(True, "ask"), (False, "auto")])
+def test_a_veto_ends_only_when_the_node_has_signed_the_payment_itself(transfers, call_off, verdict):
+    world = transfers.world
+    reject(world, rejected := client_signed_request(world, FIRST), "ab")
+    replacement = replacement_request(world, rejected, call_off=call_off)
+    world.approve(replacement, "a", "b")
+    assert transfers.sign_by("ab", replacement)
+    assert transfers.verdict(client_signed_request(world, FIRST)) == verdict
+
+
+@pytest.mark.paired
+def test_signing_the_payment_after_its_cancellation_ends_the_veto(transfers):
+    world, first = transfers.world, transfers.create()
+    reject(world, transfers.present(PAYMENT, first), "ab")
+    for request in (
+        transfers.present(transfers.empty, first, transfers.replace("cancel")),
+        transfers.present(PAYMENT, transfers.create()),
+    ):
+        world.approve(request, "a", "b")
+        assert transfers.sign_by("ab", request)
+    assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "auto"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("with_id", "days", "verdict"), [(False, 14, "ask"), (False, 16, "auto"), (True, 400, "ask")]
+)
+def test_a_veto_survives_compaction_and_a_restore(transfers, monkeypatch, with_id, days, verdict):
+    world = transfers.world
+    rejected = transfers.present(PAYMENT, *[transfers.create()] * with_id)
+    reject(world, rejected)
+    world.sync("a", "a", "a")
+    move_clock(monkeypatch, days * DAY)
+    compaction.compact_batch(world.store("a"), world.store("a").now(), keep_days=7)
+    assert stored_record(world, rejected).is_compacted
+    restore_from(world, "a", back_up(world)).resume_rules()
+    assert transfers.verdict(present_later(transfers, PAYMENT, days * DAY)) == verdict
+
+
+@pytest.mark.parametrize("after_a_rollback", [False, True])
+def test_the_decisions_of_an_older_release_get_their_facts(transfers, monkeypatch, after_a_rollback):
+    world = transfers.world
+    world.approve(transfers.present(PAYMENT), "a")
+    twice = replace(PAYMENT, value=2 * PAYMENT.value)
+    reject(world, transfers.present(twice, transfers.create(amount="2", external_id="inv-18")))
+    world.store("a").database.execute("DELETE FROM facts")
+    if after_a_rollback:
+        monkeypatch.setattr(compaction.CompactionSchedule, "run_if_due", Mock(side_effect=StopSignal))
+        with pytest.raises(StopSignal):
+            world.restart("a").run(pause=print)
+    else:
+        world.store("a").set_setting(decision_facts._UPGRADED, "")
+        world.restart("a")
+    assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create())) == "ask"
+    assert (
+        transfers.verdict(transfers.present(twice, transfers.create(amount="2", external_id="inv-18")))
+        == "ask"
+    )

@@ -1,0 +1,63 @@
+"""An Erase and a promotion of one group never both take effect, whatever is withheld or withdrawn (R16)."""
+
+import pytest
+
+from signers.checks import decision_facts
+from tests.signers.checks.test_erase_verification import approve_on_node, verify
+from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, now_ms, refusal
+
+pytestmark = pytest.mark.slow
+
+
+def withdraw(vault: VaultHistory, name: str, proposal) -> None:
+    node = vault.node(name)
+    node.withdraw(node.store.requests.get(proposal.intent.digest().hex()), "it was reported as failed")
+    for change in node.store.pending_changes.all():
+        node.lift_restriction(change)
+
+
+def main_after(vault: VaultHistory, name: str, promotion) -> str:
+    changes = [vault.decree(vault.decide(promotion, *"bcde"))]
+    certificates = [each.encode() for each in vault.certificates]
+    vault.members[name].checks.update_history(vault.anchor(name), certificates, changes)
+    return vault.anchor(name).main_group_id
+
+
+@pytest.mark.parametrize("history", ["standing", "withdrawn", "backdated", "from an older release"])
+def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistory, history: str) -> None:
+    promotion, erase = vault.change_role(SIGNING), vault.erase(SIGNING)
+    if history == "backdated":
+        erase = erase.but(not_before=promotion.intent.not_before - 1, expires=promotion.intent.expires - 1)
+    approve_on_node(vault, "a", erase)
+    if history != "standing":
+        withdraw(vault, "a", erase)
+    if history == "from an older release":
+        store = vault.members["a"].store
+        store.database.execute("DELETE FROM facts")
+        store.set_setting(decision_facts._UPGRADED, "")
+        decision_facts.record_older_decisions(store)
+    assert refusal(lambda: vault.judge("a", promotion)) == "may_be_erased"
+    assert main_after(vault, "a", promotion) == MAIN
+    assert main_after(vault, "x", promotion) == SIGNING
+
+
+def test_a_group_can_be_promoted_after_an_erase_that_came_to_nothing(vault: VaultHistory) -> None:
+    erase = vault.erase(SIGNING)
+    approve_on_node(vault, "a", erase)
+    approved_at = vault.members["a"].store.requests.decisions(erase.intent.digest().hex())[0].time
+    promotion = vault.change_role(SIGNING)
+    assert refusal(lambda: vault.judge("a", promotion.but(not_before=approved_at))) == "may_be_erased"
+    assert vault.judge("a", promotion.but(not_before=approved_at + 1)).voter
+    assert vault.judge("a", vault.change_role("recovery-1")).voter
+
+
+def test_an_approver_of_a_promotion_refuses_an_earlier_erase_even_after_withdrawing(
+    vault: VaultHistory,
+) -> None:
+    erase, promotion = vault.decide(vault.erase(SIGNING), "a"), vault.change_role(SIGNING)
+    promotion = promotion.but(not_before=now_ms() + 1)
+    approve_on_node(vault, "d", promotion)
+    withdraw(vault, "d", promotion)
+    assert refusal(lambda: verify(vault, erase, "b")) == "may_be_main"
+    # The approvers of a later Erase ignore the promotion.
+    assert not verify(vault, vault.erase(SIGNING)).voter

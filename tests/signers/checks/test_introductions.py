@@ -1,0 +1,190 @@
+"""Tests of introductions: an unpinned node gets a share only if t holders have verified it themselves
+(R5).
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from signers.checks import local_policy
+from signers.checks.introduced_nodes import find_vouched_nodes
+from signers.checks.local_policy import parse_policy
+from signers.workflow.request_description import ShownRequest, describe_request
+from tests.signers.cli.test_commands import as_key_file, run, run_ok
+from tests.signers.vault_history import VAULT, Proposal, VaultHistory, refusal
+from tests.wire.builders import card, intent, introduction, main_group
+from wire.holders.holder_card import HolderCard
+from wire.holders.introduction import SignedIntroduction
+from wire.holders.manifest import Manifest
+from wire.intents.intent import REQUEST_TYPES
+
+# Three holders, two of whom can sign.
+MAIN = main_group()
+DIGEST = intent().digest()
+NEW = card("mallory")
+LETTING = parse_policy(
+    {
+        "version": 2,
+        "introductions": ["*"],
+        "rule": [{"types": list(REQUEST_TYPES), "vaults": ["*"], "action": "ask"}],
+    },
+    "https://example.com",
+)
+
+
+def make_introduction(
+    by: str, of: HolderCard = NEW, digest: bytes = DIGEST, **changes: str
+) -> SignedIntroduction:
+    return introduction(by, of, digest, **changes)
+
+
+def is_accepted(*words: SignedIntroduction, source: Manifest = MAIN, revoked: tuple[str, ...] = ()) -> bool:
+    target = replace(MAIN, holders=(*MAIN.holders[:2], NEW))
+    found = find_vouched_nodes(target, source, DIGEST, words, revoked)
+    assert found >= {each.node_id for each in MAIN.holders[:2]}
+    return NEW.node_id in found
+
+
+def test_r5_as_many_holders_as_can_sign_introduce_a_node() -> None:
+    assert is_accepted(make_introduction("alice"), make_introduction("bob"))
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        pytest.param([], id="fewer than t"),
+        pytest.param([make_introduction("alice")], id="one holder twice"),
+        pytest.param([make_introduction("dave")], id="of another group"),
+        pytest.param([make_introduction("bob", key="dave")], id="forged"),
+        pytest.param([make_introduction("bob", card("dave"))], id="of another node"),
+        pytest.param([make_introduction("bob", kind="service")], id="that calls it the service's"),
+        pytest.param(
+            [make_introduction("bob", digest=intent(vault_id="another").digest())], id="for another vault"
+        ),
+        pytest.param(
+            [make_introduction("bob", digest=intent(organisation_id="another").digest())],
+            id="for another organisation",
+        ),
+        pytest.param(
+            [make_introduction("bob", digest=intent(nonce=bytes(32)).digest())], id="for an earlier request"
+        ),
+    ],
+)
+def test_r5_no_other_word_counts(other: list[SignedIntroduction]) -> None:
+    assert not is_accepted(make_introduction("alice"), *other)
+
+
+def test_r6_the_word_of_a_replaced_holder_counts_no_more() -> None:
+    assert not is_accepted(
+        make_introduction("alice"), make_introduction("bob"), revoked=(card("bob").node_id,)
+    )
+
+
+def test_r1_the_services_own_nodes_introduce_nobody() -> None:
+    holders = (MAIN.holders[0], replace(MAIN.holders[1], kind="service"), MAIN.holders[2])
+    source = replace(MAIN, holders=holders)
+    target = replace(MAIN, holders=(*MAIN.holders[:2], NEW))
+    found = find_vouched_nodes(
+        target, source, DIGEST, [make_introduction("alice"), make_introduction("bob")], ()
+    )
+    # Nor does a service's node pass for a person's because it holds a share.
+    assert found == {card("alice").node_id}
+
+
+def remove_pins(vault: VaultHistory, name: str, *others: str) -> None:
+    """Remove the pins, as if the operator had never made them."""
+    for other in others:
+        sql = "DELETE FROM pins WHERE node_id = ?"
+        vault.members[name].store.database.execute(sql, (vault.id(other),))
+
+
+def deliver_introductions(vault: VaultHistory, name: str, proposal: Proposal, *by: str) -> None:
+    """Show the request to the nodes in `by`, and deliver their introductions to node `name`."""
+    for each in by:
+        vault.node(each).introduction_exchange.sign_introductions(vault.documents(proposal))
+        for word in vault.members[each].store.introductions.for_request(proposal.intent.digest().hex()):
+            vault.members[name].store.introductions.add(word)
+
+
+@pytest.mark.slow
+def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: VaultHistory) -> None:
+    proposal = vault.share_to("signing-2", "cx", 2)
+    remove_pins(vault, "c", "x")
+    remove_pins(vault, "x", *"abc")
+    judge: Callable[[str], object] = lambda name: vault.judge(name, proposal, LETTING)  # noqa: E731
+    # Whoever joins has the anchor, which leads to those who hold the key.
+    assert vault.judge("x", proposal, LETTING).voter
+    assert refusal(lambda: vault.judge("x", proposal)) == "unpinned_node"
+    deliver_introductions(vault, "c", proposal, "a")
+    assert refusal(lambda: judge("c")) == "unpinned_node"
+    deliver_introductions(vault, "c", proposal, "b")
+    assert vault.judge("c", proposal, LETTING).voter
+    by = "compared by a, b" if vault.id("a") < vault.id("b") else "compared by b, a"
+    assert f"{vault.id('x')}  NOT PINNED  ({by})" in run_ok(vault.folder("c"), "pins")
+    store = vault.members["c"].store
+    pins = {each.node_id: each for each in store.pins.all()}
+    words = store.introductions.for_request(proposal.intent.digest().hex())
+    shown = describe_request(
+        ShownRequest.from_documents(vault.documents(proposal), pins, vault.id("c"), introduced=words)
+    )
+    assert f"{vault.id('x')}  NOT PINNED, {by}" in shown
+    assert refusal(lambda: vault.judge("c", proposal)) == "unpinned_node"
+    # The next request needs words of its own.
+    again = vault.share_to("signing-3", "cx", 2)
+    assert refusal(lambda: vault.judge("c", again, LETTING)) == "unpinned_node"
+    # What the operator has taken back nobody overrides, until it is pinned again.
+    folder = as_key_file(
+        SimpleNamespace(state=vault.folder, store=lambda name: vault.members[name].store), "c"
+    )
+    run_ok(folder, "unpin", vault.id("x"))
+    assert refusal(lambda: judge("c")) == "unpinned_node"
+    assert "not_pinned" in run(folder, "unpin", vault.id("x")).output
+    vault.pin("c", "x")
+    assert vault.judge("c", proposal).voter
+
+
+@pytest.mark.slow
+def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: VaultHistory) -> None:
+    proposal = vault.share_to("signing-2", "xy", 2)
+    digest = proposal.intent.digest().hex()
+    remove_pins(vault, "a", "y")
+    for name in "abdx":
+        assert vault.node(name).decisions.handle_presented(vault.documents(proposal), LETTING)
+    said = {
+        name: {each.node_id for each in vault.members[name].store.introductions.for_request(digest)}
+        for name in "abdx"
+    }
+    # Whether the request is refused for the other one or not.
+    assert (said["a"], said["b"]) == ({vault.id("x")}, {vault.id("x"), vault.id("y")})
+    # Nobody asks for the word of who holds no share of the group that deals.
+    assert said["d"] == said["x"] == set()
+    # Nor is a replaced node brought back.
+    vault.members["c"].store.anchors.revoke(VAULT, vault.id("x"))
+    vault.node("c").introduction_exchange.sign_introductions(vault.documents(proposal))
+    assert [each.node_id for each in vault.members["c"].store.introductions.for_request(digest)] == [
+        vault.id("y")
+    ]
+
+
+@pytest.mark.slow
+def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: VaultHistory) -> None:
+    kept = vault.reshare("abx", 2)
+    lost = kept.but(replaces=vault.replaced({"c": "x"}))
+    remove_pins(vault, "b", "x")
+    for proposal in (kept, lost):
+        deliver_introductions(vault, "b", proposal, *"ac")
+    assert vault.judge("b", kept, LETTING).voter
+    assert refusal(lambda: vault.judge("b", lost, LETTING)) == "unpinned_node"
+
+
+@pytest.mark.slow
+def test_the_rules_that_join_writes_have_a_line_for_it(tmp_path: Path) -> None:
+    run_ok(tmp_path / "n", "init")
+    rules = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
+    (tmp_path / "n" / "policy.toml").write_text(rules)
+    assert "may introduce" not in run_ok(tmp_path / "n", "policy")
+    (tmp_path / "n" / "policy.toml").write_text(rules.replace("# introductions", "introductions"))
+    assert "may introduce nodes that you have not pinned: *" in run_ok(tmp_path / "n", "policy")

@@ -1,0 +1,94 @@
+"""No request leaves a vault whose policy can never change again (R12)."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.signers.builders import vault_policy
+from tests.signers.checks.test_erase_verification import approve_on_node
+from tests.signers.checks.test_governance_changes import record_governance_change
+from tests.signers.checks.test_passkeys import stored_record
+from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory, refusal
+from wire.intents.intent import POLICY_CHANGE, SIGN
+
+pytestmark = pytest.mark.slow
+LOCKS = "locks_vault"
+
+
+def require_three(vault: VaultHistory) -> None:
+    record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
+
+
+def test_a_policy_must_allow_the_next_policy_change(vault: VaultHistory) -> None:
+    without = {type: who for type, who in POLICY.creators.items() if type != POLICY_CHANGE}
+    for changes in (
+        {"required_approvals": 4},
+        {"creators": without},
+        {"creators": {**POLICY.creators, POLICY_CHANGE: ()}},
+    ):
+        assert refusal(lambda changes=changes: vault.judge("a", vault.change_policy(**changes))) == LOCKS
+    assert vault.judge(
+        "a", vault.change_policy(required_approvals=3, creators={**POLICY.creators, SIGN: ()})
+    ).voter
+    vault.members["a"].store.anchors.revoke(VAULT, vault.id("c"))
+    assert refusal(lambda: vault.judge("a", vault.change_policy(required_approvals=3))) == LOCKS
+
+
+def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault: VaultHistory) -> None:
+    require_three(vault)
+    for name, proposal in (
+        ("a", vault.reshare("ab", 2)),
+        ("a", vault.change_role(SIGNING)),
+        ("a", vault.share_to("recovery-2", "xy", 2, "recovery")),
+        ("f", vault.reshare("fg", 2, SPARE)),
+        ("f", vault.recover_into("main-2", "xy", 2)),
+    ):
+        assert refusal(lambda name=name, proposal=proposal: vault.judge(name, proposal)) == LOCKS
+    assert vault.judge("a", vault.reshare("abx", 2)).voter
+    assert vault.judge("a", vault.share_to("signing-2", "xy", 2)).voter
+
+
+def test_a_first_key_needs_them_too(tmp_path) -> None:
+    vault = VaultHistory(tmp_path, "ab")
+    vault.policy = replace(POLICY, required_approvals=3)
+    assert refusal(lambda: vault.judge("a", vault.key_gen("ab"))) == LOCKS
+    vault.close()
+
+
+def test_a_pending_policy_counts_too(vault: VaultHistory) -> None:
+    approve_on_node(vault, "a", vault.change_policy(required_approvals=3))
+    assert refusal(lambda: vault.judge("a", vault.reshare("ab", 2))) == LOCKS
+    assert vault.judge("b", vault.reshare("ab", 2)).voter
+
+
+def test_a_node_that_main_needs_is_not_replaced_in_another_group_first(vault: VaultHistory) -> None:
+    vault.run(vault.share_to("signing-2", "acd", 2), "ab")
+
+    def replace_node(old: str):
+        return vault.reshare("acd".replace(old, "x"), 2, "signing-2", {old: "x"})
+
+    assert vault.judge("a", replace_node("c")).voter
+    require_three(vault)
+    assert refusal(lambda: vault.judge("a", replace_node("c"))) == LOCKS
+    assert vault.judge("a", replace_node("d")).voter
+
+
+def test_all_holders_can_change_a_policy_that_requires_more_than_all(vault: VaultHistory) -> None:
+    """Older nodes accepted such a policy, and a withheld change can still meet a smaller roster."""
+    record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=4), *"ab"))
+    assert refusal(lambda: vault.judge("a", vault.sign())) == "bad_eligible"
+    repair = vault.change_policy(required_approvals=2)
+    assert vault.judge("a", repair).voter
+    record_governance_change(vault, vault.decide(repair, *"ab"))
+    assert refusal(lambda: vault.judge("a", vault.sign())) == "bad_decree"
+    vault.decrees[-1] = vault.decree(vault.decide(repair, *"abc"))
+    assert vault.judge("a", vault.sign()).voter
+
+
+def test_a_first_policy_that_allows_no_change_is_an_alarm(world) -> None:
+    """Earlier releases allowed such a vault, but its holders must know."""
+    for creators, by_code in ((POLICY.creators, True), ({"KeyGen": ("robot",)}, False)):
+        policy = vault_policy(creators=creators, export_approvals=2 * by_code)
+        request = world.open_request(policy=policy)
+        world.sync("a")
+        assert world.nodes["a"].check(stored_record(world, request)).by_code == by_code

@@ -1,0 +1,500 @@
+"""Each step of a node's request checks by itself, without a coordinator or a ceremony runner."""
+
+from dataclasses import astuple, replace
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from signers.checks import RequestChecks, approvals, decision_facts, former_main_group, intent_checks
+from signers.checks import pending_restrictions as restrictions
+from signers.checks.freeze_checks import check_not_frozen, describe_freeze, verify_and_store_freeze
+from signers.checks.gap_fillers import classify_signed, load_nonce_history
+from signers.checks.local_policy import DENY_ALL
+from signers.checks.requesters import (
+    bind_external_id,
+    check_signed_request,
+    load_requester,
+    vetoed_id_subject,
+)
+from signers.checks.rule_input import RuleInput
+from signers.checks.vote_counting import Exclusions, check_approval, check_dealers, check_no_veto, count_votes
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments
+from signers.errors import NodeError, RefusalError
+from signers.store.tables.requests import OPERATOR, RULE
+from tests.chains.call_builders import BOOK, SUPPLY_ENTRY, batch_of, supply
+from tests.chains.evm_builders import USDC_TEXT
+from tests.chains.psbt_builders import Coin, payment
+from tests.signers.checks import test_spending_limits as limits
+from tests.signers.checks.test_erase_verification import approve_on_node, verify
+from tests.signers.checks.test_governance_changes import record_governance_change
+from tests.signers.checks.test_recorded_decisions import (
+    SENDER,
+    change_book,
+    decided,
+    identify,
+    pay,
+    pin_anchor,
+    save,
+)
+from tests.signers.checks.test_verdict_conditions import POLICY, STRICTER, pending, request, rules, vetoed
+from tests.signers.vault_history import RULES, SIGNING, VAULT, VaultHistory, now_ms, refusal
+from tests.wire import builders
+from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
+from tests.wire.signed_requests import evm_body, forwarded
+from tests.wire.signing import test_signed_request as signed
+from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, allowed_protocols
+from wire.intents.intent import MAX_LIFETIME_MS, Intent, RetiredSets
+from wire.intents.payloads import derive_items
+from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.policy.address_book import NamedContract
+from wire.policy.vault_policy import SpendingTier
+from wire.signing.conflict_keys import conflict_keys
+from wire.signing.fee_bump import build_replacement_batch
+from wire.signing.signed_request import hash_payments
+from wire.votes.freeze import MAX_AHEAD_MS, SignedFreeze
+from wire.votes.vote_checks import holder_cards
+
+
+def code_of(check, *arguments: Any, **options: Any) -> str:
+    """Return the code of the check's refusal, or "" if it passes."""
+    try:
+        check(*arguments, **options)
+    except RefusalError as error:
+        return error.code
+    return ""
+
+
+# Votes
+
+
+def test_r13_withdrawn_and_replaced_holders_do_not_count_and_are_named() -> None:
+    asked, both = request(), node_ids("dave", "erin")
+    for exclusions in (vetoed("erin", "withdraw"), Exclusions(revoked=frozenset(both[1:]))):
+        with pytest.raises(RefusalError, match=f"no valid approval from {both[1]}$"):
+            count_votes(asked.intent, asked.manifest, POLICY, both, exclusions)
+    with pytest.raises(RefusalError, match="no other eligible holders"):
+        count_votes(asked.intent, asked.manifest, STRICTER, both, Exclusions())
+
+
+def test_a_refusal_says_who_rejected_the_request() -> None:
+    for name, who in (("dave", "the holder of this node"), ("erin", card("erin").node_id)):
+        with pytest.raises(RefusalError, match=f"{who} has rejected"):
+            check_no_veto(vetoed(name, "reject"), card("dave").node_id)
+
+
+def test_r15_a_request_and_its_approvals_are_valid_up_to_the_exact_limits() -> None:
+    asked, cards = intent(expires=NOW + MAX_LIFETIME_MS), holder_cards(builders.main_group(), None)
+    first = NOW - intent_checks.CLOCK_SKEW_MS
+    times = first - 1, first, asked.expires - 1, asked.expires
+    assert [code_of(intent_checks.check_time, asked, now) for now in times] == [
+        "not_yet_valid",
+        "",
+        "",
+        "expired",
+    ]
+    for expires in (NOW, asked.expires + 1):
+        assert code_of(intent_checks.check_time, replace(asked, expires=expires), NOW) == "lifetime_too_long"
+    for time in (NOW, asked.expires):
+        check_approval(approval("bob", asked.digest(), time=time), asked, asked.digest(), cards)
+
+
+def test_r9_a_decision_is_signed_by_a_holder_for_this_request_and_only_an_approval_can_be_late() -> None:
+    asked, cards = intent(), holder_cards(builders.main_group(), None)
+    digest, late = asked.digest(), asked.expires + 1
+    for decision, code in (
+        (approval("bob", bytes(32)), "approval_of_other_request"),
+        (approval("mallory", digest), "unknown_approver"),
+        (replace(approval("bob", digest), time=NOW + 1), "forged_approval"),
+        (approval("bob", digest, time=late), "approval_out_of_time"),
+        (approval("bob", digest, "reject", late), ""),
+    ):
+        assert code_of(check_approval, decision, asked, digest, cards) == code
+
+
+def test_r21_the_dealers_are_exactly_t_eligible_holders() -> None:
+    approved = node_ids("alice", "bob", "carol", "judy")
+    for names in (["alice"], ["alice", "bob", "carol"], ["alice", "judy"]):
+        assert code_of(check_dealers, intent("Reshare"), node_ids(*names), approved) == "bad_dealers"
+
+
+def test_r13_only_vetoes_are_kept_and_a_withdrawal_is_news_once(store) -> None:
+    asked, cards = pay(1), holder_cards(builders.main_group(), None)
+    digest = save(store, asked)
+
+    def record(*decisions: tuple[str, str]) -> bool:
+        votes = [approval(name, asked.digest(), decision) for name, decision in decisions]
+        return approvals.record_vetoes(store, cards, asked.digest(), votes, ())
+
+    assert not record(("alice", "approve"))
+    assert store.requests.decisions(digest) == []
+    assert record(("alice", "withdraw"))
+    assert not record(("alice", "withdraw"))
+    assert record(("bob", "withdraw"), ("alice", "withdraw"))
+    assert decided(store, pay(2)) == "REJECTED BEFORE"
+
+
+# Pending changes
+
+
+def after(states, type: str = "Sign", **changes: Any) -> str:
+    asked = RuleInput(request(type, **changes).intent, now=NOW)
+    return code_of(restrictions.rules_after_changes, states, rules(), asked)
+
+
+def test_r12_a_pending_policy_restricts_only_requests_that_use_the_key() -> None:
+    states = pending(original_main="signing") + pending(builders.policy())
+    assert (after(states), after(states, "Export"), after(states, "Refresh")) == ("pending_change",) * 2 + (
+        "",
+    )
+    assert not after(pending(replace(POLICY, creators={"Sign": ("robot",)})), "Refresh")
+
+
+@pytest.mark.parametrize(("old_main", "refused"), [("retired", ["Sign", "Export"]), ("signing", ["Export"])])
+def test_r16_a_pending_role_change_restricts_only_the_old_main_group(old_main, refused) -> None:
+    states = pending(original_main=old_main)
+    for source, expected in ((intent("Export").source, refused), (intent("Sign").source, [])):
+        assert [type for type in ("Sign", "Export") if after(states, type, source=source)] == expected
+
+
+def test_only_a_signature_waits_for_the_address_book_of_a_pending_policy(store) -> None:
+    change_book(store, BOOK, attached=False)
+    assert code_of(restrictions.load_pending_states, store, pay(1)) == "missing_attachment"
+    states = restrictions.load_pending_states(store, intent("PolicyChange"))
+    assert [state.policy and state.policy.book.hash for state in states] == [None, BOOK.hash]
+
+
+# Attachments
+
+
+def attach(store, **changes: Any) -> str:
+    """Store the address book of a policy without its descriptors, and return the policy's text."""
+    policy = replace(POLICY, **{"book": BOOK} | changes)
+    store.attachments.add(policy.book.encode().decode())
+    return policy.encode().decode()
+
+
+def test_r12_a_request_needs_only_the_attachments_that_it_uses_or_adopts(store) -> None:
+    def check(type: str, *policies: str) -> str:
+        return code_of(intent_checks.check_attachments, store.attachments, intent(type), policies)
+
+    plain, missing = POLICY.encode().decode(), replace(POLICY, book=BOOK).encode().decode()
+    assert (check("Sign", missing), check("Refresh", missing)) == ("missing_attachment", "")
+    contract = NamedContract("USDC", "chain 1", USDC_TEXT, descriptor=bytes(32))
+    described = attach(store, book=replace(BOOK, contracts=(contract,)))
+    assert check("KeyGen", described) == check("PolicyChange", plain, described) == "missing_attachment"
+    assert (
+        check("Sign", described) == check("PolicyChange", described, described) == check("KeyGen", "") == ""
+    )
+    assert check("Sign", attach(store, spending=(SpendingTier({"DAI": 1}, 3),))) == "bad_vault_policy"
+    assert code_of(intent_checks.load_vault_policy, store.attachments, "{") == "bad_vault_policy"
+
+
+# Former Main groups
+
+
+def role_change(time: int, source: str, target: str, old_main: str, role: str = "main") -> Intent:
+    change = intent("RoleChange", not_before=time, expires=time + DAY, original_main=old_main)
+    return replace(
+        change,
+        source=replace(change.source, group_id=source, role=role),
+        target=replace(change.target, group_id=target),
+    )
+
+
+RECOVERY = intent("Recovery", not_before=1, retires=(RetiredSets("a", 1, bytes(32)),))
+
+
+@pytest.mark.parametrize(
+    ("changes", "first", "outcomes"),
+    [
+        ([role_change(1, "a", "z", "signing")], "", {"a": "signing"}),
+        ([role_change(10, "a", "b", "signing")], "a", {}),
+        ([replace(RECOVERY, source=None), role_change(2, "a", "z", "signing")], "a", {"a": "signing"}),
+        ([role_change(1, "r", "z", "retired", "recovery")], "a", {"a": "retired"}),
+        ([role_change(1, "r", "z", "retired", "recovery")], "", {}),
+        ([role_change(2, "b", "a", "retired"), role_change(1, "a", "b", "signing")], "a", {"b": "retired"}),
+        ([RECOVERY], "a", {"a": "retired"}),
+    ],
+)
+def test_r16_the_applied_changes_tell_what_became_of_each_former_main_group(changes, first, outcomes) -> None:
+    known = replace(anchor(), main_group_id="z", main_since=9)
+    assert former_main_group._replay_outcomes(known, changes, first) == outcomes
+
+
+def test_r16_an_upgraded_node_reads_the_role_changes_of_each_vault_separately(lone, store) -> None:
+    pin_anchor(lone, replace(anchor(), main_group_id="z", main_since=9))
+    foreign = replace(role_change(1, "b", "z", "signing"), vault_id="other")
+    for change in (role_change(1, "a", "z", "signing"), foreign):
+        store.history.save(
+            HistoryDocuments(change.encode().decode(), "{}", "", "{}", "", (), b""), proved=True
+        )
+    RequestChecks(store, lone.data_key)
+    assert [store.anchors.was_kept_for_signing(builders.VAULT, each) for each in "ab"] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("first_main", "role", "code"), [("", "main", ""), ("b", "main", "source_not_main"), ("b", "signing", "")]
+)
+def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_time(
+    store, monkeypatch, first_main, role, code
+) -> None:
+    monkeypatch.setattr(store.anchors, "group_of", lambda _: first_main)
+    changes = [role_change(1, "r", "z", "signing", "recovery")]
+    shown = SimpleNamespace(verify_past_main_changes=lambda _: changes)
+    known, source = replace(anchor(), main_group_id="z", main_since=9), intent("Sign").source
+    source = replace(source, group_id="a", role=role)
+    assert code_of(former_main_group.check_kept_for_signing, store.anchors, known, source, shown) == code
+
+
+# Freezes
+
+
+def test_a_freeze_gives_its_reason_and_leaves_repairs_possible() -> None:
+    freeze = SignedFreeze(VAULT, card("bob"), NOW, "")
+    assert describe_freeze(replace(freeze, reason="theft")) == f"{describe_freeze(freeze)[:-1]}: theft."
+    codes = [code_of(check_not_frozen, intent(type), [freeze]) for type in ("Sign", "Refresh")]
+    assert codes == ["frozen", ""]
+
+
+@pytest.mark.slow
+def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHistory, monkeypatch) -> None:
+    node, now = vault.members["d"], now_ms()
+    monkeypatch.setattr(node.store, "now", lambda: now)
+
+    def offer(name: str, *chain, key: str = "", **changes: Any) -> str:
+        freeze = replace(SignedFreeze(VAULT, vault.members[name].card, now, ""), **changes)
+        freeze = freeze.signed_by(vault.members[key or name].identity.sign)
+        return code_of(verify_and_store_freeze, node.store, node.data_key, freeze, chain)
+
+    assert offer("e", key="x") == offer("e", time=now + MAX_AHEAD_MS + 1) == "bad_freeze"
+    assert offer("e", vault_id="other") == "no_anchor"
+    assert offer("f") == offer("x", *vault.certificates) == "not_a_holder"
+    node.store.anchors.revoke(VAULT, vault.id("a"))
+    assert offer("a", vault.certificates[0]) == "revoked_node"
+    assert node.store.freezes.active(VAULT) == []
+    assert offer("f", *vault.certificates) == offer("e", time=now + MAX_AHEAD_MS) == ""
+    newer = replace(vault.members["e"].card, version=2)
+    node.store.cards.remember(
+        replace(newer, signature=vault.members["e"].identity.sign(newer.signed_bytes()))
+    )
+    assert offer("e") == "bad_freeze"
+
+
+# The order of the steps
+
+
+def test_an_upgraded_node_records_older_decisions_before_its_first_check(lone, store) -> None:
+    save(store, pay(1), "reject")
+    store.set_setting(decision_facts._UPGRADED, "")
+    RequestChecks(store, lone.data_key)
+    assert decided(store, pay(2))
+
+
+def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its_nonce(lone, store) -> None:
+    pin_anchor(lone, anchor())
+    batch, now = batch_of(supply(5)), now_ms()
+    asked = request(policy=replace(POLICY, book=BOOK), sign=batch, not_before=now, expires=now + DAY)
+    uncounted = SUPPLY_ENTRY | {"arguments": SUPPLY_ENTRY["arguments"] | {"amount": "any"}}
+    local = limits.rules({"vaults": ["0" * 32], "calls": [uncounted]}, {"calls": [SUPPLY_ENTRY]})
+    digest, record = save(store, asked.intent), identify(store, asked.intent)
+    lone.checks.confirm(asked, local)
+    (spent,) = store.payments.last_24_hours(builders.VAULT, now_ms(), "")
+    assert 5 * 10**6 in [amount for _, amount in spent.paid]
+    assert store.signed_requests.binding(record)
+    assert [
+        each.digest for each in store.signed_nonces.find_conflicting(conflict_keys(asked.intent), "")
+    ] == [digest]
+
+
+@pytest.mark.slow
+def test_the_checks_that_need_no_share_set_come_first(vault: VaultHistory) -> None:
+    sign, store = vault.sign(), vault.members["a"].store
+    assert refusal(lambda: vault.judge("a", vault.change_policy(book=BOOK))) == "missing_attachment"
+    assert vault.judge("a", change := vault.change_policy(erase_grace=1)).new_policy == change.new_policy
+    vault.judge("a", sign, signed_request="{}")
+    assert "not valid for this intent" in load_requester(store, sign.intent).problem
+    approve_on_node(vault, "a", sign)
+    store.request_ids.close(sign.intent.digest().hex(), "Cancelled")
+    assert refusal(lambda: vault.judge("a", sign, manifest="{}")) == "already_ended"
+
+
+@pytest.mark.slow
+def test_a_refused_request_is_due_unless_it_still_has_to_wait(vault: VaultHistory) -> None:
+    refresh, node = vault.refresh(), vault.members["a"]
+    approve_on_node(vault, "a", refresh)
+    record = node.store.requests.get(refresh.intent.digest().hex())
+    due = [node.checks.is_due(record, each) for each in (rules(delay=60), RULES, DENY_ALL)]
+    assert due == [False, True, True]
+
+
+@pytest.mark.slow
+def test_r20_the_last_attempt_starts_and_only_a_stored_request_resumes(vault: VaultHistory) -> None:
+    sign = vault.decide(vault.sign().but(eligible=vault.ids("ab")), *"ab")
+    assert vault.start("a", sign, "ab", attempt=MAX_ATTEMPTS).voter
+    assert code_of(vault.members["a"].checks.load_started, "00" * 32, ()) == "request_missing"
+
+
+@pytest.mark.slow
+def test_r16_an_erase_is_verified_under_the_newest_policy(vault: VaultHistory) -> None:
+    outdated = vault.erase(SIGNING)
+    record_governance_change(vault, vault.decide(vault.change_policy(erase_grace=1), *"ab"))
+    assert not verify(vault, vault.erase(SIGNING)).voter
+    assert refusal(lambda: verify(vault, outdated)) == "unknown_policy"
+
+
+@pytest.mark.slow
+def test_r16_an_approver_of_a_promotion_approves_no_erase_of_that_group(vault: VaultHistory) -> None:
+    approve_on_node(vault, "a", vault.change_role(SIGNING, old_main="signing"))
+    assert refusal(lambda: vault.judge("a", vault.erase(SIGNING))) == "may_be_main"
+
+
+@pytest.mark.slow
+def test_an_accepted_overlap_needs_no_new_acceptance_for_a_refresh(vault: VaultHistory) -> None:
+    vault.run(vault.share_to("recovery-2", "ab", 2, "recovery").but(overlap_accepted=True), "ab")
+    assert vault.judge("a", vault.refresh("recovery-2")).voter
+
+
+def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_read(lone) -> None:
+    root = builders.EXPECTED[0].extended()
+    psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
+    batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
+    text = intent("Sign", sign=batch, protocol=allowed_protocols("Sign", batch)[0]).encode().decode()
+    documents = RequestDocuments(text, "", "", "", "", (), (), ())
+    assert code_of(lone.checks.check_request, documents, RULES) == "mixed_networks"
+
+
+# Requesters and nonces
+
+
+def test_a_rule_lists_only_api_keys_and_never_repeats_another_value() -> None:
+    assert limits.rules({"requesters": ["*", f" 0x{'AB' * 32}"]}).rules[0].requesters == ("*", "ab" * 32)
+    with pytest.raises(NodeError, match=r"requesters\[0\]: must be"):
+        limits.rules({"requesters": ["secret"]})
+
+
+def test_r35_the_first_valid_signed_request_stays_and_backs_only_one_intent(store, monkeypatch) -> None:
+    monkeypatch.setattr(store, "now", lambda: NOW)
+    asked, copy = signed.INTENT, replace(signed.INTENT, nonce=bytes(32))
+
+    def shown(text: str, to: Intent = asked) -> str:
+        save(store, to)
+        check_signed_request(store, to, text, "")
+        return str(load_requester(store, to))
+
+    assert "no API client signed" in shown("")
+    assert shown("{}") != shown("[") != shown("{}")
+    assert shown(valid := forwarded(signed.CREATED)) == f"API key {signed.CLIENT.key}, external_id inv-17"
+    assert "API key" in shown("{}")
+    assert "already used for another intent" in shown(valid, copy)
+
+
+@pytest.mark.parametrize(("age", "verified"), [(DAY, True), (DAY + 1, False)])
+def test_r35_a_fee_bump_of_an_expired_request_counts_only_if_the_node_signed_that(store, age, verified):
+    first = signed.CLIENT.call(signed.PATH, evm_body(signed.PAYMENT), NOW - age)
+    text = forwarded(first, signed.CLIENT.call(signed.REPLACE, {"external_id": "inv-17"}, NOW))
+    bump = replace(signed.INTENT, sign=build_replacement_batch(signed.INTENT, None, call_off=False))
+    check_signed_request(store, bump, text, "")
+    assert bool(load_requester(store, bump).api_key) == verified
+    store.signed_requests.bind(store.signed_requests.get(bump.digest().hex()), "earlier")
+    assert load_requester(store, bump).api_key
+
+
+def test_r35_an_external_id_stays_with_the_payments_that_the_node_has_signed(store) -> None:
+    identify(store, first := pay(1))
+    identify(store, second := pay(2), payments_hash="others")
+    identify(store, invalid := pay(3), problem="invalid", payments_hash="third")
+    for asked in (invalid, pay(4), first):
+        bind_external_id(store, asked)
+    assert load_requester(store, first).api_key
+    assert "already signed different payments" in load_requester(store, second).problem
+
+
+@pytest.mark.parametrize("transfer", ["", "transfer"])
+@pytest.mark.parametrize("cancels", [False, True])
+def test_r35_a_veto_of_an_id_ends_only_when_the_node_signs_the_payment(store, transfer, cancels) -> None:
+    vetoed_request, again, signs = pay(1), pay(1, description="Again"), pay(1, description="Signed")
+    fields = {"payments_hash": hash_payments(signs) if not transfer else "p", "transfer_hash": transfer}
+    if cancels:
+        # The cancellation of a Bitcoin payment is not empty either.
+        signs = filler(1) if transfer else pay(1, SENDER)
+    for each in (vetoed_request, again, signs):
+        identify(store, each, **fields)
+    decision_facts.record_veto(store, save(store, vetoed_request, "reject"))
+    assert load_requester(store, vetoed_request).api_key
+    assert "a holder rejected" in load_requester(store, again).problem
+    bind_external_id(store, signs)
+    assert bool(load_requester(store, again).api_key) != cancels
+
+
+def test_r35_a_payment_with_another_nonce_binds_an_id_whose_cancellation_was_signed(store) -> None:
+    cancellation, cancelled, paid = filler(1), pay(1), pay(2)
+    for each, nonce in ((cancellation, 1), (cancelled, 1), (paid, 2)):
+        identify(store, each, payments_hash=f"nonce {nonce}", transfer_hash="transfer")
+    bind_external_id(store, cancellation)
+    assert load_requester(store, cancelled).api_key
+    # Only a rule for any requester, or the holder, can approve this payment.
+    assert not load_requester(store, paid).api_key
+    for each in (paid, cancellation, cancelled):
+        bind_external_id(store, each)
+        assert "already signed different payments" in load_requester(store, cancelled).problem
+    assert load_requester(store, paid).api_key
+
+
+def filler(nonce: int, **changes: Any) -> Intent:
+    return pay(nonce, SENDER, value=0, **changes)
+
+
+def record_signature(store, asked: Intent, origin: str = OPERATOR) -> str:
+    digest = save(store, asked, "approve", origin)
+    store.signed_nonces.record(conflict_keys(asked), digest, classify_signed(store, asked))
+    return digest
+
+
+def test_r35_a_cancellation_of_an_unsigned_transfer_cannot_take_another_payment_s_nonce(store) -> None:
+    record_signature(store, pay(1))
+
+    def is_verified(asked: Intent, transfer: str = "transfer") -> bool:
+        identify(store, asked, transfer_hash=transfer)
+        return bool(load_requester(store, asked).api_key)
+
+    assert not is_verified(filler(1))
+    assert is_verified(filler(2))
+    assert is_verified(pay(1, value=5))
+    assert is_verified(filler(1, description="A cancellation that names its nonce"), "")
+
+
+def test_r35_a_nonce_s_history_tells_payments_from_fillers_and_rules_from_holders(store) -> None:
+    both = pay(4, sign=limits.make_batch(*(each.sign.items[0].message for each in (pay(4), filler(5)))))
+    signatures = [(pay(1), RULE), (filler(1), RULE), (filler(2), RULE), (filler(3), OPERATOR), (both, RULE)]
+    for asked, origin in signatures:
+        record_signature(store, asked, origin)
+    history = [astuple(load_nonce_history(store, pay(nonce, value=9))) for nonce in (1, 2, 3, 5)]
+    assert history == [(True, False), (False, True), (False, False), (True, False)]
+    batch = limits.make_batch(*(pay(nonce, value=9).sign.items[0].message for nonce in (1, 2)))
+    assert astuple(load_nonce_history(store, pay(1, sign=batch))) == (True, True)
+
+
+def test_r35_a_nonce_s_history_survives_compaction(store) -> None:
+    record = store.requests.get(record_signature(store, pay(1)))
+    store.signed_nonces.compact(record, conflict_keys(pay(1)), classify_signed(store, pay(1)))
+    assert load_nonce_history(store, filler(1)).has_payment
+
+
+def test_r35_a_vetoed_id_covers_a_transfer_with_any_nonce_and_other_payments_only_exactly(store) -> None:
+    def subject(payments: str, transfer: str) -> str:
+        return vetoed_id_subject(identify(store, pay(1), payments_hash=payments, transfer_hash=transfer))
+
+    assert subject("one", "transfer") == subject("two", "transfer")
+    assert subject("one", "") != subject("two", "")
+
+
+def test_signed_requests_are_kept_only_while_they_are_needed(store) -> None:
+    table, now = store.signed_requests, now_ms()
+    old = identify(store, pay(1), keep_until=now + DAY)
+    assert not table.add(replace(old, message_hash="another"), now)
+    orphan = identify(store, pay(2), problem="invalid")
+    identify(store, pay(3))
+    assert table.get(orphan.digest)
+    table.add(replace(orphan, digest="00", message_hash="00"), now + DAY + 1)
+    assert (table.get(old.digest), table.get(orphan.digest)) == (None, None)

@@ -1,0 +1,162 @@
+"""Tests of the node's one decision: what needs the node itself, and the last check before a share leaves."""
+
+from dataclasses import replace
+
+import pytest
+
+from signers.checks import verdict
+from signers.checks.node_snapshot import take_snapshot
+from signers.errors import RefusalError
+from signers.store.tables.shares import Quarantine
+from tests.chains.evm_builders import PAYEE, abi_call, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.builders import vault_policy
+from tests.signers.checks.test_passkeys import logged_codes, stored_record, write_policies
+from tests.signers.checks.test_spending_limits import ETH, make_batch
+from tests.signers.checks.test_weaker_protection import freeze
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.vault_history import VaultHistory
+from tests.signers.workflow.test_notifier import text_to_sign
+from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.summaries.changes import list_changes
+from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
+
+FEWER_PEOPLE = "People needed besides the service signers"
+
+
+def test_the_verdict_depends_on_the_snapshot_alone(keyed: World) -> None:
+    node, request = keyed.nodes["a"], text_to_sign(keyed)
+    keyed.sync("a")
+    checked = node.check(stored_record(keyed, request))
+    known = replace(take_snapshot(node.store, node.data_key, checked, node.policy()), load_warnings=tuple)
+    node.store.close()
+    assert verdict.decide(checked, known) == checked.verdict
+    assert verdict.decide(checked, replace(known, fits_notification=False)).action == "node"
+    for change, code in (
+        ({"now": checked.intent.expires}, "expired"),
+        ({"final_state": "Cancelled"}, "already_ended"),
+        ({"policy_hash": bytes(32)}, "unknown_policy"),
+        ({"source_retired": True}, "source_retired"),
+    ):
+        with pytest.raises(RefusalError) as caught:
+            verdict.decide(checked, replace(known, **change))
+        assert caught.value.code == code
+    keyed.reopen("a")
+
+
+@pytest.mark.parametrize(
+    ("batch", "action"),
+    [
+        (make_batch(transaction(PAYEE, value=ETH)), "passkey"),
+        (SignBatch("ed25519", "none", (BatchItem(bytes(range(32))),)), "node"),
+        (make_batch(transaction(PAYEE, abi_call("drain(uint256)", 1))), "node"),
+        (make_batch(transaction(PAYEE, abi_call("deposit()"), value=ETH)), "node"),
+    ],
+    ids=["payment", "digest", "unknown call", "unlisted contract"],
+)
+def test_r33_a_passkey_alone_approves_no_more_than_a_code(
+    keyed: World, batch: SignBatch, action: str
+) -> None:
+    node = keyed.nodes["a"]
+    node.add_passkey(Authenticator().credential("key"))
+    node.set_method("passkey")
+    write_policies(keyed, ASK_POLICY.replace("1", '3\npasskey_alone = ["Sign"]') + "bare_digests = true\n")
+    request = keyed.ask.sign(batch)
+    keyed.sync("a")
+    assert node.check(stored_record(keyed, request)).verdict.action == action
+
+
+@pytest.fixture(scope="module")
+def with_service(tmp_path_factory):
+    vault = VaultHistory(tmp_path_factory.mktemp("service"), "abcfgs", {"s": "service"})
+    vault.run(vault.key_gen("abc"))
+    vault.give_anchor("a", *"fgs")
+    vault.run(vault.share_to("recovery-1", "fg", 2, "recovery"), "ab")
+    yield vault
+    vault.close()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("propose", "approvals", "people"),
+    [
+        (lambda vault: vault.reshare("abs", 2), 2, ("2", "1")),
+        (lambda vault: vault.reshare("abcs", 3), 2, None),
+        (lambda vault: vault.reshare("abcs", 3), 3, ("3", "2")),
+        (lambda vault: vault.reshare("ab", 2), 2, None),
+        (lambda vault: vault.share_to("signing-1", "as", 2), 2, ("2", "1")),
+        (lambda vault: vault.recover({"c": "s"}), 2, ("2", "1")),
+    ],
+    ids=["replaces a person", "joins", "replaces a vote", "no service signer", "new group", "recovery"],
+)
+def test_r1_fewer_people_are_an_alarm(with_service: VaultHistory, propose, approvals: int, people) -> None:
+    proposal = propose(with_service)
+    policy = vault_policy(required_approvals=approvals)
+    documents = ParsedDocuments(proposal.intent, proposal.manifest, proposal.source_manifest, policy, None)
+    rows = [
+        (row.before, row.after) for row in list_changes(documents) if row.what == FEWER_PEOPLE and row.alarm
+    ]
+    assert rows == ([people] if people else [])
+    if approvals == 2:
+        assert with_service.judge("a", proposal).by_code == (people is None)
+
+
+@pytest.mark.slow
+def test_r1_a_recovery_that_keeps_a_known_service_signer_is_no_alarm(with_service: VaultHistory) -> None:
+    proposal, context = with_service.recover({"c": "s"}), VaultContext(old_main=GroupQuorum(2, 3, services=1))
+    documents = ParsedDocuments(
+        proposal.intent, proposal.manifest, proposal.source_manifest, proposal.policy, None, context
+    )
+    assert not any(row.alarm for row in list_changes(documents))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("holders", "alarm"), [("abs", True), ("abcs", False), ("abc", False)])
+def test_r1_it_is_an_alarm_if_a_service_signer_becomes_indispensable(
+    with_service: VaultHistory, holders, alarm
+) -> None:
+    reshare, change = with_service.reshare(holders, 3), with_service.change_policy(required_approvals=3)
+    roster = replace(reshare.manifest, threshold=2)
+    for documents in (
+        ParsedDocuments(reshare.intent, reshare.manifest, reshare.source_manifest, reshare.policy, None),
+        ParsedDocuments(change.intent, roster, roster, change.policy, change.new_policy),
+    ):
+        alarms = [row.what for row in list_changes(documents) if row.alarm]
+        assert alarms == ["The group can act without its service signers"] * alarm
+    already = ParsedDocuments(reshare.intent, reshare.manifest, reshare.manifest, reshare.policy, None)
+    assert not any(row.alarm for row in list_changes(already))
+
+
+EVENTS = {
+    "frozen": freeze,
+    "no_rule": lambda world: write_policies(world, "version = 1", "a"),
+    "quarantined": lambda world: world.store("a").shares.set_quarantine(
+        Quarantine(VAULT, "main", 2, "rolled_back", "create a Refresh request", now_ms())
+    ),
+    "missing_approval": lambda world: world.store("a").anchors.revoke(VAULT, world.node_id("b")),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("code", EVENTS)
+@pytest.mark.parametrize("share", ["signature share", "key share"])
+def test_no_share_leaves_after_the_node_has_learned_something_against_it(keyed: World, share, code) -> None:
+    request = text_to_sign(keyed) if share == "signature share" else keyed.ask.share_to("signing", "ab")
+    keyed.approve(request, "a", "b")
+    keyed.sync("a", "a")
+    if share == "key share":
+        keyed.restart("a")
+    assert request.ceremony.spoke(1, 0)
+    EVENTS[code](keyed)
+    keyed.sync(*"bbaaa")
+    assert (request.state == SUCCEEDED, request.ceremony.spoke(1, 1)) == (False, False)
+    assert code in logged_codes(keyed)
+
+
+@pytest.mark.slow
+def test_requests_with_high_ids_do_not_push_a_running_ceremony_out_of_the_history(
+    keyed: World, monkeypatch
+) -> None:
+    monkeypatch.setattr("signers.store.tables.history.MAX_HISTORY_PER_VAULT", 1)
+    keyed.run(keyed.ask.refresh(request_id="0"))

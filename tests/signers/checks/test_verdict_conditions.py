@@ -1,0 +1,302 @@
+"""Each condition of the node's verdict by itself, on a request and a snapshot that need no store."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from signers.checks import verdict
+from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
+from signers.checks.local_policy import LocalPolicy, LocalRule
+from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.pending_restrictions import PendingState
+from signers.checks.request_warnings import RESTORED
+from signers.checks.requesters import VerifiedRequester
+from signers.checks.rule_input import RuleInput
+from signers.checks.vote_counting import Exclusions
+from signers.errors import RefusalError
+from signers.store.tables.pending_changes import PendingChange
+from signers.store.tables.shares import Quarantine
+from tests.chains.decoders.test_effects import SAFE, safe_exec_call
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, abi_call, transaction
+from tests.chains.library_transactions import library_batch
+from tests.signers.checks.test_spending_limits import ETH, make_batch
+from tests.wire.builders import (
+    GROUPS,
+    NOW,
+    VAULT,
+    approval,
+    card,
+    intent,
+    manifest,
+    node_ids,
+    policy,
+    reference,
+    rosters,
+)
+from wire.intents.intent import NAMED_FREEZES_SINCE, REQUEST_TYPES
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedContract
+from wire.summaries.documents import VaultContext
+from wire.votes.freeze import SignedFreeze
+
+POLICY = policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")), export_approvals=2)
+STRICTER = replace(POLICY, required_approvals=3)
+PAYMENT = make_batch(transaction(PAYEE, value=ETH))
+CLIENT = "ab" * 32
+QUARANTINE = Quarantine(VAULT, GROUPS["main"], 2, "rolled_back", "create a Refresh request", NOW)
+
+
+def request(type: str = "Sign", policy=POLICY, **changes: Any) -> CheckedRequest:
+    fields = {"sign": PAYMENT} if type == "Sign" else {}
+    new_policy = replace(STRICTER, predecessor=policy.hash()) if type == "PolicyChange" else None
+    return CheckedRequest(intent(type, **fields | changes), *rosters(type), policy, new_policy)
+
+
+def rules(action: str = "ask", *, version: int = 4, alone: tuple[str, ...] = (), **entries) -> LocalPolicy:
+    rule = LocalRule(types=REQUEST_TYPES, vaults=("*",), action=action, bare_digests=True, **entries)
+    return LocalPolicy(version=version, passkey_alone=alone, rules=(rule,))
+
+
+def decide(asked: CheckedRequest, **changes: Any) -> Verdict:
+    """Return the verdict of dave's node, which knows nothing against the request except for `changes`."""
+    now = changes.get("now", NOW)
+    requester = VerifiedRequester(CLIENT, "inv-17", "")
+    known = NodeSnapshot(
+        now=now,
+        rules=rules(),
+        card=card("dave"),
+        first_seen=NOW,
+        final_state="",
+        origin="operator",
+        exclusions=Exclusions(),
+        policy_hash=asked.intent.policy_hash if asked.intent.source else b"",
+        main_group_id=GROUPS["main"],
+        source_retired=False,
+        freezes=(),
+        quarantine=None,
+        pending=(),
+        context=VaultContext(),
+        main=None,
+        rule_input=RuleInput(asked.intent, asked.policy.book, now, requester=requester),
+        decided_payment="",
+        restored=False,
+        load_warnings=tuple,
+    )
+    return verdict.decide(asked, replace(known, **changes))
+
+
+def outcome(asked: CheckedRequest, **changes: Any) -> str:
+    """Return the verdict's action, or the code of the refusal."""
+    try:
+        return decide(asked, **changes).action
+    except RefusalError as refusal:
+        return refusal.code
+
+
+def holder(**changes: str):
+    return replace(card("dave"), **changes)
+
+
+def vetoed(name: str, decision: str) -> Exclusions:
+    return Exclusions((approval(name, bytes(32), decision),))
+
+
+def pending(new_policy=None, **changes: Any) -> list[PendingState]:
+    """Return a pending PolicyChange to `new_policy`, or else a pending RoleChange."""
+    text = intent("PolicyChange" if new_policy else "RoleChange", **changes).encode().decode()
+    return [PendingState(PendingChange("00", VAULT, "1", "", text, "", GROUPS["main"]), new_policy)]
+
+
+def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", "erin")) -> CheckedRequest:
+    return replace(asked, attempt=Attempt(frozenset(node_ids(*approvers)), node_ids(*dealers)))
+
+
+@pytest.mark.parametrize(
+    ("known", "expected"),
+    [
+        ({}, "ask"),
+        ({"final_state": "Cancelled"}, "already_ended"),
+        ({"final_state": "Rejected", "exclusions": vetoed("erin", "reject")}, "rejected"),
+        ({"exclusions": vetoed("erin", "reject")}, "rejected"),
+        ({"exclusions": vetoed("dave", "withdraw")}, "withdrawn"),
+        ({"exclusions": vetoed("erin", "withdraw")}, "ask"),
+        ({"now": intent().expires}, "expired"),
+        ({"policy_hash": bytes(32)}, "unknown_policy"),
+        ({"source_retired": True}, "source_retired"),
+        ({"freezes": [SignedFreeze(VAULT, card("bob"), NOW, "")]}, "frozen"),
+    ],
+)
+def test_each_fact_against_a_request_refuses_it(known, expected) -> None:
+    assert outcome(request(), **known) == expected
+
+
+def test_a_first_key_needs_no_known_policy() -> None:
+    assert outcome(request("KeyGen")) == "ask"
+
+
+def test_a_node_without_a_vote_needs_no_rule_and_never_takes_part() -> None:
+    notice = replace(request(), voter=False)
+    assert decide(notice, rules=LocalPolicy()) == Verdict()
+    assert outcome(started(notice)) == "not_approved_here"
+
+
+def test_r30_a_quarantined_node_only_receives_a_share_after_an_approval_on_the_node() -> None:
+    known = {"quarantine": QUARANTINE, "card": card("alice"), "rules": rules("auto")}
+    refresh, everybody = request("Refresh"), ("alice", "bob", "carol")
+    assert outcome(request("KeyGenFromKeyGroup"), **known) == "quarantined"
+    assert outcome(started(refresh, everybody, ("bob", "carol")), **known) == "node"
+    assert outcome(started(refresh, everybody, ("alice", "bob")), **known) == "quarantined"
+
+
+def test_r17_a_delay_ends_at_its_exact_time() -> None:
+    for waited, expected in ((59_999, "delayed"), (60_000, "ask")):
+        assert outcome(request(), rules=rules(delay=60), now=NOW + waited) == expected
+
+
+def test_only_a_policy_change_waits_for_its_own_date_despite_clock_skew() -> None:
+    assert outcome(request("PolicyChange", not_before=NOW + 1)) == "delayed"
+    assert outcome(request(not_before=NOW + 1)) == "ask"
+
+
+ALONE = {"rules": rules(alone=("Sign",)), "card": holder(method="passkey")}
+BY_ID = rules("auto", version=3, requesters=(CLIENT,))
+
+
+@pytest.mark.parametrize(
+    ("known", "action"),
+    [
+        ({"rules": rules("auto")}, "auto"),
+        ({"rules": rules("passkey")}, "passkey"),
+        ({"rules": rules("node")}, "node"),
+        ({"rules": rules("auto"), "card": holder(method="both")}, "node"),
+        (ALONE, "passkey"),
+        (ALONE | {"card": holder()}, "ask"),
+        (ALONE | {"rules": rules(alone=("Refresh",))}, "ask"),
+        (ALONE | {"load_warnings": lambda: ["a warning"]}, "node"),
+        (ALONE | {"restored": True}, "node"),
+        ({"rules": rules("auto"), "restored": True}, "node"),
+        ({"restored": True, "load_warnings": lambda: [RESTORED]}, "ask"),
+        ({"rules": BY_ID}, "auto"),
+        ({"rules": BY_ID, "decided_payment": "paid"}, "node"),
+        ({"rules": BY_ID, "decided_payment": "paid", "card": holder(kind="service")}, "auto"),
+        ({"rules": rules("auto"), "decided_payment": "paid"}, "auto"),
+        ({"fits_notification": False}, "node"),
+    ],
+)
+def test_the_least_approval_of_a_payment_follows_from_the_rule_and_the_records(known, action) -> None:
+    assert outcome(request(), **known) == action
+
+
+@pytest.mark.parametrize(
+    ("action", "enough"),
+    [
+        ("auto", (True, True, True)),
+        ("passkey", (False, True, True)),
+        ("ask", (False, False, True)),
+        ("node", (False, False, False)),
+    ],
+)
+def test_whatever_approves_a_stricter_verdict_approves_a_milder_one(action, enough) -> None:
+    checked = replace(request(), verdict=Verdict(action))
+    assert (checked.automatic, checked.by_passkey, checked.by_code) == enough
+
+
+def call(to: bytes, data: bytes, value: int = 0) -> SignBatch:
+    return make_batch(transaction(to, data, value))
+
+
+DEPOSIT = call(PAYEE, abi_call("deposit()"), ETH)
+NEW_OWNER = safe_exec_call(int.from_bytes(SAFE), abi_call("addOwnerWithThreshold(address,uint256)", 7, 1))
+LISTED = replace(POLICY, book=AddressBook(contracts=(NamedContract("WETH", "chain 1", PAYEE_TEXT),)))
+
+
+@pytest.mark.parametrize(
+    ("asked", "reason"),
+    [
+        (request(), ""),
+        (request("Refresh"), ""),
+        (request("PolicyChange", min_software=NAMED_FREEZES_SINCE), ""),
+        (request("PolicyChange"), "lifts freezes"),
+        (replace(request("PolicyChange", STRICTER), new_policy=POLICY), "weakens"),
+        (request("Erase"), "require it"),
+        (request(sign=call(SAFE, NEW_OWNER)), "controls a Safe"),
+        (request(sign=call(PAYEE, abi_call("drain(uint256)", 1))), "decoded"),
+        (request(sign=SignBatch("ed25519", "none", (BatchItem(bytes(range(32))),))), "decoded"),
+        (request(sign=make_batch(b"\x19Ethereum Signed Message:\n32" + b"a" * 32)), "decoded"),
+        (request(sign=library_batch("solana: stake")), ""),
+        (request(sign=DEPOSIT), "not in the address book"),
+        (request(sign=DEPOSIT, policy=LISTED), ""),
+    ],
+)
+def test_r33_the_holder_learns_the_first_reason_why_a_request_needs_the_node(asked, reason) -> None:
+    assert outcome(asked) == ("node" if reason else "ask")
+    assert (reason or "too long") in decide(asked, fits_notification=False).node_only_reason
+
+
+def test_older_rules_accept_a_code_for_a_policy_change_that_names_no_freezes() -> None:
+    assert outcome(request("PolicyChange"), rules=rules(version=3)) == "ask"
+
+
+@pytest.mark.parametrize("action", ["auto", "passkey", "ask", "node"])
+def test_an_attempt_needs_an_own_approval_that_satisfies_the_verdict(action) -> None:
+    origins = ["rule", "passkey", "code", "operator"]
+    too_weak = ["auto", "passkey", "ask", "node"].index(action)
+    outcomes = [outcome(started(request()), rules=rules(action), origin=each) for each in ["", *origins]]
+    assert outcomes == ["not_approved_here", *["not_automatic"] * too_weak, *[action] * (4 - too_weak)]
+
+
+def test_an_attempt_needs_its_votes_under_every_pending_policy_and_dealers_who_approved() -> None:
+    attempt = started(request())
+    assert outcome(started(request(), ["dave"])) == "missing_approval"
+    assert outcome(started(request(), dealers=("dave", "alice"))) == "bad_dealers"
+    assert outcome(attempt, pending=pending()) == "ask"
+    assert outcome(attempt, pending=pending() + pending(STRICTER)) == "pending_change"
+
+
+def with_roster(asked: CheckedRequest, *names: str, role: str, group: str, held: bytes) -> CheckedRequest:
+    roster = replace(manifest(*names, role=role), group_id=group)
+    return replace(asked, manifest=roster, intent=replace(asked.intent, target=reference(roster, held)))
+
+
+@pytest.mark.parametrize(
+    ("type", "role", "group", "held", "locks"),
+    [
+        ("Reshare", "main", GROUPS["main"], b"set", True),
+        ("Reshare", "signing", GROUPS["main"], b"set", True),
+        ("Reshare", "recovery", "other", b"set", True),
+        ("Recovery", "main", "other", b"", True),
+        ("RoleChange", "signing", "other", b"set", True),
+        ("Reshare", "main", "other", b"set", False),
+        ("KeyGenFromKeyGroup", "signing", "other", b"", False),
+        ("Refresh", "main", GROUPS["main"], b"set", False),
+        ("Erase", "recovery", "other", b"set", False),
+    ],
+)
+def test_r12_only_a_group_that_decides_needs_as_many_holders_as_approvals(type, role, group, held, locks):
+    def is_locked(policy, **known: Any) -> bool:
+        asked = with_roster(request(type, policy), "alice", "bob", role=role, group=group, held=held)
+        return outcome(asked, **known) == "locks_vault"
+
+    assert is_locked(STRICTER) == locks
+    assert is_locked(POLICY, pending=pending(STRICTER)) == locks
+    assert not is_locked(POLICY, pending=pending(original_main="signing"))
+
+
+def test_r12_replaced_nodes_do_not_count_as_holders_of_the_main_group() -> None:
+    change, main = request("PolicyChange"), (2, frozenset(node_ids("alice", "carol")))
+    revoked = Exclusions(revoked=frozenset(node_ids("carol")))
+    assert outcome(change, exclusions=revoked) == "locks_vault"
+    assert outcome(replace(change, policy=STRICTER, new_policy=POLICY), exclusions=revoked) == "node"
+    assert outcome(request("Reshare"), main=main) == "locks_vault"
+
+
+def test_r12_a_new_policy_must_allow_a_policy_change() -> None:
+    final = replace(POLICY, creators={"Sign": ("robot",)}, export_approvals=0)
+    assert outcome(replace(request("PolicyChange"), new_policy=final)) == "locks_vault"
+
+
+@pytest.mark.parametrize(("action", "reason"), [("node", "require it"), ("ask", "no longer matches")])
+def test_the_refusal_of_a_rule_s_approval_says_why_the_holder_must_decide(action, reason) -> None:
+    with pytest.raises(RefusalError, match=reason):
+        decide(started(request()), rules=rules(action), origin="rule")

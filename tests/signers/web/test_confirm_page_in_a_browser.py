@@ -1,0 +1,154 @@
+"""Tests of the `confirm-page` command in a real browser: what an operator does and sees (R10)."""
+
+import re
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from quickstart.processes import ROOT, python_command
+from tests.chains.evm_builders import PAYEE_TEXT
+from tests.services.browser import DESKTOP, PHONE, chromium, tab
+from tests.signers.checks.test_double_payments import pay
+from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.world import SECRET, VAULT, World
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with chromium() as opened:
+        yield opened
+
+
+def command_of(folder: Path) -> tuple[str, ...]:
+    """The node's `confirm-page`."""
+    password = folder.with_suffix(".password")
+    password.write_bytes(SECRET.value)
+    password.chmod(0o600)
+    return python_command(
+        "-m", "signers", "--state", str(folder), "--password-file", str(password), "confirm-page"
+    )
+
+
+@contextmanager
+def confirm_page(
+    command: Sequence[str], environment: dict[str, str] | None = None
+) -> Iterator[tuple[str, str]]:
+    """Its address and code, as the terminal shows them."""
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, env=environment) as run:
+        try:
+            assert run.stdout is not None
+            printed = [run.stdout.readline() for _ in range(2)]
+            found = re.fullmatch(r"open +(http://127\.0\.0\.1:\d+)\ncode +(\S+)\n", "".join(printed))
+            assert found is not None, printed
+            yield found[1], found[2]
+        finally:
+            run.terminate()
+        assert run.wait(60) == 0
+
+
+@pytest.mark.parametrize(
+    ("act", "scheme", "viewport"),
+    [("approve", "light", DESKTOP), pytest.param("reject", "dark", PHONE, marks=pytest.mark.story)],
+)
+def test_an_operator_opens_the_page_and_decides(
+    world: World, browser: Browser, act: str, scheme: str, viewport: object
+) -> None:
+    request = world.open_request(description="Pay the rent")
+    world.sync("a")
+    with (
+        confirm_page(command_of(world.state("a"))) as (address, code),
+        tab(browser, address, viewport=viewport, color_scheme=scheme) as at,
+    ):
+        page = at.page
+        page.goto(address)
+        at.keep(f"confirm-{scheme}-closed")
+        # The browser notes that the page is closed to whoever has not given the code.
+        assert [fault for fault in at.faults if "403" not in fault] == []
+        at.faults.clear()
+        page.get_by_label("Access code").fill(code)
+        page.get_by_role("button", name="Log in").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Requests")
+        at.keep(f"confirm-{scheme}-requests")
+        one, every = (button.bounding_box() for button in page.get_by_role("button", name="Log out").all())
+        assert (one["y"], one["height"]) == (every["y"], every["height"])
+        page.get_by_role("listitem").get_by_role("link").first.click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Generate key")
+        expect(page.get_by_label("Summary")).to_contain_text("Generate a new root key")
+        at.keep(f"confirm-{scheme}-request")
+        if act == "reject":
+            page.get_by_label("Reason").fill("not agreed")
+        page.get_by_role("button", name=act.capitalize()).click()
+        expect(page.get_by_role("status")).to_contain_text("Your decision is stored")
+        at.keep(f"confirm-{scheme}-{act}")
+        at.check()
+    own = world.store("a").requests.own_decision(request.digest, world.node_id("a"))
+    assert own is not None
+    assert own.decision == act
+
+
+@pytest.mark.story
+def test_a_holder_downloads_a_backup_and_freezes_a_vault(keyed, browser):
+    password_file = keyed.folder / "a.backup-password"
+    with ExitStack() as stack:
+        url, _ = stack.enter_context(server(reply({"error_code": 2000, "error_message": "Try later"}, 503)))
+        keyed.store("a").set_setting("coordinator", url)
+        address, code = stack.enter_context(confirm_page(command_of(keyed.state("a"))))
+        at = stack.enter_context(tab(browser, address))
+        page = at.page
+        at.open("/", 403)
+        page.get_by_label("Access code").fill(code)
+        page.get_by_role("button", name="Log in").click()
+        page.get_by_role("link", name="Backup").click()
+        at.keep_all("node-backup-save")
+        password_file.write_text("the password on paper")
+        password_file.chmod(0o600)
+        page.reload()
+        page.get_by_label("Backup password").fill("the password on paper")
+        with page.expect_download(timeout=120_000) as download:
+            page.get_by_role("button", name="Test and download a backup").click(no_wait_after=True)
+        assert download.value.path().read_text().startswith("quorate-backup/1 ")
+        page.reload()
+        at.keep_all("node-backup-download")
+        page.get_by_role("link", name="Your node").click()
+        page.get_by_role("link", name="Vaults").click()
+        page.get_by_role("link", name="Freeze in an emergency").click()
+        page.get_by_role("button", name="Freeze this vault").click()
+        # This node's coordinator refuses every request.
+        expect(page.get_by_role("alert")).to_contain_text("This node has frozen the vault")
+        at.keep_all("node-freeze")
+        at.expect_fault("502: ")
+        at.expect_fault("status of 502")
+        at.check()
+    assert keyed.store("a").freezes.active(VAULT)
+
+
+@pytest.mark.story
+def test_a_transfer_and_the_decision_fit_the_first_screen_of_a_phone(keyed, browser):
+    request = pay(keyed, 7)
+    keyed.sync("a")
+    with (
+        confirm_page(command_of(keyed.state("a"))) as (address, code),
+        tab(browser, address, viewport=PHONE) as at,
+    ):
+        at.page.goto(f"{address}/request/{request.digest}")
+        at.faults.clear()  # The login page has status 403.
+        at.page.get_by_label("Access code").fill(code)
+        at.page.get_by_role("button", name="Log in").click()
+        expect(at.page.get_by_role("heading", level=1)).to_have_text(f"Pay 1 ETH to {PAYEE_TEXT}")
+        summary = at.page.get_by_label("Summary")
+        expect(summary.locator("dt")).to_have_text(
+            ["Amount", "Asset", "Recipient", "Sender", "Network", "Maximum fee", "Nonce", "Requester"]
+        )
+        expect(summary).to_contain_text("Not in the address book")
+        at.keep("node-transfer-first-screen")
+        for part in (summary, *(at.page.get_by_role("button", name=name) for name in ("Approve", "Reject"))):
+            expect(part).to_be_in_viewport(ratio=1)
+        at.page.set_viewport_size(DESKTOP)
+        at.keep_all("node-transfer")
+        at.check()

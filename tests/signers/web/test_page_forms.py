@@ -1,0 +1,96 @@
+"""Tests of forms on the node's page: a form confirms what it showed, whatever another tab has loaded since
+(R3, R5, R10).
+"""
+
+from base64 import b64encode
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from signers.store.identity import NodeIdentity
+from tests.signers.checks.test_double_payments import WARNING, pay
+from tests.signers.checks.test_pending_changes import approve_and_withhold
+from tests.signers.checks.test_weaker_protection import change_policy
+from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.web.test_confirm_page import Browser, own_decision
+from tests.signers.world import VAULT, World
+
+
+def open_browser(world: World) -> Iterator[Browser]:
+    with closing(Browser(world)) as browser:
+        browser.open()
+        yield browser
+
+
+@pytest.fixture
+def browser(world: World) -> Iterator[Browser]:
+    yield from open_browser(world)
+
+
+@pytest.fixture
+def holder(keyed: World) -> Iterator[Browser]:
+    yield from open_browser(keyed)
+
+
+def swap_and_confirm(world: World, browser: Browser, path: str, read: object, swapped: object) -> list[int]:
+    """Return the statuses of the first page's form while the coordinator shows `swapped`, and then `read`."""
+    current, statuses = [read], []
+    with server(lambda request, body: reply(current[0])(request, body)) as (url, _):
+        world.store("a").set_setting("coordinator", url)
+        world.nodes["a"]._transport = None
+        form = browser.hidden(path)
+        for current[0] in (swapped, read):
+            browser.get(path)
+            statuses.append(browser.post(path, **form, how="by telephone")[0].status)
+    return statuses
+
+
+@pytest.mark.slow
+def test_r6_the_pinned_anchor_is_the_one_whose_words_were_read(
+    world: World, browser: Browser, make_world
+) -> None:
+    holders, forged = make_world("p", "q"), make_world("x", "y")
+    answers = [
+        {
+            "intent": made.intent.encode().decode(),
+            "certificate": b64encode(made.ceremony.certificate).decode(),
+        }
+        for made in (holders.keygen(), forged.keygen())
+    ]
+    assert swap_and_confirm(world, browser, f"/vault/{VAULT}", *answers) == [500, 303]
+    assert world.nodes["a"].anchor(VAULT) == holders.nodes["p"].anchor(VAULT)
+
+
+@pytest.mark.parametrize(("name", "kind"), [("bob", "service"), ("service-1", "api")])
+def test_r5_the_pinned_name_and_kind_are_those_that_were_read(
+    world: World, browser: Browser, name, kind
+) -> None:
+    node = NodeIdentity.generate()
+    answers = [
+        {"peers": [{"name": name, "holder_card": node.card(kind).to_json()}]}
+        for name, kind in (("service-1", "service"), (name, kind))
+    ]
+    assert swap_and_confirm(world, browser, "/holders", *answers) == [500, 303]
+    pin = world.store("a").pins.get(node.node_id, world.nodes["a"].data_key)
+    assert (pin.label, pin.kind) == ("service-1", "service")
+
+
+def test_r10_a_warning_that_came_after_the_page_has_to_be_read(keyed: World, holder: Browser) -> None:
+    first, second = pay(keyed, 1), pay(keyed, 2)
+    keyed.sync("a")
+    path = f"/request/{second.digest}"
+    form = holder.hidden(path, "approve")
+    keyed.approve(first, "a")
+    response, text = holder.post(f"{path}/approve", **form)
+    assert (response.status, WARNING in text, own_decision(keyed, second)) == (409, True, "")
+    holder.post(f"{path}/approve", **holder.hidden(path, "approve"))
+    assert own_decision(keyed, second) == "approve"
+
+
+def test_r12_the_holder_lifts_a_restriction_on_the_page(keyed: World, holder: Browser) -> None:
+    change = approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a")
+    assert change.intent.request_id in holder.get("/vaults")[1]
+    form = holder.hidden("/vaults", "lift")
+    assert [holder.post("/lift", **form)[0].status for _ in range(2)] == [303, 500]
+    assert keyed.store("a").pending_changes.all() == []

@@ -1,0 +1,159 @@
+"""Tests of commits in the node's event loop: events that arrive together are committed together, and nothing
+is sent before its commit (R23).
+"""
+
+import sqlite3
+from typing import Any
+
+import pytest
+
+from signers.coordinator.responses import NodeSyncResponse, PresentedRequest, RoundMessages, StreamEvent
+from signers.store.engine.database import SqliteDatabase
+from signers.store.tables.evidence import SEEN
+from signers.store.tables.requests import ASK, REFUSED, RequestRecord
+from signers.store.tables.undelivered import DECISION
+from signers.workflow import outbox
+from signers.workflow.node import SignerNode
+from signers.workflow.outbox import SyncOutbox
+from tests.signers.fake_coordinator import SUCCEEDED, MailboxTransport, Request
+from tests.signers.workflow.test_signing import TEXT, sync_until_ended
+from tests.signers.world import World
+from wire.ceremonies.envelope import Envelope
+
+
+class PushTransport(MailboxTransport):
+    """A mailbox transport that can also submit items without a full sync."""
+
+    def submit(self, items: dict[str, Any]) -> NodeSyncResponse:
+        empty = {"refusals": [], "statements": [], "evidence": [], "epochs": {}, "known": [], "sessions": {}}
+        return self.sync({**empty, "passkeys": {}, **items}, 0)
+
+
+def listening_node(world: World, name: str) -> SignerNode:
+    node = world.nodes[name]
+    node._transport = PushTransport(world.mailbox, node.identity.node_id)
+    return node
+
+
+def connection_of(node: SignerNode) -> sqlite3.Connection:
+    assert isinstance(node.store.database, SqliteDatabase)
+    return node.store.database._connection
+
+
+def record_of(node: SignerNode, request: Request) -> RequestRecord:
+    record = node.store.requests.get(request.digest)
+    assert record is not None
+    return record
+
+
+def commits(node: SignerNode) -> list[str]:
+    """Filled as the node goes on."""
+    found: list[str] = []
+    connection_of(node).set_trace_callback(
+        lambda sql: found.append(sql) if sql.startswith("COMMIT") else None
+    )
+    return found
+
+
+def starts(world: World, name: str, request: Request) -> StreamEvent:
+    """The order to start, which the node has not heard yet."""
+    node = world.nodes[name]
+    answer = world.mailbox.sync(node.identity.node_id, SyncOutbox().body(node.store))
+    assert [each.session_id for each in answer.starts] == [request.ceremony.session_id]
+    return StreamEvent(starts=answer.starts)
+
+
+def test_one_commit_for_all_that_waits_and_a_bad_request_undoes_none(keyed: World) -> None:
+    node = listening_node(keyed, "a")
+    node.store.now()
+    good, other = keyed.ask.sign(TEXT), keyed.ask.sign(TEXT)
+    bad = keyed.ask.sign(TEXT, organisation_id="somebody-else")
+    written = commits(node)
+    shown = (
+        StreamEvent(requests=(PresentedRequest(keyed.mailbox.shown(each)),)) for each in (good, bad, other)
+    )
+    assert node.handle_events(shown)
+    assert len(written) == 1
+    verdicts = [record_of(node, each).verdict for each in (good, bad, other)]
+    assert verdicts == [ASK, REFUSED, ASK]
+    assert node.has_more  # the refusal
+
+
+def test_r23_a_session_whose_attempt_could_not_be_written_says_nothing(keyed: World) -> None:
+    request = keyed.ask.sign(TEXT)
+    keyed.approve(request, "a", "b")
+    node = listening_node(keyed, "a")
+    start, connection = starts(keyed, "a", request), connection_of(node)
+
+    def no_commit(action: int, what: str | None, *_: object) -> int:
+        commits = action == sqlite3.SQLITE_TRANSACTION and what == "COMMIT"
+        return sqlite3.SQLITE_DENY if commits else sqlite3.SQLITE_OK
+
+    connection.set_authorizer(no_commit)
+    with pytest.raises(sqlite3.DatabaseError):
+        node.handle_events([start])
+    connection.set_authorizer(None)
+    assert node.signing.rounds() == {}
+    assert node.signing.undelivered() == []
+    assert record_of(node, request).attempt == 0
+    # It can still take part in this attempt.
+    assert node.handle_events([start])
+    assert request.ceremony.slots
+    sync_until_ended(keyed, request)
+    assert request.state == SUCCEEDED
+
+
+def test_messages_that_come_with_the_order_to_start_are_taken(keyed: World) -> None:
+    request = keyed.ask.sign(TEXT)
+    keyed.approve(request, "a", "b")
+    keyed.sync("b")
+    keyed.sync("b")
+    node, ceremony = listening_node(keyed, "a"), request.ceremony
+    said = ceremony.round_for(ceremony.index_of(node.identity.node_id), 0)
+    assert said
+    messages = StreamEvent(messages=(RoundMessages(ceremony.session_id, 0, tuple(said)),))
+    node.handle_events([starts(keyed, "a", request), messages])
+    assert ceremony.spoke(ceremony.index_of(node.identity.node_id), 1)
+
+
+def test_what_was_delivered_is_said_once_and_again_only_after_a_crash(keyed: World) -> None:
+    node = listening_node(keyed, "a")
+    request = keyed.ask.sign(TEXT)
+    node.handle_events([StreamEvent(requests=(PresentedRequest(keyed.mailbox.shown(request)),))])
+    node.approve(record_of(node, request))
+    calls = keyed.mailbox.calls
+    before = len(calls)
+    node.handle_events([])
+    node.handle_events([])
+    assert len(calls) == before + 1
+    again = keyed.restart("a").store.unsent
+    assert [each.key[0] for each in again.of_kind(DECISION)] == [request.digest]
+    keyed.sync("a")
+    assert keyed.restart("a").store.unsent.of_kind(DECISION) == []
+
+
+def test_one_message_goes_however_large_and_evidence_only_where_there_is_room(
+    keyed: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = listening_node(keyed, "a")
+    requests = [keyed.ask.sign(TEXT) for _ in range(2)]
+    for name in "ab":
+        keyed.sync(name)
+        for request in requests:
+            keyed.nodes[name].approve(record_of(keyed.nodes[name], request))
+        keyed.nodes[name].deliver()
+    keyed.sync("a")
+    said = node.signing.undelivered()
+    assert len(said) == 2
+    first = Envelope.parse(*said[0].body)
+    node.store.evidence.add(said[0].key[0], SEEN, first, first)
+
+    def carried(room: int) -> tuple[dict[str, int], bool]:
+        monkeypatch.setattr(outbox, "MAX_CALL_BYTES", room)
+        call = SyncOutbox.collect(node.store, node.signing)
+        return {name: len(items) for name, items in call.lists.items()}, call.more
+
+    size = len(first.encode())
+    assert carried(1) == ({"messages": 1}, True)
+    assert carried(4 * size - 1) == ({"messages": 2}, False)
+    assert carried(4 * size) == ({"messages": 2, "evidence": 1}, False)

@@ -1,0 +1,141 @@
+"""Tests of the notifications that a node sends to its holder, which no request can suppress (R17, R33)."""
+
+from dataclasses import replace
+
+import pytest
+
+from chains.addresses import evm_checksum_address
+from signers.errors import NodeError
+from signers.workflow import notification_transport, request_description, request_status
+from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES
+from tests.chains.evm_builders import USDC, abi_call, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.checks.test_passkeys import stored_record
+from tests.signers.checks.test_weaker_protection import change_policy, freeze
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED
+from tests.signers.notifications import NotificationInbox
+from tests.signers.workflow.test_notifier import text_to_sign
+from tests.signers.workflow.test_signing import sign
+from tests.signers.world import ASK_POLICY, VAULT, World
+from wire.intents import intent as intent_module
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.address_book import AddressBook, NamedRecipient
+
+
+@pytest.mark.slow
+def test_r17_the_old_main_group_hears_of_a_recovery_when_its_delay_begins(make_world, monkeypatch) -> None:
+    world = make_world(*"abfgx")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    (world.state("b") / "policy.toml").write_text(f"{ASK_POLICY}delay = 3600\n")
+    request = world.ask.recovery({"a": "x"}, source="spare")
+    # Holder a is replaced. Holder b stays, and votes when the delay is over.
+    for name, advice in (("a", "You have no vote"), ("b", "is waiting until the delay")):
+        phone = NotificationInbox(world, monkeypatch, name)
+        (notice,) = phone.news()
+        assert "permanently replace 1 lost node" in notice
+        assert f"Recovery request {request.intent.request_id}" in notice
+        assert advice in notice
+        world.restart(name)
+        assert phone.news() == []
+
+
+@pytest.mark.slow
+def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch) -> None:
+    world = make_world(*"abfg")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    world.approve(change := change_policy(world, erase_grace=1), "a")
+    phone = NotificationInbox(world, monkeypatch)
+    real = world.ask.recovery_into("new-main", "fg", source="spare")
+    real.policy, policy = replace(real.policy, erase_grace=2), real.policy
+    assert ["Your node refuses the request" in each for each in phone.news()] == [True]
+    for _ in range(21):
+        world.ask.recovery_into("new-main", "fg", source="spare", protocol="junk/1")
+    assert len(phone.news()) == 1
+    # The node forgets the request, and is shown it again with the right documents.
+    real.state = "AwaitingApproval"
+    world.sync("a")
+    real.state, real.policy, change.state = OPEN, policy, "Rejected"
+    text_to_sign(world)
+    texts = " ".join(phone.news())
+    for expected in ("You have no vote", "reports it as Rejected", "Invoice 17"):
+        assert expected in texts
+
+
+def test_the_holder_hears_of_a_freeze(keyed: World, monkeypatch) -> None:
+    freeze(keyed, "b")
+    (signed,) = keyed.store("b").freezes.active(VAULT)
+    keyed.mailbox.tamper = lambda _, answer: answer.update(
+        freezes=[{"freeze": signed.to_json(), "certificates": []}]
+    )
+    (notice,) = NotificationInbox(keyed, monkeypatch).news()
+    assert "froze vault" in notice
+    assert "FROZEN" in keyed.command("a", "changes", "list").output
+
+
+def test_r33_an_unexpected_request_is_rejected_on_the_node(keyed: World, monkeypatch) -> None:
+    keyed.nodes["a"].add_passkey(Authenticator().credential("blue key"))
+    phone, request = NotificationInbox(keyed, monkeypatch), text_to_sign(keyed)
+    (text,) = phone.news()
+    assert (
+        f"If you did not expect this request, run `reject {request.intent.request_id}` on your node" in text
+    )
+
+
+def test_a_long_notification_fits_ntfy_and_keeps_its_warnings(keyed: World, monkeypatch) -> None:
+    phone = NotificationInbox(keyed, monkeypatch)
+    calls = (transaction(USDC, abi_call(f"claim{nonce}(uint256)", nonce), nonce=nonce) for nonce in range(64))
+    keyed.ask.sign(SignBatch("ecdsa", "keccak256", tuple(map(BatchItem, calls))))
+    payees = (
+        NamedRecipient(f"\u00fc{each}", "chain 1", evm_checksum_address(bytes([each + 1]) * 20))
+        for each in range(100)
+    )
+    change_policy(keyed, book=AddressBook(tuple(payees)), erase_grace=5)
+    texts = phone.news()
+    assert max(len(each.encode()) for each in texts) <= MAX_NOTIFICATION_BYTES
+    change, signature = sorted(texts, key=lambda each: "Change the policy" not in each)
+    assert "This request cannot be fully decoded" in signature
+    assert "WEAKENS PROTECTION: Grace period before retired shares" in change
+    assert "This request lifts every freeze" in change
+    assert f"{100 - change.count(': Recipient ')} more new or changed entries" in change
+    assert all("You must decide on your node" in each and each.endswith("/") for each in texts)
+
+
+@pytest.mark.parametrize("stage", ["decoding", "describing"])
+def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch, stage: str) -> None:
+    module, name = (
+        (intent_module, "decode_batch")
+        if stage == "decoding"
+        else (request_description.intent_summary, "summarize_intent")
+    )
+    working = getattr(module, name)
+
+    def faulty(subject, *arguments):
+        batch = subject if stage == "decoding" else subject.intent.sign
+        if batch is not None and batch.items[0].message == b"poison":
+            raise IndexError("a secret")
+        return working(subject, *arguments)
+
+    poison = text_to_sign(keyed, "poison")
+    texts = keyed.mailbox.documents(poison)
+    keyed.mailbox.requests.remove(poison)
+    keyed.mailbox.tamper = lambda _, answer: answer["requests"].append({"documents": texts})
+    monkeypatch.setattr(module, name, faulty)
+    phone, request = NotificationInbox(keyed, monkeypatch), text_to_sign(keyed)
+    assert ["> Invoice 17" in each for each in phone.news()] == [True]
+    keyed.restart("a")
+    store, record = keyed.store("a"), stored_record(keyed, poison)
+    assert "IndexError" in request_status.full_description(store, record)
+    assert "a secret" not in request_status.full_description(store, record)
+    assert keyed.command("a", "requests").exit_code == 0
+    assert "internal_error" in keyed.command("a", "approve", poison.digest, "--yes").output
+    sign(keyed, request, "a", "b")
+    assert request.state == SUCCEEDED
+
+
+@pytest.mark.parametrize("address", ["https://[ntfy", "https://ntfy]/topic", "mailtos://a:[b@host"])
+def test_an_address_that_is_no_url_is_refused(address: str) -> None:
+    with pytest.raises(NodeError) as caught:
+        notification_transport.make_sender(address)
+    assert caught.value.code == "bad_channel"

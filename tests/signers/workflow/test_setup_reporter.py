@@ -1,0 +1,49 @@
+"""Tests of the report from which the web console shows a holder's setup checklist."""
+
+import json
+from contextlib import closing
+
+import pytest
+
+from signers.coordinator.transport import HttpTransport
+from signers.workflow.event_loop import NodeEventLoop
+from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.web.test_confirm_page import Browser
+from tests.signers.world import VAULT
+from wire.node_api.setup_report import SetupReport, trust_tag
+
+
+def test_the_running_node_reports_its_trust_without_naming_peers_or_its_channel(keyed, monkeypatch):
+    node, own_id = keyed.nodes["a"], keyed.node_id("a")
+    node.notifier.address = "https://127.0.0.1/secret-topic"
+    monkeypatch.setattr(node.restore_uploader, "upload_if_due", lambda _: None)
+    one_step = iter([True])
+    monkeypatch.setattr(NodeEventLoop, "step", lambda _: next(one_step))
+    with pytest.raises(StopIteration):
+        node.run(lambda _: None)
+
+    report, trusted_ids = keyed.mailbox.setup_reports[own_id], (VAULT, keyed.node_id("b"), keyed.node_id("c"))
+    assert set(report.trusted) == {trust_tag(own_id, each) for each in trusted_ids}
+    assert report.notifications
+    assert SetupReport.from_json(report.to_json()) == report
+    assert not [text for text in (*trusted_ids, "secret-topic") if text in json.dumps(report.to_json())]
+
+
+def test_the_page_reports_a_change_at_once_and_only_once(world):
+    reports = world.mailbox.setup_reports
+    world.nodes["a"].notifier.address = "https://127.0.0.1/topic"
+    with closing(Browser(world)) as browser:
+        token = browser.open()
+        browser.post("/messages/off", token=token)
+        assert not reports.pop(world.node_id("a")).notifications
+        browser.post("/messages/off", token=token)
+    assert reports == {}
+
+
+def test_an_older_coordinator_without_the_endpoint_is_tolerated_and_not_asked_again(world):
+    node = world.nodes["a"]
+    with server(reply({}, 404)) as (url, received):
+        transport = HttpTransport(url, node.identity.node_id, node.identity.sign)
+        for _ in range(3):
+            node.setup_reporter.send_if_due(transport)
+    assert len(received) == 1

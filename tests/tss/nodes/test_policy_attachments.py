@@ -1,0 +1,337 @@
+"""Real nodes and a real coordinator with an address book that the policy names by its hash (R12, R35)."""
+
+import json
+import shutil
+from dataclasses import replace
+
+import pytest
+from django.db import transaction
+
+from chains.addresses import evm_account
+from foundation.audit import throttle
+from signers.backups import backup_restore, file_format
+from signers.checks.requesters import load_requester
+from signers.coordinator.responses import RequestDocuments, UploadedRequest
+from signers.coordinator.transport import TransportError
+from signers.store.tables import attachments as attachment_store
+from signers.web.rendering import PageRenderer
+from signers.web.request_pages import RequestPages
+from signers.workflow import request_status
+from signers.workflow.node import open_store
+from tests.chains import library_transactions
+from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT
+from tests.chains.evm_builders import transaction as evm_transaction
+from tests.signers.backups import test_backup_restore
+from tests.signers.checks.test_spending_limits import ETH, make_batch
+from tests.signers.cli.test_commands import run_ok
+from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
+from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.restore.test_database_restore import SIGN, current_main_group, upload_history
+from tests.tss.simulation import SYSTEM
+from tests.verifier.test_coordinator_documents import anchor_of
+from tests.wire.builders import many_recipients
+from tests.wire.signed_requests import ApiClient, forwarded
+from tss.models import TssRequest
+from tss.reports.verification_documents import build_intent_documents, build_receipt
+from tss.services import cancel_request, resubmit_request
+from tss.services.guarded_group_changes import set_first_policy
+from vaults import policies
+from vaults.errors import ServiceError
+from vaults.models import Node, PolicyAttachment, Vault
+from vaults.services import create_vault
+from verifier.quorate_verify import verify
+from wire.intents.intent import Intent
+from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.attachments import MAX_ATTACHMENT_BYTES
+
+pytestmark = pytest.mark.slow
+
+LARGE = replace(
+    BOOK, payees=(*many_recipients(300), NamedRecipient("株式会社サンプル", "chain 1", PAYEE_TEXT))
+)
+OTHER = replace(LARGE, payees=(*LARGE.payees[:-1], replace(LARGE.payees[-1], address=USDC_TEXT)))
+TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 3}]
+PAYMENT = make_batch(evm_transaction(PAYEE, value=ETH))
+
+
+@pytest.fixture
+def site(db, template, tmp_path):
+    throttle.reset()
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    yield made
+    made.close()
+
+
+def adopt(site, book=LARGE):
+    return site.succeed("PolicyChange", policy={"book": book.to_json(), "spending": TIERS})
+
+
+def record_on(site, name, request):
+    site.nodes[name].sync_once(0)
+    return site.nodes[name].store.requests.get(request.digest)
+
+
+def restore_from_backup(site, name, *, with_attachments=False):
+    """Restore a node. By default its backup was made before the node had fetched any attachment."""
+    if not with_attachments:
+        site.nodes[name].store.database.execute("DELETE FROM attachments")
+    path, folder = site.folder / "backup", site.folder / name
+    backup_restore.create_backup(
+        site.nodes[name], path, test_backup_restore.PASSWORD, test_backup_restore.CHEAP
+    )
+    site.nodes[name].store.close()
+    shutil.rmtree(folder)
+    store = open_store(folder)
+    contents = backup_restore.verify_backup(file_format.read(path), test_backup_restore.PASSWORD)
+    backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
+    store.close()
+    return site.open(name)
+
+
+def withhold(vault_id, hash):
+    raise TransportError("refused_by_coordinator", "no such attachment", 404)
+
+
+@pytest.mark.paired
+def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(site, monkeypatch):
+    adopt(site)
+    alice = site.nodes["Alice"]
+    site.succeed("Sign", current_main_group(site), batch=PAYMENT)
+    monkeypatch.setattr(AddressBook, "check", lambda *_: pytest.fail("the address book was parsed again"))
+    request = site.succeed(
+        "Sign", current_main_group(site), batch=make_batch(evm_transaction(PAYEE, value=6 * ETH))
+    )
+    monkeypatch.undo()
+
+    assert [node.transport.fetched for node in site.nodes.values()] == [[LARGE.hash]] * 3
+    assert (len(request.policy) < 1000, request.approvals_needed) == (True, 3)
+    assert Intent.parse(request.intent.encode()).min_software == "0.3.0"
+    assert "株式会社サンプル" in request_status.full_description(
+        alice.store, alice.store.requests.get(request.digest)
+    )
+
+    receipt, anchor = (
+        build_receipt(TssRequest.objects.get(pk=request.pk)),
+        anchor_of(TssRequest.objects.get(type="KeyGen")),
+    )
+    report, fault = verify(json.dumps(receipt), anchor)
+    assert fault is None
+    assert f"株式会社サンプル ({PAYEE_TEXT})" in "\n".join(report.receipt)
+    for forged in ([], [OTHER.encode().decode()]):
+        assert "not in `attachments`" in str(verify(json.dumps(receipt | {"attachments": forged}), anchor)[1])
+
+
+@pytest.mark.parametrize(
+    "content",
+    [None, OTHER.encode(), LARGE.encode()[:-9], LARGE.encode() + b" " * MAX_ATTACHMENT_BYTES, b"{}"],
+    ids=["withheld", "swapped", "truncated", "oversized", "empty"],
+)
+def test_r12_a_node_approves_no_change_until_it_has_the_real_book(site, monkeypatch, content):
+    alice = site.nodes["Alice"]
+    monkeypatch.setattr(
+        alice.transport, "fetch_attachment", (lambda *_: content.decode()) if content else withhold
+    )
+    request = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    record_on(site, "Alice", request)
+    record = record_on(site, "Alice", request)
+    assert (record.verdict, record.code) == ("refused", "missing_attachment")
+    assert "cannot be displayed" in request_status.full_description(alice.store, record)
+    assert (alice.store.attachments.revision(), request.approvals.count()) == ("", 0)
+
+    monkeypatch.undo()
+    assert record_on(site, "Alice", request).verdict == "auto"
+    assert site.run(request).state == "Succeeded"
+
+
+@pytest.mark.story
+def test_r35_a_restored_node_signs_nothing_without_the_book_but_can_repair_the_vault(site, monkeypatch):
+    adopt(site)
+    alice = restore_from_backup(site, "Alice")
+    monkeypatch.setattr(alice.transport, "fetch_attachment", withhold)
+    site.succeed("Refresh", current_main_group(site))
+    request = site.ask("Sign", current_main_group(site), batch=SIGN)
+    assert record_on(site, "Alice", request).code == "missing_attachment"
+    monkeypatch.undo()
+    assert record_on(site, "Alice", request).code == ""
+
+
+def test_a_restored_node_has_the_books_that_it_approved_without_the_coordinator(site, monkeypatch):
+    adopt(site)
+    record_on(site, "Alice", site.ask("PolicyChange", policy={"book": OTHER.to_json()}))
+    site.nodes["Alice"].store.attachments.add("an attachment of a policy that the coordinator invented")
+    alice = restore_from_backup(site, "Alice", with_attachments=True)
+    stored = {content for (content,) in alice.store.database.rows("SELECT content FROM attachments")}
+    assert stored == {LARGE.encode().decode(), OTHER.encode().decode()}
+    monkeypatch.setattr(alice.transport, "fetch_attachment", withhold)
+    assert record_on(site, "Alice", site.ask("Sign", current_main_group(site), batch=SIGN)).code == ""
+
+
+def test_r12_a_restored_node_fetches_the_book_of_a_change_that_it_approved(site):
+    change = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    record_on(site, "Alice", change)
+    cancel_request(actor=SYSTEM, request=change)
+    restore_from_backup(site, "Alice")
+    request = site.ask("Sign", current_main_group(site), batch=SIGN)
+    assert record_on(site, "Alice", request).code == "missing_attachment"
+    assert record_on(site, "Alice", request).code == ""
+
+
+def test_r10_an_approver_sees_the_real_difference_on_the_node(site):
+    adopt(site)
+    (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
+    new = replace(OTHER, payees=(*many_recipients(600)[1:], OTHER.payees[-1]))
+    request = site.ask("PolicyChange", policy={"book": new.to_json()})
+    record, store = record_on(site, "Alice", request), site.nodes["Alice"].store
+    total, first, *rest = request_status.load_shown_request(store, record).intent_summary.changes
+    assert total.alarm
+    assert "300 entries added, 1 changed and 1 removed. Only 200 of 302 changes" in total.after
+    assert (first.before, first.after) == (f"{PAYEE_TEXT} on Ethereum", f"{USDC_TEXT} on Ethereum")
+    assert len(rest) == 199
+
+    last = new.payees[-2].address
+    assert last not in run_ok(site.folder / "Alice", "show", request.pk)
+    assert last in run_ok(site.folder / "Alice", "show", request.pk, "--all-changes")
+    pages, path = RequestPages(site.nodes["Alice"], PageRenderer()), f"/request/{record.digest}"
+    assert f'href="{path}/address-book"' in pages.respond("GET", path, {}).text
+    assert last in pages.respond("GET", f"{path}/address-book", {}).text
+
+
+@pytest.mark.story
+def test_r6_a_new_holder_fetches_only_the_current_book(site):
+    vault_id = str(site.vault.id)
+    first_anchor = site.nodes["Alice"].anchor(vault_id)
+    adopt(site, OTHER)
+    adopt(site)
+    site.join("Dave")
+    dave = site.nodes["Dave"]
+    with pytest.raises(TransportError, match="no part in it"):
+        dave.transport.fetch_attachment(vault_id, LARGE.hash)
+    dave.transport.fetched.clear()
+    dave.pin_anchor(first_anchor, checked_how="test", pinned_by="Dave")
+    group = site.group("Dave", "Alice", type="SigningGroup")
+    site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(site).id))
+    assert dave.transport.fetched == [LARGE.hash]
+
+
+def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(site):
+    dump = transaction.savepoint()
+    first = adopt(site, OTHER)
+    adopt(site)
+    transaction.savepoint_rollback(dump)
+
+    alice = site.nodes["Alice"]
+    [documents] = alice.store.history.get([first.digest])
+    texts = {name: value for name, value in vars(documents).items() if name != "digest"}
+    for attachments in ((), (LARGE.encode().decode(),)):
+        assert alice.transport.history([first.digest], [UploadedRequest(**texts, attachments=attachments)])
+    assert [error["code"] for error in alice.transport.refused] == ["not_yet", "documents_mismatch"]
+    assert not PolicyAttachment.objects.exists()
+
+    assert upload_history(site, "Bob") == []
+    stored = set(PolicyAttachment.objects.values_list("content", flat=True))
+    assert stored == {LARGE.encode().decode(), OTHER.encode().decode()}
+    assert policies.current_policy(Vault.objects.get()).book == LARGE
+    documents = build_intent_documents(TssRequest.objects.get(pk=first.pk))
+    assert verify(json.dumps(documents), anchor_of(TssRequest.objects.get(type="KeyGen")))[1] is None
+
+
+@pytest.mark.story
+def test_a_node_that_missed_the_vote_fetches_the_book_with_the_change(site):
+    carol = site.nodes.pop("Carol")
+    adopt(site)
+    site.nodes["Carol"] = carol
+    carol.sync_once(0)
+    assert carol.store.attachments.has(LARGE.hash)
+
+
+@pytest.mark.story
+def test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book(site, monkeypatch):
+    adopt(site)
+    (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
+    monkeypatch.setattr(attachment_store, "MAX_UNAPPROVED_BYTES", 1)
+    books = [replace(LARGE, payees=LARGE.payees[count:]) for count in (1, 2)]
+    first = site.ask("PolicyChange", policy={"book": books[0].to_json()})
+    assert record_on(site, "Alice", first).verdict == "ask"
+    cancel_request(actor=SYSTEM, request=first)
+    second = site.ask("PolicyChange", policy={"book": books[1].to_json()})
+    # The node still counts the first request as open when the second arrives.
+    assert record_on(site, "Alice", second).code == "missing_attachment"
+    assert record_on(site, "Alice", second).verdict == "ask"
+    has = site.nodes["Alice"].store.attachments.has
+    assert [has(book.hash) for book in (LARGE, *books)] == [True, False, True]
+
+
+def test_approving_the_key_of_an_invented_vault_does_not_keep_its_book_for_ever(site):
+    site.vault = create_vault(actor=SYSTEM, organisation=site.organisation, name="New", type="Org-Controlled")
+    set_first_policy(actor=SYSTEM, vault=site.vault, changes={"book": LARGE.to_json()})
+    request = site.ask("KeyGen", site.group(*site.nodes))
+    assert record_on(site, "Alice", request).verdict == "auto"
+    attachments = site.nodes["Alice"].store.attachments
+    assert attachments.has(LARGE.hash)
+    attachments.delete_unapproved(keep=())
+    assert not attachments.has(LARGE.hash)
+
+
+def test_an_old_node_of_any_group_is_named_and_a_small_book_stays_inline(site):
+    site.join("Dave")
+    dave = site.nodes["Dave"]
+    dave.pin_anchor(site.nodes["Alice"].anchor(str(site.vault.id)), checked_how="test", pinned_by="Dave")
+    group = site.group("Dave", "Alice", type="SigningGroup")
+    site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(site).id))
+    Node.objects.filter(pk=dave.identity.node_id).update(software="0.2.0")
+    with pytest.raises(ServiceError, match=r"software_too_old.*0\.3\.0.*Dave \(0\.2\.0\)"):
+        site.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    request = site.ask("PolicyChange", policy={"book": BOOK.to_json()})
+    assert Intent.parse(request.intent.encode()).min_software == "0.2.0"
+    assert json.loads(request.new_policy)["book"] == BOOK.to_json()
+    assert not PolicyAttachment.objects.exists()
+
+
+def test_a_cancelled_change_is_resubmitted_with_its_book(site):
+    request = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    cancel_request(actor=SYSTEM, request=request)
+    request.refresh_from_db()
+    assert resubmit_request(actor=SYSTEM, request=request).new_policy == request.new_policy
+
+
+def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(site):
+    adopt(site)
+    alice, client = restore_from_backup(site, "Alice"), ApiClient()
+    request = site.ask("Sign", current_main_group(site), batch=PAYMENT)
+    intent = Intent.parse(request.intent.encode())
+    intent = replace(intent, requester=replace(intent.requester, api_key=client.key))
+    sender = evm_account(
+        next(key for key in intent.expected if key.curve == "secp256k1").child_key((0, 1), "")
+    )
+    body = {"chain_id": 1, "from": f"0x{sender.hex()}", "to": PAYEE_TEXT, "asset": "ETH", "amount": "1"}
+    call = client.call(f"/vaults/{site.vault.id}/transfers", body | {"external_id": "inv-17"}, now_ms())
+    texts = (intent.encode().decode(), request.manifest, request.source_manifest, request.policy, "")
+    documents = RequestDocuments(*texts, signed_request=forwarded(call))
+    alice.decisions.handle_presented(documents, alice.policy())
+    assert alice.store.requests.get(documents.digest).code == "missing_attachment"
+    alice.attachment_fetcher.fetch_for_refused(alice.transport)
+    alice.decisions.recheck_refused(alice.policy())
+    assert load_requester(alice.store, intent).api_key == client.key
+
+
+@pytest.mark.story
+def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(site):
+    tiers = [{"above": {"SOL": "10"}, "approvals": 3}]
+    site.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
+    for name in site.nodes:
+        (site.folder / name / "policy.toml").write_text(
+            'version = 3\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
+            'requesters = ["*"]\nper_day = { SOL = "1000" }\n'
+        )
+        site.nodes[name].store.close()
+        site.open(name)
+    batch = library_transactions.library_batch("solana: deposit")
+    request = site.succeed("Sign", current_main_group(site), batch=batch)
+    assert (Intent.parse(request.intent.encode()).min_software, request.approvals_needed) == ("0.3.0", 2)
+    receipt = build_receipt(TssRequest.objects.get(pk=request.pk))
+    report, fault = verify(json.dumps(receipt), anchor_of(TssRequest.objects.get(type="KeyGen")))
+    assert fault is None
+    assert f'Exchange ({library_transactions.SOLANA["exchange"]}, memo "1001")' in "\n".join(report.receipt)
+
+    batch = library_transactions.library_batch("solana: deposit without a memo")
+    assert record_on(site, "Alice", site.ask("Sign", current_main_group(site), batch=batch)).code == "no_rule"

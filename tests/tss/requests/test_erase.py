@@ -1,0 +1,453 @@
+"""Erase with real nodes and the real coordinator: it takes Main's approvals and proof (R16)."""
+
+import shutil
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from django.contrib.auth.models import User
+from django.db import transaction
+
+from foundation.audit import throttle
+from foundation.events.models import OutboxEvent
+from mpc import key_proof
+from signers.backups.snapshot import take_snapshot
+from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure
+from signers.errors import RefusalError
+from signers.store import store as node_store
+from signers.store.tables.shares import ERASED, FINAL
+from signers.workflow import request_status as node_standing
+from tests import fixture_cache
+from tests.quorate.dashboard.conftest import browser_of
+from tests.signers.world import DEMO_POLICY, now_ms
+from tests.tss.consistency import assert_records_agree
+from tests.tss.push_network import text_batch
+from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.request_helpers import create_member
+from tests.tss.restore.test_database_restore import current_main_group, upload_history
+from tests.tss.simulation import SYSTEM
+from tests.verifier.test_mutations import check
+from tss import proofs
+from tss.ceremonies import signatures
+from tss.documents import parse_intent
+from tss.models import Erasure, NodeEpoch, NodeReport, TssRequest
+from tss.nodes import share_updates, sync_response
+from tss.reports import verification_documents
+from tss.reports.explanation import explain_request
+from tss.reports.timeline import build_timeline
+from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.services.guarded_group_changes import delete_group
+from vaults import policies
+from vaults.errors import ServiceError
+from vaults.models import Group, Node, Vault
+from wire.intents.erase_proof import PROOF_LIFETIME_MS
+from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.votes.freeze import SignedFreeze
+
+pytestmark = pytest.mark.slow
+
+DAY = 24 * 3600 * 1000
+OUTSIDE = ("Dora", "Erin")
+ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true\naction = "auto"\n'
+
+
+def _with_groups(folder: Path) -> CoordinatorWithRealNodes:
+    """Dora and Erin, who are not in Main, hold a Signing and a Recovery group. The policy allows Erase."""
+    site = CoordinatorWithRealNodes(folder)
+    for name in (*NAMES, *OUTSIDE):
+        site.join(name)
+    site.succeed("KeyGen", site.group(*NAMES))
+    for name in OUTSIDE:
+        anchor = site.nodes["Alice"].anchor(str(site.vault.id))
+        site.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
+    for type in ("SigningGroup", "RecoveryGroup"):
+        add_group(site, type)
+    site.succeed("PolicyChange", policy={"creators": creators(site) | {"Erase": ["admin", "robot"]}})
+    site.close()
+    site.nodes = {}
+    return site
+
+
+@pytest.fixture
+def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
+    folder = template.with_suffix(".erase")
+    made = fixture_cache.cached_setup(_with_groups, folder)
+    made.folder = shutil.copytree(folder, tmp_path / "nodes")
+    for name in (*NAMES, *OUTSIDE):
+        made.open(name)
+    yield made
+    made.close()
+
+
+def add_group(site: CoordinatorWithRealNodes, type: str) -> Group:
+    made = site.group(*OUTSIDE, type=type)
+    site.succeed("KeyGenFromKeyGroup", made, source_group_id=str(current_main_group(site).id))
+    return made
+
+
+def creators(site: CoordinatorWithRealNodes) -> dict:
+    return policies.current_policy(Vault.objects.get(pk=site.vault.pk)).to_json()["creators"]
+
+
+def group(type: str = "SigningGroup") -> Group:
+    return Group.objects.select_related("vault").filter(type=type).earliest("created_at")
+
+
+def shares(site: CoordinatorWithRealNodes, name: str, of: Group) -> list[tuple[str, bool, bool]]:
+    """Return the state of each share set, whether the share is there, and whether its erasure is due."""
+    held = site.nodes[name].store.shares.of_group(str(of.id))
+    return [(each.state, bool(each.sealed), bool(each.erase_at)) for each in held]
+
+
+IN_USE, WAITING, GONE = [(FINAL, True, False)], [(FINAL, True, True)], [(ERASED, False, True)]
+
+
+def run_without(
+    site: CoordinatorWithRealNodes, names, type: str, target: Group | None = None, **changes
+) -> TssRequest:
+    """Run a request while these nodes are offline."""
+    away = {name: site.nodes.pop(name) for name in names}
+    try:
+        return site.succeed(type, target, **changes)
+    finally:
+        site.nodes |= away
+
+
+def complete_undelivered(site: CoordinatorWithRealNodes, target: Group) -> ShownErasure:
+    """Complete an Erase, and return it instead of delivering it."""
+    erasure = Erasure.objects.get(request=run_without(site, OUTSIDE, "Erase", target))
+    return ShownErasure(
+        RequestDocuments.from_json(proofs.build_historic_documents(erasure.request)), bytes(erasure.proof)
+    )
+
+
+def refusal_code(site: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
+    node = site.nodes[name]
+    assert not node.erase_handler.handle([shown])
+    assert not any(each.erase_at for each in node.store.shares.all())
+    with pytest.raises(RefusalError) as caught:
+        node.checks.check_erasure(shown)
+    return caught.value.code
+
+
+def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> None:
+    """Move the nodes' own clocks."""
+    monkeypatch.setattr(node_store, "clock", lambda: now_ms() + milliseconds)
+
+
+def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(coordinator, monkeypatch):
+    signing = group()
+    payment = coordinator.ask("Sign", signing, batch=text_batch("before"))
+    documents = RequestDocuments.from_json(proofs.build_documents(payment))
+    request = run_without(coordinator, OUTSIDE, "Erase", signing)
+    payment.refresh_from_db()
+    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.3.0")
+    coordinator.step(request)
+    dora = coordinator.nodes["Dora"]
+    assert shares(coordinator, "Dora", signing) == WAITING
+    with pytest.raises(RefusalError, match="retired"):
+        dora.checks.check_request(documents, dora.policy())
+    assert "no longer uses its shares" in dora.store.notices.next_due(now_ms() + 1000).text
+    with take_snapshot(dora) as snapshot:
+        assert {each.summary().role for each in snapshot.shares()} == {"recovery"}
+    assert "0 of 2 nodes have erased" in explain_request(request)["summary"]
+
+    # A restart in the grace period neither shortens it nor forgets it.
+    dora.store.close()
+    dora = coordinator.open("Dora")
+    throttle.reset()
+    advance_node_clocks(monkeypatch, DAY - 600_000)
+    dora.sync_once(0)
+    assert (shares(coordinator, "Dora", signing), dora.transport.answer.erasures) == (WAITING, ())
+    advance_node_clocks(monkeypatch, DAY + 600_000)
+    dora.sync_once(0)
+    assert shares(coordinator, "Dora", signing) == GONE
+    assert shares(coordinator, "Dora", group("RecoveryGroup")) == IN_USE
+    [progress] = explain_request(request)["erasure"]
+    assert (progress["erased"], progress["not_erased"]) == (1, [coordinator.nodes["Erin"].identity.node_id])
+    assert [each["name"] for each in build_timeline(request)["entries"] if each["kind"] == "set_erased"] == [
+        "Dora"
+    ]
+    events = set(OutboxEvent.objects.values_list("type", flat=True))
+    assert {"quorate.group.deleted", "quorate.share_set.superseded", "quorate.share_set.erased"} <= events
+    create_member(coordinator, "ann", "approver")
+    page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/group/{signing.id}/")
+    assert "1 of 2 nodes have erased their shares" in page.text
+    assert_records_agree(request)
+    anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)).to_json()
+    report, fault = check(
+        verification_documents.build_intent_documents(TssRequest.objects.get(pk=request.pk)), anchor
+    )
+    assert (fault, "proof" in dict(report.passed)) == (None, True)
+
+
+@pytest.mark.story
+def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
+    signing = delete_group(actor=SYSTEM, group=group())
+    create_member(coordinator, "ann", "approver")
+    for path in ("holders/", f"group/{signing.id}/"):
+        page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/{path}")
+        assert "nodes keep usable shares until an Erase request succeeds" in page.text
+    User.objects.create(username="root", is_staff=True, is_superuser=True)
+    assert "keep usable shares until they are erased" in browser_of("root").get("/admin/vaults/group/").text
+    request = run_without(coordinator, ["Erin"], "Erase", signing)
+    run_without(coordinator, ["Erin"], "PolicyChange", policy={"erase_grace": 0})
+    run_without(coordinator, ["Erin"], "Refresh", current_main_group(coordinator))
+    advance_node_clocks(monkeypatch, 20 * DAY)
+    coordinator.nodes["Erin"].sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
+    advance_node_clocks(monkeypatch, 21 * DAY + 600_000)
+    for name in OUTSIDE:
+        coordinator.nodes[name].sync_once(0)
+    assert (explain_request(request)["waiting_for"], shares(coordinator, "Erin", signing)) == ([], GONE)
+
+
+def test_r16_a_hostile_coordinator_erases_nothing(coordinator, monkeypatch):
+    signing, recovery = group(), group("RecoveryGroup")
+    good, other = complete_undelivered(coordinator, signing), complete_undelivered(coordinator, recovery)
+    documents, proof, intent = good.documents, good.proof, parse_intent(good.documents.intent)
+    flipped = [proof[:at] + bytes([proof[at] ^ 1]) + proof[at + 1 :] for at in (40, 100)]
+    for forged in (b"", proof[:65], proof + b"\0", other.proof, proof[:65] + other.proof[65:], *flipped):
+        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
+
+    def shown(**changes) -> ShownErasure:
+        return replace(good, documents=replace(documents, **changes))
+
+    for decisions in ((), documents.decisions[:1], documents.decisions[:1] * 2, other.documents.decisions):
+        assert refusal_code(coordinator, shown(decisions=decisions)) == "missing_approval"
+    theirs = parse_intent(other.documents.intent)
+    moved = replace(intent, target=theirs.target, retires=theirs.retires).encode().decode()
+    assert (
+        refusal_code(coordinator, shown(intent=moved, manifest=other.documents.manifest)) == "bad_key_proof"
+    )
+    assert refusal_code(coordinator, shown(manifest=other.documents.manifest)) == "manifest_hash_mismatch"
+    refresh = RequestDocuments.from_json(
+        proofs.build_documents(coordinator.ask("Refresh", current_main_group(coordinator)))
+    )
+    assert refusal_code(coordinator, ShownErasure(refresh, proof)) == "not_an_erase"
+
+    erin = coordinator.nodes["Erin"]
+    freeze = SignedFreeze(str(coordinator.vault.id), erin.store.card(), now_ms(), "").signed_by(
+        erin.identity.sign
+    )
+    erin.store.freezes.add(freeze)
+    assert refusal_code(coordinator, good, "Erin") == "frozen"
+    assert coordinator.nodes["Dora"].checks.check_erasure(good)
+    advance_node_clocks(monkeypatch, intent.expires - intent.not_before + PROOF_LIFETIME_MS)
+    assert refusal_code(coordinator, good) == "key_proof_expired"
+
+
+def test_r16_a_sign_request_does_not_give_the_proof(coordinator):
+    """The root key signs the very bytes that the proof is bound to."""
+    good = complete_undelivered(coordinator, group())
+    intent = parse_intent(good.documents.intent)
+    for node in coordinator.nodes.values():
+        node.policy_path.write_text(DEMO_POLICY + ANY_SIGNATURE)
+    items = (BatchItem(intent.digest()), BatchItem(key_proof._proof_context(intent.digest())))
+    request = run_without(
+        coordinator,
+        OUTSIDE,
+        "Sign",
+        current_main_group(coordinator),
+        batch=SignBatch("ed25519", "none", items),
+    )
+    for each in signatures.serialize_signatures(request):
+        forged = good.proof[:65] + bytes.fromhex(each["signature"])
+        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
+    assert len(signatures.serialize_signatures(request)) == 2
+
+
+@pytest.mark.story
+def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
+    signing, dump = group(), transaction.savepoint()
+    shown = complete_undelivered(coordinator, signing)
+    # The coordinator pretends that the Erase never happened.
+    transaction.savepoint_rollback(dump)
+    promotion = coordinator.ask("RoleChange", group(), original_main="retired")
+    coordinator.nodes["Dora"].sync_once(0)
+    assert refusal_code(coordinator, shown) == "may_be_main"
+    coordinator.run(promotion)
+    coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
+    assert refusal_code(coordinator, shown) == "source_retired"
+
+
+@pytest.mark.story
+def test_r16_a_retired_main_group_can_be_erased_and_the_main_group_cannot(coordinator):
+    old = current_main_group(coordinator)
+    with pytest.raises(ServiceError, match="Main group cannot be erased"):
+        coordinator.ask("Erase", old)
+    coordinator.succeed("RoleChange", group(), original_main="retired")
+    coordinator.succeed("Erase", old)
+    assert [shares(coordinator, name, old) for name in NAMES] == [WAITING] * 3
+    coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("still"))
+
+
+@pytest.mark.story
+def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinator):
+    first, second = group("RecoveryGroup"), add_group(coordinator, "RecoveryGroup")
+    create_member(coordinator, "ann", "approver")
+    for target, last in ((first, False), (second, True)):
+        page = browser_of("ann").get(f"/admin/vault/{coordinator.vault.id}/group/{target.id}/")
+        assert ("last Recovery group" in page.text) == last
+        request = coordinator.succeed("Erase", target)
+        store = coordinator.nodes["Alice"].store
+        record = store.requests.get(request.digest)
+        for text in (
+            node_standing.full_description(store, record),
+            node_standing.short_description(store, record),
+            browser_of("ann").get(f"/admin/request/{request.id}/").text,
+        ):
+            assert ("LAST Recovery group" in text) == last
+
+
+@pytest.mark.story
+def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordinator):
+    allowed = creators(coordinator)
+    coordinator.succeed(
+        "PolicyChange", policy={"creators": {k: v for k, v in allowed.items() if k != "Erase"}}
+    )
+    with pytest.raises(ServiceError, match="type Erase may be created by nobody"):
+        coordinator.ask("Erase", group())
+    Node.objects.filter(name="Erin").update(software="0.2.0")
+    with pytest.raises(ServiceError, match=r"software_too_old.*Erin \(0.2.0\)"):
+        coordinator.ask("PolicyChange", policy={"creators": allowed})
+    for type in ("SigningGroup", "RecoveryGroup"):
+        delete_group(actor=SYSTEM, group=group(type))
+    Node.objects.filter(name="Carol").update(software="0.3.0")
+    request = coordinator.ask("PolicyChange", policy={"creators": allowed})
+    assert parse_intent(request.intent).min_software == "0.3.0"
+
+
+@pytest.mark.story
+def test_d03_a_restored_database_takes_the_erase_back(coordinator):
+    dump = transaction.savepoint()
+    request = coordinator.succeed("Erase", group())
+    transaction.savepoint_rollback(dump)
+    assert group().retired_at is None
+    dora = coordinator.nodes["Dora"]
+    [past] = dora.store.history.get([request.digest])
+    dora.transport.history([], [replace(past, certificate=past.certificate[::-1])])
+    assert [dora.transport.refused.pop()["code"], group().retired_at] == ["bad_key_proof", None]
+    assert upload_history(coordinator, "Dora") == []
+    assert group().retired_at is not None
+    assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
+
+
+def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
+    signing, erin = group(), Node.objects.get(name="Erin")
+    Node.objects.filter(pk=erin.pk).update(software="0.2.0")
+    request = run_without(coordinator, ["Erin"], "Erase", signing)
+    assert not request.voters.filter(node=erin).exists()
+    assert "software_too_old" in [each["code"] for each in explain_request(request)["waiting_for"]]
+
+    def sent(node: Node) -> int:
+        return len(
+            sync_response.build_sync_response(
+                node, sync_response.SyncCursor(frozenset(), {}, {str(signing.id): 1})
+            ).erasures
+        )
+
+    assert sent(Node.objects.get(pk=erin.pk)) == 0
+    # A stranger claims to hold a share.
+    coordinator.join("Mallory")
+    assert sent(Node.objects.get(name="Mallory")) == 0
+    coordinator.nodes["Erin"].sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
+
+
+def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinator):
+    recovery = group("RecoveryGroup")
+    erase = coordinator.ask("Erase", recovery)
+    waiting = coordinator.ask("Recovery", coordinator.group("Alice", "Bob"), source_group_id=str(recovery.id))
+    assert find_unsatisfiable_reason(waiting) == ""
+    TssRequest.objects.filter(pk=erase.pk).update(state="Running")
+    assert find_unsatisfiable_reason(waiting) == "the key shares of the source group are being erased"
+
+
+@pytest.mark.story
+def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(coordinator):
+    old = current_main_group(coordinator)
+    coordinator.succeed("RoleChange", group(), original_main="signing")
+    coordinator.succeed("Sign", old, batch=text_batch("first"))
+    for name in NAMES:
+        coordinator.nodes[name].store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
+        coordinator.nodes[name].store.database.execute("DELETE FROM history")
+        coordinator.nodes[name].store.close()
+        coordinator.open(name)
+    coordinator.succeed("Sign", old, batch=text_batch("second"))
+    assert "source_not_main" in [each.code for each in coordinator.nodes["Alice"].store.log_entries()]
+
+
+@pytest.mark.story
+def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
+    signing = group()
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    run_without(coordinator, ["Erin"], "PolicyChange", policy={"erase_grace": 5000})
+    erin = coordinator.nodes["Erin"]
+    # This call uses up the minute's delivery of the Erase.
+    erin.fetch_requests()
+    erin.sync_once(0)
+    assert erin.anchor(str(coordinator.vault.id)) == coordinator.nodes["Alice"].anchor(
+        str(coordinator.vault.id)
+    )
+    assert shares(coordinator, "Erin", signing) == WAITING
+
+
+def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
+    coordinator: CoordinatorWithRealNodes, monkeypatch
+) -> None:
+    alice, signing = coordinator.nodes["Alice"], group()
+    # The coordinator collects the approvals of a RoleChange, and then forgets the request.
+    dump = transaction.savepoint()
+    change = coordinator.ask("RoleChange", signing, original_main="retired")
+    for node in coordinator.nodes.values():
+        node.sync_once(0)
+    change = TssRequest.objects.get(pk=change.pk)
+    withheld = HistoryDocuments.from_json(proofs.serialize_governance_change(change), "change")
+    transaction.savepoint_rollback(dump)
+    alice.lift_restriction(alice.store.pending_changes.get(change.digest))
+    # As when the RoleChange has expired: from then on, nodes agree to erase the group.
+    monkeypatch.setattr("signers.checks.erase_checks.check_not_promoted", lambda *arguments: None)
+    erase = coordinator.ask("Erase", signing)
+    alice.sync_once(0)
+    assert alice.store.requests.decision_origin(erase.digest, alice.identity.node_id)
+    anchor = alice.anchor(str(coordinator.vault.id))
+    alice.checks.update_history(anchor, (), [withheld])
+    assert alice.anchor(anchor.vault_id) == anchor
+
+
+@pytest.mark.story
+@pytest.mark.parametrize("obstacle", ["page of proofs", "unknown epoch"])
+def test_an_erase_comes_with_the_first_response_because_a_later_one_may_be_too_late(
+    coordinator, monkeypatch, obstacle
+):
+    signing, erin = group(), coordinator.nodes["Erin"]
+    for _ in range(3):
+        erin.sync_once(0)
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    if obstacle == "unknown epoch":
+        # A node with more groups than fit into one request is asked for them page by page.
+        monkeypatch.setattr("tss.nodes.share_updates.MAX_EPOCHS", 1)
+        NodeReport.objects.update(epochs_digest="")
+    else:
+        monkeypatch.setattr(
+            sync_response,
+            "_add_new_requests",
+            lambda node, awaiting, response: response.certificates.append(proofs.to_base64(b"page")),
+        )
+    erin.sync_once(0)
+    assert shares(coordinator, "Erin", signing) == WAITING
+    # Further Erase requests may be waiting, so even a busy node must sync again at once.
+    assert erin.updates.needs_sync
+
+
+@pytest.mark.story
+def test_a_node_with_few_groups_gets_no_erase_of_a_group_that_it_may_not_hold(coordinator):
+    signing, erin = group(), Node.objects.get(pk=coordinator.nodes["Erin"].identity.node_id)
+    run_without(coordinator, ["Erin"], "Erase", signing)
+    NodeEpoch.objects.update_or_create(node=erin, group=signing, defaults={"epoch": None})
+    updates = share_updates.find_for_due_groups(erin, [(signing.pk, None)], with_certificates=True)
+    assert (updates.erasures, updates.epochs_wanted) == ([], [str(signing.pk)])

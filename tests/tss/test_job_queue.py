@@ -1,0 +1,264 @@
+"""Jobs: one worker holds the lease, a worker with an expired lease does no harm, lost jobs are swept."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.conf import settings
+from django.db import connection
+from django.db.migrations.executor import MigrationExecutor
+from django.db.models import F
+from django.utils import timezone
+from kombu.exceptions import OperationalError
+
+from config.celery import app
+from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, run_job
+from tss import job_queue, tasks
+from tss.ceremonies import driver
+from tss.job_queue import JobKind
+from tss.models import Ceremony, TssRequest
+
+pytestmark = pytest.mark.embedded
+
+START, DRIVE = JobKind
+SECOND = timedelta(seconds=1)
+
+
+def acquire_lease(kind: JobKind, reference: str) -> job_queue.JobLease:
+    turn = job_queue.claim_job(kind, reference)
+    assert turn is not None
+    return turn
+
+
+def expire_leases() -> None:
+    TssRequest.objects.update(look_at=timezone.now() - SECOND)
+
+
+@pytest.fixture
+def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
+    """The jobs that are sent to the broker."""
+    found: list[tuple[str, str]] = []
+
+    def send(name: str, **options: Any) -> None:
+        if name == job_queue.DO_JOB:
+            found.append(options["args"])
+
+    monkeypatch.setattr(app, "send_task", send)
+    return found
+
+
+def test_one_claim_at_a_time(coordinator: SimulatedCoordinator) -> None:
+    request, other = coordinator.approved(), coordinator.approved(coordinator.new_group())
+    acquire_lease(START, request.id)
+    assert job_queue.claim_job(START, request.id) is None
+    assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([(START, other.id)], 2)
+
+
+def test_what_is_not_due_is_left_alone(coordinator: SimulatedCoordinator) -> None:
+    ceremony, request = coordinator.started(), coordinator.request(coordinator.new_group())
+    assert job_queue.claim_job(START, request.id) is None
+    assert (job_queue.list_due_jobs(), job_queue.oldest_due_s(), job_queue.count_open_jobs()) == ([], None, 1)
+    # A bell that comes too early.
+    assert run_job(DRIVE, ceremony.pk)
+    assert (reload_request(ceremony.request).state, job_queue.list_due_jobs()) == ("Running", [])
+    assert job_queue.claim_job(DRIVE, ceremony.pk) is None
+
+
+@pytest.mark.parametrize(("column", "limit"), [("progress_at", "ROUND_TIMEOUT_S"), ("deadline", "")])
+def test_a_ceremony_is_due_when_its_time_is_over(
+    coordinator: SimulatedCoordinator, column: str, limit: str
+) -> None:
+    ceremony = coordinator.started()
+    over = timezone.now() - settings.QUORATE.get(limit, 0) * SECOND
+    Ceremony.objects.update(**{column: over + 30 * SECOND})
+    assert job_queue.list_due_jobs() == []
+    Ceremony.objects.update(**{column: over - 30 * SECOND})
+    waiting = coordinator.approved(coordinator.new_group())
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk), (START, waiting.id)]
+    assert job_queue.list_due_jobs(limit=1) == [(DRIVE, ceremony.pk)]
+    assert (job_queue.oldest_due_s() or 0) >= 30
+
+
+def test_a_turn_that_ran_out_is_taken_over_and_its_worker_says_no_more(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    request = coordinator.approved()
+    slept = acquire_lease(START, request.id)
+    expire_leases()
+    assert job_queue.list_due_jobs() == [(START, request.id)]
+    successor = acquire_lease(START, request.id)
+    slept.finish(request.expires_at)
+    slept.postpone()
+    assert reload_request(request).look_at == successor.until
+
+
+def test_last_message_during_the_work_is_not_lost(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    Ceremony.objects.update(look_at=ceremony.started_at)
+    turn = acquire_lease(DRIVE, ceremony.pk)
+    coordinator.run(ceremony)
+    turn.finish(ceremony.deadline)
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
+
+
+def test_progress_gives_a_ceremony_its_time_and_its_tries_again(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    Ceremony.objects.update(look_at=ceremony.started_at, looks=4)
+    coordinator.play(ceremony, rounds=0)
+    assert (job_queue.list_due_jobs(), Ceremony.objects.get().looks) == ([], 0)
+
+
+def test_a_request_that_is_approved_anew_is_due_at_once(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.request()
+    TssRequest.objects.update(look_at=request.expires_at)
+    coordinator.approve(request)
+    assert job_queue.list_due_jobs() == [(START, request.id)]
+
+
+def test_a_stalled_ceremony_is_due_with_its_last_message_only(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    coordinator.play(ceremony, rounds=2)
+    *others, last = coordinator.signers
+    for signer in others:
+        signer.receive(ceremony)
+    Ceremony.objects.update(deadline=ceremony.started_at)
+    drive_ceremony(ceremony)
+    assert (Ceremony.objects.get().state, job_queue.count_open_jobs()) == ("stalled", 0)
+    last.receive(ceremony)
+    assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
+    assert run_job(DRIVE, ceremony.pk)
+    assert (reload_request(ceremony.request).state, job_queue.count_open_jobs()) == ("Succeeded", 0)
+
+
+def test_a_stalled_ceremony_that_comes_to_nothing_is_looked_at_once(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    ceremony = coordinator.started()
+    Ceremony.objects.update(state="stalled", look_at=ceremony.started_at)
+    assert run_job(DRIVE, ceremony.pk)
+    assert job_queue.count_open_jobs() == 0
+
+
+def test_a_ceremony_that_nothing_ends_does_not_hold_up_the_sweep(coordinator: SimulatedCoordinator) -> None:
+    ceremony = coordinator.started()
+    TssRequest.objects.update(state="Cancelled")
+    Ceremony.objects.update(deadline=ceremony.started_at)
+    assert run_job(DRIVE, ceremony.pk)
+    assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([], 1)
+
+
+def test_failed_step_is_tried_again_later(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request = coordinator.approved()
+
+    def broken(_: str) -> None:
+        raise RuntimeError("broken step")
+
+    with monkeypatch.context() as patch:
+        patch.setitem(driver._STEPS, START, broken)
+        with pytest.raises(RuntimeError, match="broken step"):
+            run_job(START, request.id)
+    assert not run_job(START, request.id)
+    # Sooner than a turn lasts.
+    TssRequest.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
+    assert run_job(START, request.id)
+    assert reload_request(request).state == "Running"
+
+
+def test_running_a_job_twice_starts_one_ceremony(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.approved()
+    assert driver.run_due_step(START, request.id)
+    expire_leases()
+    assert not driver.run_due_step(START, request.id)
+    assert Ceremony.objects.count() == 1
+
+
+def test_t02_sweeper_rings_for_what_was_lost(
+    coordinator: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]]
+) -> None:
+    """The message is gone, as after a flush of Redis, or is one of 0.1.0: the next sweep finds the row."""
+    request = coordinator.approved()
+    app.tasks["tss.tasks.run_job"](7)
+    tasks.sweep()
+    assert enqueued_jobs == [(START, request.id)]
+    tasks.do_job(*enqueued_jobs[0])
+    assert reload_request(request).state == "Running"
+
+
+def test_t01_sweeper_rings_for_the_job_of_a_dead_worker(
+    coordinator: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]]
+) -> None:
+    request = coordinator.approved()
+    acquire_lease(START, request.id)
+    tasks.sweep()
+    assert enqueued_jobs == []
+    expire_leases()
+    tasks.sweep()
+    assert enqueued_jobs == [(START, request.id)]
+
+
+def test_dead_broker_does_not_fail_the_caller(
+    coordinator: SimulatedCoordinator,
+    monkeypatch: pytest.MonkeyPatch,
+    django_capture_on_commit_callbacks: Any,
+) -> None:
+    called: list[str] = []
+
+    def dead(name: str, **_: object) -> None:
+        called.append(name)
+        raise OperationalError("connection refused")
+
+    monkeypatch.setattr(app, "send_task", dead)
+    with django_capture_on_commit_callbacks(execute=True):
+        request = coordinator.approved()
+    assert called == [job_queue.DO_JOB]
+    assert job_queue.list_due_jobs() == [(START, request.id)]
+
+
+def test_broker_is_rung_after_the_commit_only(
+    coordinator: SimulatedCoordinator,
+    enqueued_jobs: list[tuple[str, str]],
+    django_capture_on_commit_callbacks: Any,
+) -> None:
+    with django_capture_on_commit_callbacks(execute=True):
+        ceremony = coordinator.started()
+        coordinator.run(ceremony)
+        assert enqueued_jobs == []
+    assert enqueued_jobs == [(START, ceremony.request_id), (DRIVE, ceremony.pk)]
+
+
+def test_a_sign_that_goes_well_needs_no_worker(
+    keyed: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]], django_capture_on_commit_callbacks: Any
+) -> None:
+    with django_capture_on_commit_callbacks(execute=True):
+        assert keyed.sign(keyed.started(**sign_params())).state == "Succeeded"
+    assert (enqueued_jobs, job_queue.count_open_jobs()) == ([], 0)
+
+
+@pytest.mark.slow
+@pytest.mark.story
+def test_open_work_goes_back_to_the_table_of_jobs_and_comes_from_it(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    ceremony, waiting = coordinator.started(), coordinator.approved(coordinator.new_group())
+    if connection.vendor != "postgresql":
+        pytest.skip("SQLite changes no tables within a transaction")
+    connection.check_constraints()  # none may be left for the commit where a table is altered
+    loader = MigrationExecutor(connection).loader
+    migration = loader.get_migration("tss", "0012_look_at")
+    before = loader.project_state(("tss", "0012_look_at"), at_end=False)
+    with connection.schema_editor() as editor:
+        migration.unapply(before.clone(), editor)
+    rows = before.apps.get_model("tss", "Job").objects.filter(done_at=None, due_at__lte=timezone.now())
+    assert set(rows.values_list("kind", "reference")) == {(DRIVE, ceremony.pk), (START, waiting.id)}
+    with connection.schema_editor() as editor:
+        migration.apply(before.clone(), editor)
+    assert set(job_queue.list_due_jobs()) == {(DRIVE, ceremony.pk), (START, waiting.id)}
+
+
+def test_a_turn_is_longer_than_the_sweep_interval() -> None:
+    """Otherwise a step that works would be done a second time beside it."""
+    interval = app.conf.beat_schedule["sweep"]["schedule"]
+    assert settings.QUORATE["JOB_LEASE_S"] > 2 * interval

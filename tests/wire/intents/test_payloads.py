@@ -1,0 +1,137 @@
+"""Tests of payloads: the intent contains exactly the messages that must be signed for them."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from mpc.message_hash import hash_message
+from tests.chains.decoders.test_signed_output import SIGNED as SIGNED_HEX
+from tests.chains.decoders.test_solana import TRANSFER
+from tests.chains.eip712_builders import encode_document, permit
+from tests.chains.evm_builders import usdc_transfer
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.wire.builders import EXPECTED, intent
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.summaries.effects import describe_effect
+
+ROOT = EXPECTED[0].extended()
+PATH = (44, 60, 0, 0, 0)
+PERMIT = SignPayload("evm-typed", encode_document(permit()), PATH)
+SIGNED = bytes.fromhex(SIGNED_HEX)
+PAYMENT = SignPayload("evm", usdc_transfer(), (44, 60, 0, 0, 1))
+
+
+def batch(*payloads: SignPayload, scheme: str = "ecdsa", hash: str = "") -> SignBatch:
+    return complete_new_batch(SignBatch(scheme, hash, (), payloads), ROOT)
+
+
+def make_sign_intent(batch: SignBatch) -> Intent:
+    return intent("Sign", sign=batch)
+
+
+def test_what_shows_itself_becomes_an_item_and_leaves_no_trace() -> None:
+    """So that nodes of 0.1.0 sign it."""
+    assert batch(PAYMENT) == SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT.data, PAYMENT.path),))
+    solana = SignPayload("solana", TRANSFER, (44, 501))
+    assert batch(solana, scheme="ed25519").hash == "none"
+    assert batch(SignPayload("raw", b"pay 1"), hash="sha256").items == (BatchItem(b"pay 1"),)
+    (reading,) = make_sign_intent(batch(SignPayload("raw", b"pay 1"), hash="sha256")).decoded_payloads
+    assert (reading.text, reading.data) == ("pay 1", b"pay 1")
+    assert make_sign_intent(batch(PAYMENT)).decoded_payloads[0].text is None
+
+
+def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
+    made = batch(PERMIT, PAYMENT)
+    assert made.payloads == (PERMIT, PAYMENT)
+    assert [len(item.message) for item in made.items] == [66, len(PAYMENT.data)]
+    assert [item.path for item in made.items] == [PERMIT.path, PAYMENT.path]
+    # The one form that people read is the one that everybody approves (R8).
+    parsed = Intent.parse(make_sign_intent(made).encode())
+    assert parsed.sign == made
+    assert [each.items for each in parsed.decoded_payloads] == [(item,) for item in made.items]
+    assert "value: 12500000000" in (parsed.decoded_payloads[0].text or "")
+    assert made.blind_signing_reasons == ()
+
+
+@pytest.mark.parametrize(
+    ("field", "changed"),
+    [
+        ("sign.items", lambda made: replace(made, items=made.items[::-1])),
+        ("sign.items", lambda made: replace(made, items=made.items[:1])),
+        ("sign.items", lambda made: replace(made, items=(made.items[0], made.items[0]))),
+        ("sign.items", lambda made: replace(made, payloads=(replace(PERMIT, path=(0,)), PAYMENT))),
+        ("sign.items", lambda made: replace(made, payloads=(PERMIT,))),
+        # It would be a second form of a request without payloads.
+        ("sign.items", lambda made: replace(made, items=made.items[1:], payloads=(PAYMENT,))),
+        ("sign.hash", lambda made: replace(made, hash="sha256")),
+        ("sign.payloads[0].as", lambda made: replace(made, scheme="bip340")),
+        (
+            "sign.payloads[0].data",
+            lambda made: replace(made, payloads=(replace(PERMIT, data=b"{}"), PAYMENT)),
+        ),
+    ],
+)
+def test_r34_nobody_shows_one_thing_and_has_another_signed(
+    field: str, changed: Callable[[SignBatch], SignBatch]
+) -> None:
+    spoilt = changed(batch(PERMIT, PAYMENT))
+    with pytest.raises(WireError) as refused:
+        Intent.parse(make_sign_intent(spoilt).encode())
+    assert refused.value.field == f"intent.{field}"
+
+
+def test_another_value_in_the_typed_data_is_another_signature() -> None:
+    made = batch(PERMIT)
+    payee = encode_document(permit(spender="0x" + "66" * 20))
+    with pytest.raises(WireError, match="do not match the payloads"):
+        Intent.parse(make_sign_intent(replace(made, payloads=(replace(PERMIT, data=payee),))).encode())
+    assert hash_message("keccak256", batch(replace(PERMIT, data=payee)).items[0].message) != hash_message(
+        "keccak256", made.items[0].message
+    )
+
+
+def test_a_psbt_is_signed_for_each_of_its_inputs() -> None:
+    psbt = payment(ROOT, [Coin(10**8), Coin(10**8, "p2pkh")], [(10**8, PAYEE)])
+    made = batch(SignPayload("psbt", psbt.serialize()))
+    assert [item.path[0] for item in made.items] == [84, 44]
+    assert (made.hash, made.blind_signing_reasons) == ("none", ())
+    parsed = Intent.parse(make_sign_intent(made).encode())
+    assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in parsed.decoded_payloads[0].effects][
+        1
+    ] == "Pay a fee of at most 1 BTC."
+    psbt.outputs[0].value += 1
+    changed = replace(made, payloads=(SignPayload("psbt", psbt.serialize()),))
+    with pytest.raises(WireError, match="do not match the payloads"):
+        Intent.parse(make_sign_intent(changed).encode())
+
+
+def test_payloads_are_no_longer_than_people_can_look_at() -> None:
+    """What is signed for them may be short."""
+    long = replace(PERMIT, data=PERMIT.data + b" " * (MAX_MESSAGE_BYTES // 2))
+    with pytest.raises(WireError, match="payloads: must not exceed"):
+        Intent.parse(make_sign_intent(batch(long, long)).encode())
+
+
+@pytest.mark.parametrize(
+    ("payloads", "hash", "field"),
+    [
+        ((SignPayload("raw", b"x"),), "", "hash: is missing"),
+        ((PAYMENT,), "sha256", "hash: must be the hash function that all"),
+        ((SignPayload("solana", b"x"),), "", "payloads[0].as"),
+        ((PAYMENT, SignPayload("evm-typed", b"[]")), "", "payloads[1].data"),
+        # A text, or a transaction that is signed already.
+        ((SignPayload("evm", b"Hello"),), "", "payloads[0].data"),
+        ((SignPayload("evm", SIGNED),), "", "payloads[0].data"),
+        ((SignPayload("psbt", b"psbt\xff"),), "", "payloads[0].data"),
+        ((SignPayload("psbt", payment(ROOT, [Coin(9)], []).serialize(), (84,)),), "", "payloads[0].data"),
+    ],
+)
+def test_what_no_payload_is_has_a_name(payloads: tuple[SignPayload, ...], hash: str, field: str) -> None:
+    with pytest.raises(WireError) as refused:
+        batch(*payloads, hash=hash)
+    assert str(refused.value).startswith(field)

@@ -1,0 +1,310 @@
+"""The title and the summary that the web console and the node's page show for a request."""
+
+from dataclasses import replace
+
+import pytest
+from embit import bip32, script
+
+from chains import addresses
+from chains.decoders.effects import UNLIMITED, Asset, PaymentEffect
+from chains.decoders.solana import SolanaMessage
+from chains.lost_payments import pays_own_contract, pays_zero_address
+from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, derive_token_account
+from mpc.base58 import b58decode, b58encode
+from mpc.bech32 import bech32
+from tests.chains import psbt_builders
+from tests.chains.decoders import test_cosmos, test_solana, test_tron
+from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_transaction
+from tests.chains.evm_builders import (
+    BOOK,
+    PAYEE,
+    PAYEE_TEXT,
+    USDC,
+    USDC_TEXT,
+    abi_call,
+    transaction,
+    usdc_transfer,
+)
+from tests.chains.misdecoded_transactions import BTC, amino, bitcoin_batch, single_item_batch
+from tests.chains.psbt_builders import Coin
+from tests.wire.builders import BATCH, EXPECTED, card, intent, policy, rosters
+from wire.intents.intent import REQUEST_TYPES
+from wire.intents.payloads import complete_new_batch
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.summaries.approval_summary import summarize_for_approval
+from wire.summaries.documents import ParsedDocuments
+from wire.summaries.facts import Fact
+from wire.summaries.titles import intent_title
+from wire.summaries.warnings import request_warnings
+
+REQUESTER = Fact("Requester", "olga")
+UNKNOWN = "Not in the address book"
+ROOT = bip32.HDKey.from_string(EXPECTED[0].extended().encode())
+# The key that signs in these tests, derived by an independent library.
+KEY = ROOT.derive([0, 1]).key.sec()
+SENDER = addresses.ethereum_address(KEY)
+STRANGER = "0x" + "22" * 20
+
+
+def evm_batch(*messages):
+    return SignBatch("ecdsa", "keccak256", tuple(BatchItem(each, (0, 1)) for each in messages))
+
+
+def typed_batch(document):
+    payload = SignPayload("evm-typed", encode_document(document), (0, 1))
+    return complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
+
+
+def token_transfer(to, amount=10**6):
+    return transaction(USDC, abi_call("transfer(address,uint256)", int(to, 16), amount))
+
+
+def documents_of(type, book=BOOK, **changes):
+    rules = policy(book=book)
+    new_rules = policy(book=book, required_approvals=3) if type == "PolicyChange" else None
+    return ParsedDocuments(
+        intent(type, policy_hash=rules.hash(), **changes), *rosters(type), rules, new_rules
+    )
+
+
+def summarize(batch, book=BOOK):
+    return summarize_for_approval(documents_of("Sign", book, sign=batch), REQUESTER, str)
+
+
+def rows(summary, section=0):
+    """Return each row as its label followed by its parts that are not empty."""
+    return [
+        (fact.label, *filter(None, (fact.value, fact.address, fact.warning, fact.text, fact.data)))
+        for fact in summary.sections[section].facts
+    ]
+
+
+def warnings_of(summary):
+    return [warning.text for warning in summary.warnings]
+
+
+def test_a_plain_transfer():
+    summary = summarize(evm_batch(usdc_transfer()))
+    assert (summary.title, summary.warnings) == ("Pay 12,500 USDC to payroll", ())
+    assert rows(summary) == [
+        ("Amount", "12,500 USDC"),
+        ("Asset", "USDC", USDC_TEXT),
+        ("Recipient", "payroll", PAYEE_TEXT),
+        ("Sender", "This vault", SENDER),
+        ("Network", "Ethereum"),
+        ("Maximum fee", "0.004 ETH"),
+        ("Nonce", "7"),
+        ("Requester", "olga"),
+    ]
+
+
+def test_a_recipient_and_a_token_outside_the_address_book_have_warnings():
+    summary = summarize(evm_batch(usdc_transfer(5)), EMPTY_ADDRESS_BOOK)
+    assert summary.title == f"Pay 5 base units of an unknown token to {PAYEE_TEXT}"
+    assert rows(summary)[1:3] == [("Asset", "Token", USDC_TEXT, UNKNOWN), ("Recipient", PAYEE_TEXT, UNKNOWN)]
+
+
+def test_a13_a_lookalike_address_is_called_so():
+    summary = summarize(evm_batch(token_transfer(f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}")))
+    assert summary.title.startswith("Pay 1 USDC to look-alike address 0x529000")
+    assert rows(summary)[2][-1].endswith(f"It only resembles payroll, whose address is {PAYEE_TEXT}")
+
+
+def test_a_title_takes_no_name_from_a_policy_that_the_intent_does_not_name():
+    payment = intent("Sign", sign=evm_batch(transaction(PAYEE, value=10**18)))
+    assert intent_title(payment, policy(book=BOOK)) == f"Pay 1 ETH to {PAYEE_TEXT}"
+
+
+@pytest.mark.parametrize(
+    ("messages", "title"),
+    [
+        ([usdc_transfer()] * 2, "Pay 25,000 USDC to payroll in 2 payments"),
+        (
+            [token_transfer(STRANGER), transaction(PAYEE, value=10**18)],
+            "Pay 1 USDC and 1 ETH to 2 recipients",
+        ),
+        ([usdc_transfer(), transaction(PAYEE, value=1, chain=99)], "Make 2 payments to 2 recipients"),
+        ([usdc_transfer(), b"Hello"], "Pay 12,500 USDC to payroll, and 1 more action"),
+        ([usdc_transfer(), b"Hello", b"\xff"], "Sign data that cannot be decoded, and 2 more actions"),
+        ([transaction(bytes.fromhex(SENDER[2:]))], "Cancel or skip nonce 7 with an empty transaction"),
+        ([transaction(PAYEE)], "Pay 0 ETH to payroll"),
+    ],
+)
+def test_a_title_names_the_total_or_the_most_dangerous_action(messages, title):
+    assert summarize(evm_batch(*messages)).title == title
+
+
+def test_a_batch_has_totals_and_lists_every_payment():
+    summary = summarize(evm_batch(*[usdc_transfer()] * 63, token_transfer(STRANGER)))
+    assert rows(summary) == [
+        ("Total", "787,501 USDC in 64 payments"),
+        ("Signs", "64 transactions or messages"),
+        ("Sender", "This vault", SENDER),
+        ("Network", "Ethereum"),
+        ("Maximum fees", "0.256 ETH"),
+        ("Requester", "olga"),
+    ]
+    assert summary.sections[-1].heading == "64 of 64"
+    assert ("Recipient", STRANGER, UNKNOWN) in rows(summary, 64)
+    assert warnings_of(summary) == ["1 recipient is not in the address book."]
+
+
+def test_a_mixed_batch_has_no_total_and_names_each_network():
+    summary = summarize(evm_batch(usdc_transfer(), usdc_transfer(), transaction(PAYEE, b"call", chain=8453)))
+    assert [label for label, *_ in rows(summary)] == ["Signs", "Maximum fees", "Requester"]
+    assert ("Network", "Ethereum") in rows(summary, 1)
+    assert ("Network", "Base") in rows(summary, 3)
+
+
+def test_an_allowance():
+    approval = transaction(USDC, abi_call("approve(address,uint256)", int(STRANGER, 16), UNLIMITED))
+    summary = summarize(evm_batch(approval))
+    assert summary.title == f"Allow {STRANGER} to spend an unlimited amount of USDC"
+    assert rows(summary)[:4] == [
+        ("Allowance", "The spender may take an unlimited amount of USDC"),
+        ("Asset", "USDC", USDC_TEXT),
+        ("Spender", STRANGER, UNKNOWN),
+        ("Valid until", "No expiry"),
+    ]
+    signed_permit = rows(summarize(typed_batch(permit())))
+    assert ("Taken from", OWNER_TEXT) in signed_permit
+    assert ("Submit by", "2027-01-15 08:00:00 UTC") in signed_permit
+    assert ("Signer", "This vault", SENDER) in signed_permit
+
+
+def test_a_contract_call_shows_its_value_and_all_its_bytes():
+    message = transaction(PAYEE, b"call" + bytes(9000), value=10**18)
+    summary = summarize(evm_batch(message))
+    expected = {("Amount", "1 ETH"), ("Contract", "payroll", PAYEE_TEXT), ("Function", "0x63616c6c")}
+    assert {*expected, ("Signed data", message.hex())} <= set(rows(summary))
+    assert [(each.severe, "cannot be fully decoded" in each.text) for each in summary.warnings] == [
+        (True, True)
+    ]
+
+
+def test_a_change_of_a_safes_owners():
+    call = abi_call("addOwnerWithThreshold(address,uint256)", int(STRANGER, 16), 1)
+    summary = summarize(typed_batch(safe_transaction(OWNER_TEXT, call)))
+    assert summary.title == f"Change who controls Safe {OWNER_TEXT}"
+    assert {("New owner", STRANGER, UNKNOWN), ("New threshold", "1")} <= set(rows(summary))
+
+
+def test_a_text_is_complete_and_a_digest_is_blind_signing():
+    text = "Agreed.\n" * 2000
+    assert rows(summarize(evm_batch(text.encode())))[:2] == [("Text", text), ("Signer", "This vault", SENDER)]
+    blind = summarize(evm_batch(b"\xff" * 32))
+    assert warnings_of(blind)[0].startswith("BLIND SIGNING.")
+    assert ("Signed data", "ff" * 32) in rows(blind)
+
+
+def test_a_tweaked_key_is_shown_instead_of_the_key_at_the_path():
+    summary = summarize(BATCH)
+    (_, name, tweaked, warning), plain = rows(summary, 1)[1], rows(summary, 2)[1]
+    assert (name, warning) == ("This vault, m/0/7", "Tweaked, so it may be another key of the vault")
+    assert tweaked != ROOT.derive([0, 7]).key.sec().hex()
+    assert plain == ("Signing key", "This vault, m", EXPECTED[0].root_key.hex())
+
+
+def test_a_bitcoin_payment_names_its_inputs_and_its_change():
+    coins, change = [Coin(BTC), Coin(BTC, place="0/4")], Coin(BTC - 1000, place="1/0")
+    first, second, back = (script.p2wpkh(ROOT.derive(each.steps).key).address() for each in (*coins, change))
+    assert rows(summarize(bitcoin_batch(coins, change)))[:-1] == [
+        ("Amount", "1 BTC"),
+        ("Asset", "BTC"),
+        ("Recipient", psbt_builders.PAYEE.address(), UNKNOWN),
+        ("Sender", "This vault", first),
+        ("Sender", "This vault", second),
+        ("Network", "Bitcoin"),
+        ("Change", "0.99999 BTC back to this vault", back),
+        ("Maximum fee", "0.00001 BTC"),
+    ]
+
+
+def test_a_solana_payment():
+    key = EXPECTED[1].child_key((0, 1))
+    message = SolanaMessage.parse(test_solana.TRANSFER)
+    own = replace(message, accounts=(key, *message.accounts[1:])).encode()
+    assert rows(summarize(single_item_batch(own, "ed25519", "none")))[2:-1] == [
+        ("Recipient", test_solana.TWO, UNKNOWN),
+        ("Sender", "This vault", b58encode(key)),
+        ("Network", "Solana"),
+        ("Maximum fee", "0.000005 SOL"),
+        ("Nonce", "Recent blockhash", b58encode(b"\x09" * 32)),
+    ]
+    lasting = rows(summarize(single_item_batch(test_solana.LASTING, "ed25519", "none")))
+    assert ("Fee paid by", test_solana.SIX) in lasting
+    assert ("Nonce", "Durable nonce account", test_solana.SEVEN) in lasting
+
+
+def test_the_sender_is_derived_and_never_taken_from_the_transaction():
+    tron = rows(summarize(single_item_batch(test_tron.COINS, hash="sha256")))
+    assert {("Sender", "This vault", addresses.tron_address(KEY)), ("Paid from", test_tron.OWNER)} <= set(
+        tron
+    )
+    sender = ("Sender", "This vault", addresses.cosmos_address(KEY, "cosmos"))
+    cosmos = summarize(single_item_batch(test_cosmos.WITH_A_NOTE, hash="sha256"))
+    assert cosmos.title == f"Pay 1,234,567 base units of token ucosm to {test_cosmos.PAYEE}"
+    assert {sender, ("Paid from", test_cosmos.PAYER), ("Memo", "Account 17"), ("Nonce", "0")} <= set(
+        rows(cosmos)
+    )
+    assert {sender, ("Nonce", "3")} <= set(rows(summarize(single_item_batch(amino(), hash="sha256"))))
+
+
+@pytest.mark.parametrize(
+    ("message", "warning"),
+    [
+        (token_transfer(USDC_TEXT), "THIS SENDS TOKENS TO THEIR OWN CONTRACT."),
+        (token_transfer("0x0"), "THIS PAYS THE ZERO ADDRESS."),
+        (transaction(bytes(20), value=1), "THIS PAYS THE ZERO ADDRESS."),
+    ],
+)
+def test_a_payment_that_is_lost_has_a_severe_warning(message, warning):
+    (found,) = summarize(evm_batch(message)).warnings
+    assert (found.text.startswith(warning), found.severe) == (True, True)
+    # Previews, notifications and the command line show these warnings.
+    assert found.text in request_warnings(documents_of("Sign", sign=evm_batch(usdc_transfer(), message)))
+
+
+def test_lost_payments_on_other_chains():
+    zero_addresses = (
+        "T9yD14Nj9j7xAB4dbGeiX9h8unkKHxuWwb",
+        "1" * 32,
+        "1111111111111111111114oLvT2",
+        script.Script(b"\0\x14" + bytes(20)).address(),
+        script.Script(b"\x51\x20" + bytes(32)).address(),
+        bech32("cosmos", bytes(20)),
+    )
+    assert all(pays_zero_address(PaymentEffect(Asset(""), 1, each)) for each in zero_addresses)
+    assert not pays_zero_address(PaymentEffect(Asset(""), 1, bech32("cosmos", bytes(19) + b"\1")))
+    mint = b58decode(test_solana.FOUR)
+    for owner, is_lost in ((mint, True), (b58decode(test_solana.TWO), False)):
+        account = TOKEN_ACCOUNT_LABEL + b58encode(derive_token_account(owner, mint))
+        assert pays_own_contract(PaymentEffect(Asset("Solana", test_solana.FOUR), 1, account)) == is_lost
+
+
+@pytest.mark.parametrize("type", REQUEST_TYPES)
+def test_only_a_change_of_holders_warns_about_who_can_use_the_key_afterwards(type):
+    documents = documents_of(type)
+    holders = (card("service", kind="service"), *documents.manifest.holders[1:])
+    with_service = replace(documents, manifest=replace(documents.manifest, holders=holders, threshold=2))
+    is_warned = any(text.startswith("After this request") for text in request_warnings(with_service))
+    assert is_warned == (type not in ("Sign", "PolicyChange", "Export", "Erase"))
+
+
+def test_a_key_change_names_who_gains_and_who_loses():
+    names = {card(name).node_id: name for name in ("bob", "carol", "judy", "mallory")}
+    reshare = summarize_for_approval(documents_of("Reshare"), REQUESTER, names.get)
+    assert rows(reshare)[:2] == [("Gets a share", "judy, mallory"), ("Loses its share", "carol")]
+    assert (reshare.changes[0].before, reshare.changes[0].after) == ("2 of 3", "3 of 4")
+    assert reshare.sentence.startswith("Change the holders of")
+    export = summarize_for_approval(documents_of("Export"), REQUESTER, names.get)
+    assert rows(export)[0] == ("Exported to", "bob", card("bob").node_id)
+    assert "An export cannot be undone" in warnings_of(export)[0]
+
+
+def test_a_payment_through_an_unknown_safe_has_a_warning_although_its_recipient_is_known():
+    call = abi_call("transfer(address,uint256)", int(PAYEE_TEXT, 16), 10**6)
+    (section,) = summarize(typed_batch(safe_transaction(USDC_TEXT, call))).sections
+    warnings = {fact.label: fact.warning for fact in section.facts}
+    assert (warnings["Recipient"], warnings["Through Safe"]) == ("", UNKNOWN)
