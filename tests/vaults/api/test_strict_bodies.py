@@ -56,7 +56,7 @@ def test_a_body_with_a_byte_order_mark_is_read(tenant: Tenant) -> None:
 
 
 def test_a06_body_above_the_cap(tenant: Tenant, settings: LazySettings) -> None:
-    """A06: 50 MB are not even read by the framework (tests/config/middleware/test_body_limit.py looks at the socket)."""
+    """A06: 50 MB are not even read by the framework (test_body_limit.py looks at the socket)."""
     body = b'{"name": "' + b"a" * settings.MAX_API_BODY_BYTES + b'"}'
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=body)
     assert tenant.client.send(call).error == (400, 2006, "")

@@ -1,4 +1,4 @@
-"""Tests of each share set rule in isolation (R26). tests/signers/store/tables/test_share_set_model.py checks what they
+"""Tests of each share set rule in isolation (R26). test_share_set_model.py checks what they
 guarantee together.
 """
 
