@@ -54,6 +54,14 @@ nav:
       - operators/upgrading.md
       - operators/rolling-upgrades.md
       - operators/troubleshooting.md
+  - Using the web console:
+      - console/setup.md
+      - console/balances.md
+      - console/address-book.md
+      - console/paying.md
+      - console/reviewing.md
+      - console/search.md
+      - console/key-changes.md
   - Holding a key share:
       - holders/download.md
       - holders/verifying-releases.md
@@ -62,7 +70,6 @@ nav:
       - holders/server.md
       - holders/pairing.md
       - holders/approving.md
-      - holders/paying.md
       - holders/contracts.md
       - holders/spending-limits.md
       - holders/notifications.md
@@ -90,24 +97,17 @@ nav:
       - reference/limits.md
       - reference/timeouts.md
       - reference/policy.md
-      - reference/approval-summary.md
-      - reference/key-flows.md
       - Command line (CLI): reference/cli.md
       - reference/rest-api.md
       - reference/errors.md
-      - reference/onboarding.md
       - reference/desktop-app.md
       - reference/platforms.md
       - reference/identity-providers.md
-      - reference/address-book.md
       - reference/solana-tron-cosmos.md
       - reference/csv-files.md
       - reference/contract-calls.md
       - reference/decoding.md
-      - reference/typed-input.md
-      - reference/search.md
       - reference/request-storage.md
-      - reference/vault-tabs.md
       - reference/vertex-api.md
       - reference/public-interface.md
       - reference/security.md

@@ -74,6 +74,13 @@ def test_every_file_that_is_named_is_there(page: Path) -> None:
     assert not [name for name in named if name.split("/")[0] in folders and not (ROOT / name).exists()]
 
 
+def test_the_index_and_the_navigation_both_list_every_page() -> None:
+    navigation = set(re.findall(r"^ +- (?:.+: )?(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.M))
+    index = set(re.findall(r"\]\(([^)#]+\.md)\)", (DOCS / "index.md").read_text()))
+    assert navigation == {page.relative_to(DOCS).as_posix() for page in DOCS.rglob("*.md")}
+    assert index == navigation - {"index.md"}
+
+
 @pytest.mark.slow
 def test_the_protocol_has_every_code_and_tag() -> None:
     codes = {code: path.name for path, text in sources(*_SPEAK) for code in _RAISED.findall(text)}
