@@ -1,4 +1,4 @@
-"""The generator of docs/reference/cli.md, which contains the help of every command.
+"""The generator of docs/reference/cli.md, which has the synopsis and the summary of every command.
 
     .venv-dev/bin/python -m tests.interface.cli_reference            print the page
     .venv-dev/bin/python -m tests.interface.cli_reference --update   write the page
@@ -8,10 +8,8 @@ on the version of Python.
 """
 
 import argparse
-import inspect
 import os
 import re
-import textwrap
 from importlib import import_module
 
 import click
@@ -28,19 +26,13 @@ INTRODUCTION = """\
 
 # Command line reference (CLI)
 
-| Program | Purpose |
-|---|---|
-| [`quorate`](#quorate) | Runs the coordinator's processes and the demo. |
-| [`quorate setup`](#quorate-setup) | Installs a production coordinator. |
-| [`quorate-signer`](#quorate-signer) | Runs a key holder's signer node. `quorate signer`, and `bin/signer` in a checkout, are the same program. |
-| [`quorate manage`](#quorate-manage) | Runs the coordinator's management commands. |
-
-Options of `quorate-signer` itself, such as `--state`, go before the subcommand. `DIR` is the node's folder. A failed
-`quorate-signer` command prints `error: CODE: reason`, and exits with status 3 if it could not reach the coordinator, 2
-if the command line is wrong, and 1 otherwise. The [glossary](glossary.md) explains the terms in the help texts."""  # noqa: E501
+This page lists every command with its arguments and options. **Run a command with `--help`** for their
+meanings, defaults and warnings."""
+SIGNER = """\
+`quorate signer`, and `bin/signer` in a checkout, are the same program. Its own options, such as `--state`, go
+before the subcommand. `DIR` is the node's folder. A failed command prints `error: CODE: reason`. It exits
+with status 3 if it could not reach the coordinator, 2 if the command line is wrong, and 1 otherwise."""
 MANAGE = """\
-## quorate manage
-
 `quorate manage [--env FILE] COMMAND` runs the following commands, and Django's own, such as `showmigrations`.
 `--env` names the environment file. The default is `$QUORATE_ENV_FILE`, or else `/etc/quorate/site.env`."""
 # These subcommands of `quorate` only start a program that has its own section.
@@ -54,99 +46,85 @@ def escape(text):
     return "`".join(parts)
 
 
-def wrap(text, indent=""):
-    return textwrap.fill(text, 120, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+def entry(name, usage, description):
+    """Return the list item of one command: its synopsis and the first sentence of its help."""
+    sentence = re.split(r"\.(?: |$)", escape(description))[0]
+    return f"* `{' '.join((name, *usage))}`<br>\n  {sentence[0].upper()}{sentence[1:]}."
 
 
-def row(name, description, **notes):
-    """Return the table row of an option or argument. Each note is a value or a sequence of values."""
-    sentences = [escape(description).removesuffix(".")]
-    for label, value in notes.items():
-        if value:
-            values = value if isinstance(value, tuple | list) else [value]
-            sentences.append(f"{label.capitalize()}: {', '.join(f'`{each}`' for each in values)}")
-    text = " ".join(f"{sentence}." for sentence in sentences if sentence)
-    return "| {} | {} |".format(*(cell.replace("|", r"\|") for cell in (f"`{name}`", text)))
+def option_usage(flags, value, required):
+    usage = f"{'|'.join(flags)} {value}".strip()
+    return usage if required else f"[{usage}]"
 
 
-def section(name, usage, description, rows):
-    """Yield the Markdown blocks of one command."""
-    yield f"{'##' if name in CLICK_PROGRAMS else '###'} {name}"
-    yield f"```text\n{wrap(' '.join((name, *usage)), '    ')}\n```"
-    yield from (wrap(escape(each)) for each in inspect.cleandoc(description).split("\n\n") if each)
-    if rows:
-        yield "\n".join(("| Argument or option | Description |", "|---|---|", *rows))
+def click_usage(parameter, context):
+    if isinstance(parameter, click.Argument):
+        return parameter.make_metavar(context)
+    if isinstance(parameter.type, click.Choice):
+        value = "|".join(parameter.type.choices)
+    else:
+        value = "" if parameter.is_flag else parameter.make_metavar(context).removesuffix(" RANGE")
+    usage = option_usage((*parameter.opts, *parameter.secondary_opts), value, parameter.required)
+    return f"{usage}..." if parameter.multiple else usage
 
 
-def click_row(option, context):
-    value = "" if option.is_flag else f" {option.make_metavar(context)}"
-    choices = option.type.choices if isinstance(option.type, click.Choice) else ()
-    return row(
-        ", ".join((*option.opts, *option.secondary_opts)) + (" VALUE" if choices else value),
-        f"{'Required. ' * option.required}{option.help or ''}",
-        values=choices,
-        default=option.show_default and option.default,
-        environment=option.envvar,
-    )
-
-
-def click_argument_row(argument, context):
-    choices = argument.type.choices if isinstance(argument.type, click.Choice) else ()
-    name = argument.name.upper() if choices else argument.make_metavar(context)
-    return row(name, argument.help, values=choices)
-
-
-def task_table(name):
-    """Return the table that links to the commands of `quorate-signer`, grouped as in its `--help`."""
-    rows = (
-        f"| {task} | {', '.join(f'[`{sub}`](#{name}-{sub})' for sub in commands)} |"
-        for task, commands in HELP_SECTIONS.items()
-    )
-    return "\n".join(("| Task | Commands |", "|---|---|", *rows))
-
-
-def click_sections(name, command):
+def click_entry(name, command):
     context = click.Context(command)
-    # An argument without help only passes the rest of the command line on to another program.
-    arguments = (each for each in command.params if isinstance(each, click.Argument) and each.help)
-    options = (each for each in command.params if isinstance(each, click.Option) and not each.hidden)
-    rows = [click_argument_row(argument, context) for argument in arguments]
-    rows += (click_row(option, context) for option in options)
-    yield from section(name, command.collect_usage_pieces(context), command.help or "", rows)
-    subcommands = sorted(command.list_commands(context)) if isinstance(command, click.Group) else []
-    if name == "quorate-signer":
-        yield task_table(name)
-        subcommands.sort(key=[sub for task in HELP_SECTIONS.values() for sub in task].index)
+    usage = [click_usage(each, context) for each in command.params if not getattr(each, "hidden", False)]
+    if isinstance(command, click.Group):
+        usage.append("COMMAND")
+    return entry(name, usage, command.help)
+
+
+def click_entries(name, command):
+    yield click_entry(name, command)
+    if isinstance(command, click.Group):
+        yield from subcommand_entries(name, command, sorted(command.list_commands(click.Context(command))))
+
+
+def subcommand_entries(name, group, subcommands):
     for sub in subcommands:
         if f"{name} {sub}" not in OWN_SECTION:
-            yield from click_sections(f"{name} {sub}", command.get_command(context, sub))
+            yield from click_entries(f"{name} {sub}", group.get_command(click.Context(group), sub))
 
 
-def argparse_row(action):
-    value = action.metavar or action.dest.upper()
-    return row(
-        " ".join((*action.option_strings, *([] if action.nargs == 0 else [value]))),
-        f"{'Required. ' * action.required}{(action.help or '') % vars(action)}",
-        values=list(action.choices or ()),
-        default=action.nargs != 0 and "default" not in (action.help or "") and action.default,
-    )
+def click_blocks(name, program):
+    """Yield the Markdown blocks of one program. The signer's commands are grouped as in its `--help`."""
+    yield f"## {name}"
+    if name != "quorate-signer":
+        yield "\n".join(click_entries(name, program))
+        return
+    yield click_entry(name, program)
+    yield SIGNER
+    for task, subcommands in HELP_SECTIONS.items():
+        yield f"### {task}"
+        yield "\n".join(subcommand_entries(name, program, subcommands))
 
 
-def argparse_sections(name, parser, description, inherited):
+def argparse_usage(action):
+    if isinstance(action, argparse._SubParsersAction):
+        return "COMMAND"
+    value = "|".join(action.choices or ()) or action.metavar or action.dest.upper()
+    return option_usage(action.option_strings, "" if action.nargs == 0 else value, action.required)
+
+
+def argparse_entries(name, parser, description, inherited):
     actions = [each for each in parser._actions if not inherited & {*each.option_strings}]
-    groups = [each for each in actions if isinstance(each, argparse._SubParsersAction)]
-    actions = [each for each in actions if each not in groups]
-    usage = ["[OPTIONS]"] * any(each.option_strings for each in actions) + ["COMMAND"] * len(groups)
-    for each in actions:
-        if not each.option_strings:
-            word = each.metavar or each.dest.upper()
-            usage.append(f"[{word}]" if each.nargs == "?" else word)
-    yield from section(name, usage, description or "", list(map(argparse_row, actions)))
-    for group in groups:
+    yield entry(name, map(argparse_usage, actions), description)
+    for group in (each for each in actions if isinstance(each, argparse._SubParsersAction)):
         summaries = {each.dest: each.help for each in group._choices_actions}
         for sub, subparser in group.choices.items():
-            text = subparser.description or summaries.get(sub)
-            yield from argparse_sections(f"{name} {sub}", subparser, text, inherited)
+            text = subparser.description or summaries[sub]
+            yield from argparse_entries(f"{name} {sub}", subparser, text, inherited)
+
+
+def management_blocks():
+    of_django = set(BaseCommand().create_parser("", "")._option_string_actions)
+    for name, app in sorted(get_commands().items()):
+        if is_ours(import_module(app)):
+            parser = load_command_class(app, name).create_parser("", name)
+            yield f"### quorate manage {name}"
+            yield "\n".join(argparse_entries(f"quorate manage {name}", parser, parser.description, of_django))
 
 
 def render():
@@ -154,13 +132,8 @@ def render():
     django.setup()
     blocks = [INTRODUCTION]
     for name, (module, function) in CLICK_PROGRAMS.items():
-        blocks += click_sections(name, getattr(import_module(module), function))
-    blocks.append(MANAGE)
-    of_django = set(BaseCommand().create_parser("", "")._option_string_actions)
-    for name, app in sorted(get_commands().items()):
-        if is_ours(import_module(app)):
-            parser = load_command_class(app, name).create_parser("", name)
-            blocks += argparse_sections(f"quorate manage {name}", parser, parser.description, of_django)
+        blocks += click_blocks(name, getattr(import_module(module), function))
+    blocks += ["## quorate manage", MANAGE, *management_blocks()]
     return "\n\n".join(blocks) + "\n"
 
 

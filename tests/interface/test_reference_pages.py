@@ -34,21 +34,26 @@ def test_the_cli_reference_is_up_to_date(tmp_path):
     assert PAGE.read_text() == generated, "run: python -m tests.interface.cli_reference --update"
 
 
+def documented_commands():
+    """Return the words of each command's synopsis, by the name of the command."""
+    synopses = re.findall(r"^(?:\* )?`(quorate[\w-]*(?: [a-z][\w-]*)*)([^`]*)`", PAGE.read_text(), re.M)
+    return {name: re.findall(r"[\w-]+", usage) for name, usage in synopses}
+
+
 def test_the_cli_reference_has_every_public_command_and_flag():
-    sections = dict(re.findall(r"^#{2,3} (.+?)\n(.*?)(?=^#|\Z)", PAGE.read_text(), re.M | re.S))
+    documented = {(name, word) for name, words in documented_commands().items() for word in ("", *words)}
     snapshot = SNAPSHOT.read_text().replace("command manage.py ", "command quorate manage ")
     promised = re.findall(r"^command (quorate(?:-signer)?(?: \w\S*)*)(?: (-\S+))?$", snapshot, re.M)
     assert len(promised) > 200
-    assert not [(name, flag) for name, flag in promised if name not in sections or flag not in sections[name]]
+    assert set(promised) - documented == set()
 
 
 def test_the_cli_reference_lists_arguments_and_follows_the_task_groups():
-    page = PAGE.read_text()
-    assert re.findall(r"^### quorate-signer (\S+)$", page, re.M) == [
+    documented = documented_commands()
+    assert re.findall(r"^quorate-signer (\S+)$", "\n".join(documented), re.M) == [
         command for commands in HELP_SECTIONS.values() for command in commands
     ]
-    show = page.partition("### quorate-signer show\n")[2].partition("\n#")[0]
-    assert re.search(r"^\| `REQUEST` \| \w", show, re.M)
+    assert "REQUEST" in documented["quorate-signer show"]
 
 
 def documented_keys():
