@@ -28,6 +28,14 @@ from tests import fixture_cache
 from tests.scheduling import Scheduling, sort_key
 from wire.ceremonies import ceremony_context
 
+# pytest shows the values in a failed assert only for test files, unless a helper's package is listed here.
+# The other packages drive real programs, and their tests match the exact text of an AssertionError.
+_EXPLAINED_ASSERTS = """
+    chains client config foundation mpc quorate signers tss vaults verifier wire
+    live.backups live.ceremonies live.quickstart live.wallets
+"""
+pytest.register_assert_rewrite(*(f"tests.{name}" for name in _EXPLAINED_ASSERTS.split()))
+
 # No test fails because it is slow: on a busy machine, the first example in a fresh clone takes seconds,
 # because Hypothesis sorts all of Unicode. A fixture may be shared by all examples of a test.
 _ALLOWED = [HealthCheck.too_slow, HealthCheck.function_scoped_fixture]

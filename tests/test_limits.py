@@ -32,8 +32,8 @@ from tests.quorate.dashboard.conftest import ann, coordinator
 from tests.signers.conftest import _world_template, world
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.simulation import SYSTEM
+from tests.vaults.api.callers import register
 from tests.vaults.conftest import tenant
-from tests.vaults.services.test_api_keys import register
 from tests.wire import builders
 from tss.nodes import handlers
 from vaults import services as vaults

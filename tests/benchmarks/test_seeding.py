@@ -5,7 +5,7 @@ from django.db import connection
 
 from benchmarks.seeding import seed, seed_signs
 from foundation.events.models import OutboxEvent
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator
 from tests.vaults.conftest import Tenant
 from tss import job_queue, retention

@@ -7,7 +7,7 @@ from chains.addresses import ethereum_address, evm_checksum_address
 from chains.decoders.abi_types import ARRAY, TUPLE, AbiFunction
 from chains.decoders.smart_accounts import ENTRY_POINT_07
 from tests.chains.evm_builders import BOOK as PAYMENT_BOOK
-from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, transaction
+from tests.chains.evm_builders import ETH, PAYEE_TEXT, USDC_TEXT, transaction
 from tests.wire.builders import EXPECTED
 from wire.intents.payloads import complete_new_batch
 from wire.intents.sign_batch import SignBatch, SignPayload
@@ -38,6 +38,11 @@ SUPPLY_ENTRY = {
         "onBehalfOf": "vault",
         "referralCode": "any",
     },
+}
+SPONSORED = {
+    "paymaster": PAYMASTER,
+    "paymasterVerificationGasLimit": 60_000,
+    "paymasterPostOpGasLimit": 40_000,
 }
 
 
@@ -114,3 +119,12 @@ def batch_of(*contents):
 
     batch = SignBatch("ecdsa", "keccak256", (), tuple(map(to_payload, contents)))
     return complete_new_batch(batch, EXPECTED[0].extended())
+
+
+WRAP, UNWRAP = call(WETH, "deposit()", value=ETH), call(WETH, "withdraw(uint256)", 5 * ETH)
+
+
+def savings(function, amount=100, receiver=OWN, **options):
+    owner = [OWN] * (function in ("withdraw", "redeem"))
+    signature = f"{function}(uint256,address{',address' * len(owner)})"
+    return call(SAVINGS, signature, amount * 10**6, receiver, *owner, **options)

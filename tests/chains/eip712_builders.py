@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+from chains.decoders.effects import UNLIMITED
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
 
 PERMIT = [
@@ -13,6 +14,7 @@ PERMIT = [
     {"name": "deadline", "type": "uint256"},
 ]
 OWNER_TEXT = "0x1111111111111111111111111111111111111111"
+PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
 
 
 def typed_document(
@@ -88,3 +90,25 @@ EVERYTHING["types"]["Permit"] = PERMIT
 def encode_document(document: dict[str, Any]) -> bytes:
     """Serialize the document as a payload contains it."""
     return json.dumps(document).encode()
+
+
+def permit2(amount: int, expiration: int, **changes: Any) -> dict[str, Any]:
+    """Of Permit2, for one token; changes: of the document."""
+    details = [
+        {"name": "token", "type": "address"},
+        {"name": "amount", "type": "uint160"},
+        {"name": "expiration", "type": "uint48"},
+        {"name": "nonce", "type": "uint48"},
+    ]
+    single = [
+        {"name": "details", "type": "PermitDetails"},
+        {"name": "spender", "type": "address"},
+        {"name": "sigDeadline", "type": "uint256"},
+    ]
+    value = {"token": USDC_TEXT, "amount": amount, "expiration": expiration, "nonce": 0}
+    return {
+        "types": {"PermitDetails": details, "PermitSingle": single},
+        "domain": {"name": "Permit2", "chainId": 1, "verifyingContract": PERMIT2},
+        "primaryType": "PermitSingle",
+        "message": {"details": value, "spender": PAYEE_TEXT, "sigDeadline": UNLIMITED},
+    } | changes

@@ -16,6 +16,12 @@ PAYEE_TEXT = "0x52908400098527886E0F7030069857D2E4169EE7"
 BOOK = AddressBook(
     (NamedRecipient("payroll", "chain 1", PAYEE_TEXT),), (NamedToken("chain 1", USDC_TEXT, "USDC", 6),)
 )
+SIGNED_TRANSACTION = (
+    "f86c098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a76400008025"
+    "a028ef61340bd939bc2195fe537567866003e1a15d3c71ff63e1590620aa636276"
+    "a067cbe9d8997f761aecb703304b3800ccf555c9f3dc64214b297fb1966a3b6d83"
+)
+ETH, GWEI = 10**18, 10**9
 
 
 def transaction(to: bytes, data: bytes = b"", value: int = 0, chain: int = 1, nonce: int = 7) -> bytes:
@@ -42,3 +48,15 @@ def abi_call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
 def usdc_transfer(amount: int = 12_500_000_000) -> bytes:
     """Return a transfer of USDC, which has 6 decimals."""
     return transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), amount))
+
+
+def transaction_with_fee(fee, chain=1, nonce=7):
+    """Pay nothing to payroll, with this fee for whoever builds the block."""
+    price = fee // 100_000
+    return b"\x02" + rlp.encode(
+        [*map(rlp.encode_integer, (chain, nonce, price, price, 100_000)), PAYEE, b"", b"", []]
+    )
+
+
+def token_transfer(to, amount=10**6):
+    return transaction(USDC, abi_call("transfer(address,uint256)", int(to, 16), amount))

@@ -6,10 +6,10 @@ from dataclasses import replace
 from chains.decoders.solana import SolanaMessage
 from chains.decoders.solana_message import Instruction
 from mpc.base58 import b58decode
-from tests.chains.decoders.test_effects import SAFE, TO, multi_send_entry, safe_exec_call
-from tests.chains.decoders.test_solana import NEWEST, TRANSFER
+from tests.chains.decoders.solana_samples import NEWEST, TRANSFER
 from tests.chains.evm_builders import abi_call, transaction
 from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.safe_builders import SAFE, TO, multi_send_entry, safe_exec_call
 from tests.wire.builders import EXPECTED
 from wire.intents.payloads import complete_new_batch
 from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload

@@ -6,8 +6,8 @@ from chains.decoders.effects import NETWORK, PaymentEffect
 from client import bitcoin_core
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.client.test_bitcoin import build_psbt, command, latest_request
-from tests.tss.api.test_groups import group_with_shares
+from tests.client.payments import build_psbt, command, latest_request
+from tests.tss.request_helpers import group_with_shares
 from tss.documents import parse_intent
 
 __all__ = ["command"]

@@ -12,21 +12,12 @@ from chains.decoders.ethereum import EvmTransaction
 from client import ApiError, Cancelled, NotVerified, QuorateError, Rejected, StillWaiting, Unreachable
 from client.endpoint import ApiEndpoint
 from mpc.signing import Signature
-from tests.chains.decoders.test_solana import LASTING, TRANSFER
+from tests.chains.decoders.solana_samples import LASTING, TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
 from tests.client.conftest import ClientWorld
+from tests.client.payments import PAYMENT
 from tss.models import TssRequest
 from vaults import services
-
-PAYMENT = {
-    "to": "0x52908400098527886E0F7030069857D2E4169EE7",
-    "value": 10**16,
-    "nonce": 0,
-    "gas": "0x5208",
-    "maxFeePerGas": 40 * 10**9,
-    "maxPriorityFeePerGas": 10**9,
-    "chainId": 1,
-}
 
 
 def lose_response(site: Any) -> httpx2.Response:

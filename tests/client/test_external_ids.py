@@ -9,10 +9,10 @@ import pytest
 from client import ApiError, steps
 from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
-from tests.chains.decoders.test_solana import TRANSFER
+from tests.chains.decoders.solana_samples import TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.client.test_client import PAYMENT
+from tests.client.payments import PAYMENT
 from tests.tss.simulation import SYSTEM
 from tss import proofs
 from tss.documents import parse_intent

@@ -6,7 +6,7 @@ from nacl.signing import SigningKey
 from client import NotVerified
 from config.middleware.response_signing import public_key
 from quickstart.api import Api, ApiError
-from tests.config.middleware.test_body_limit import port  # noqa: F401
+from tests.config.web_server import port  # noqa: F401
 from tests.vaults.conftest import ACTOR
 from vaults import services
 from vaults.scopes import ALL_SCOPES

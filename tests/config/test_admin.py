@@ -13,7 +13,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from foundation.audit.sequencer import current_rows
-from tests.vaults.api.test_tenant_isolation import ids_of
+from tests.vaults.api.endpoints import ids_of
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.models import ApiKey, EnrolmentCode, Member, SignedRequest

@@ -21,7 +21,7 @@ from hypothesis.errors import Unsatisfiable
 from schemathesis import GenerationMode
 from schemathesis.core.result import Ok
 
-from tests.vaults.api.test_tenant_isolation import ids_of
+from tests.vaults.api.endpoints import ids_of
 from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document

@@ -17,7 +17,7 @@ from django.urls import get_resolver, reverse
 
 from quorate.accounts.models import Passkey
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.vaults.api.test_tenant_isolation import ids_of, patterns
+from tests.vaults.api.endpoints import ids_of, patterns
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 
 from quickstart.processes import python_command
-from tests.config.settings.test_production_settings import GOOD
+from tests.config.settings.environments import VALID_ENVIRONMENT
 from tests.services.smtp import provide_smtp
 
 
@@ -17,7 +17,7 @@ def smtp_server():
 
 @pytest.mark.slow
 def test_the_test_email_reaches_the_configured_server(smtp_server, tmp_path):
-    variables = GOOD | {
+    variables = VALID_ENVIRONMENT | {
         # The command needs neither Postgres nor Redis.
         "DATABASE_URL": "postgresql://quorate@127.0.0.1:1/quorate",
         "REDIS_URL": "redis://127.0.0.1:1",

@@ -12,7 +12,7 @@ from django.urls import URLResolver, get_resolver
 from product import ROOT, VERSION
 from tests.kubernetes.tools import COORDINATOR, SIGNER
 from tests.packages.building import run
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import reply, server
 
 REQUIRED = {
     COORDINATOR: {("image", "repository"), ("host",), ("trustedProxies",)},

@@ -10,43 +10,20 @@ from typing import Any
 import pytest
 from embit.bip32 import HDKey
 
-from quickstart.nodes import DemoNodeError, in_parallel
+from quickstart.nodes import DemoNodeError
 from quickstart.processes import ROOT
 from tests.live import secret_search
+from tests.live.backups import MAIN, PROGRAMS, back_up, password_of, restore
+from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch
 from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
-from tests.live.test_key_lifecycle import root_keys, succeeded, wait_for_epoch
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
-
-MAIN = ["alice", "bob", "carol"]
-PROGRAMS = ("quorate_recover.py", "quorate_verify.py")
-
-
-def back_up(stack: Stack, names: list[str], age: str) -> list[Path]:
-    folder = stack.folder / "backups"
-    folder.mkdir(exist_ok=True)
-    files = [folder / f"{name}.{age}" for name in names]
-    in_parallel(lambda file: stack.nodes[file.stem].back_up(file), files)
-    return files
 
 
 def backups_shown(stack: Stack, vault_id: str) -> dict[str, Any]:
     shown: dict[str, Any] = stack.api.get(f"/vaults/{vault_id}/backups")
     return shown
-
-
-def restore(stack: Stack, name: str, file: Path) -> None:
-    """Restore the node from the backup file, as after the loss of its machine."""
-    node = stack.nodes[name]
-    shutil.rmtree(node.folder)
-    node.key_file.unlink()
-    node.run_command("restore", str(file), "--backup-password-file", str(password_of(file)))
-    stack.restart(f"node-{name}")
-
-
-def password_of(file: Path) -> Path:
-    return file.with_suffix(".password")
 
 
 def recover(folder: Path, act: str, files: list[Path]) -> "subprocess.CompletedProcess[str]":

@@ -15,6 +15,7 @@ from embit import script
 from embit.bip32 import HDKey
 
 from quickstart.processes import ROOT
+from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 
@@ -23,29 +24,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 MAIN = ["alice", "bob", "carol"]
 
 
-def root_keys(stack: Stack, vault_id: str) -> dict[str, str]:
-    vault = stack.api.get(f"/wallets/mpc/vaults/{vault_id}")
-    return {entry["curve"]: entry["root_pubkey"] for entry in vault["root_pubkeys"]}
-
-
 def group_of(stack: Stack, vault_id: str, group_id: str) -> dict[str, Any]:
     group: dict[str, Any] = stack.api.get(
         f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{group_id}"
     )
     return group
-
-
-def succeeded(stack: Stack, vault_id: str, request_id: str) -> dict[str, Any]:
-    request = stack.finished(vault_id, request_id)
-    assert request["state"] == "Succeeded", request
-    return request
-
-
-def wait_for_epoch(stack: Stack, group_id: str, names: list[str], epoch: int) -> None:
-    stack.wait_for(
-        lambda: all(stack.stored_epoch(name, group_id) == epoch for name in names),
-        f"{', '.join(names)} to hold epoch {epoch}",
-    )
 
 
 def share_with(stack: Stack, vault_id: str, main: str, names: list[str], kind: str) -> str:

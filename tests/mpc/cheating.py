@@ -3,10 +3,12 @@
 The replaced parts are committed to and signed as an honest dealer would do it.
 """
 
+import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from mpc.curves import Point, curve_named
+from mpc.certificate import is_signed
+from mpc.curves import ED25519, Point, curve_named
 from mpc.dealing_checks import deal_commitment, open_shares, sealing_context
 from mpc.dealing_messages import CurveDeal, Deal, parse_deal, parse_hello, session_key_for
 from mpc.dealing_secrets import Coefficients, draw_coefficients, session_key
@@ -14,7 +16,7 @@ from mpc.polynomial import commit
 from mpc.pop import prove
 from mpc.sealing import seal
 from mpc.session import SessionContext
-from tests.mpc.ceremony import Ceremony
+from tests.mpc.ceremony import Ceremony, signing_key
 
 SALT = ENTROPY = bytes(32)
 
@@ -111,3 +113,19 @@ def dealt_shares(ceremony: Ceremony, dealer: int, victim: int, private_key: byte
     """Decrypt the shares that the dealer sealed for the victim, with the victim's session key."""
     deal = parse_deal(ceremony.context, dealer, ceremony.sent[1][dealer])
     return open_shares(ceremony.context, deal.echo, dealer, victim, deal, private_key)
+
+
+def another_signature(index: int, message: bytes) -> bytes:
+    """A valid Ed25519 signature with a nonce that RFC 8032 would not choose."""
+    key = signing_key(index)
+    expanded = bytearray(hashlib.sha512(bytes(key)).digest()[:32])
+    expanded[0] &= 248
+    expanded[31] = expanded[31] & 127 | 64
+    secret = ED25519.scalar_from_uniform(bytes(expanded) + bytes(32))
+    nonce = ED25519.encode_int(4711)
+    commitment = ED25519.base_multiply(nonce).encoded
+    hashed = hashlib.sha512(commitment + bytes(key.verify_key) + message).digest()
+    response = ED25519.scalar_add(ED25519.scalar_multiply(ED25519.scalar_from_uniform(hashed), secret), nonce)
+    signature = commitment + response
+    assert is_signed(bytes(key.verify_key), message, signature)
+    return signature

@@ -2,18 +2,16 @@
 to 8, 10, 13).
 """
 
-import hashlib
 from dataclasses import replace
 
 import pytest
 
-from mpc.certificate import is_signed, prepared_message
-from mpc.curves import ED25519
+from mpc.certificate import prepared_message
 from mpc.dealing import find_culprit
 from mpc.dealing_messages import MAX_BODY, parse_hello
 from mpc.errors import FaultyParticipantOrCoordinator, MalformedMessage, ProtocolAbort
-from tests.mpc.ceremony import Ceremony, Tamper, make_context, signing_key
-from tests.mpc.cheating import dealt_shares, private_session_key, reseal
+from tests.mpc.ceremony import Ceremony, Tamper, make_context
+from tests.mpc.cheating import another_signature, dealt_shares, private_session_key, reseal
 from wire.ceremonies import envelope
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
@@ -87,22 +85,6 @@ def test_13_two_valid_prepared_signatures_are_found_in_round_3() -> None:
             ceremony.deliver(receiver, 3)
         assert (caught.value.index, caught.value.code) == (suspect, "echo_mismatch")
     assert not ceremony.certificates
-
-
-def another_signature(index: int, message: bytes) -> bytes:
-    """A valid Ed25519 signature with a nonce that RFC 8032 would not choose."""
-    key = signing_key(index)
-    expanded = bytearray(hashlib.sha512(bytes(key)).digest()[:32])
-    expanded[0] &= 248
-    expanded[31] = expanded[31] & 127 | 64
-    secret = ED25519.scalar_from_uniform(bytes(expanded) + bytes(32))
-    nonce = ED25519.encode_int(4711)
-    commitment = ED25519.base_multiply(nonce).encoded
-    hashed = hashlib.sha512(commitment + bytes(key.verify_key) + message).digest()
-    response = ED25519.scalar_add(ED25519.scalar_multiply(ED25519.scalar_from_uniform(hashed), secret), nonce)
-    signature = commitment + response
-    assert is_signed(bytes(key.verify_key), message, signature)
-    return signature
 
 
 @ROUNDS

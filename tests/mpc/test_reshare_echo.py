@@ -10,9 +10,8 @@ from mpc.certificate import prepared_message
 from mpc.dealing_messages import parse_hello
 from mpc.errors import FaultyParticipantOrCoordinator, InvalidParameters, MalformedMessage, ProtocolAbort
 from tests.mpc.ceremony import Ceremony, Tamper, make_context, node_at, reshare, run_keygen
-from tests.mpc.cheating import dealt_shares, private_session_key, reseal
+from tests.mpc.cheating import another_signature, dealt_shares, private_session_key, reseal
 from tests.mpc.resharing import BOTH, MAIN, NODES, OTHER, PURE, RECEIVER, mixed_reshare
-from tests.mpc.test_keygen_echo import another_signature
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
 # One of each kind; OTHER is the one that is shown something else.

@@ -10,7 +10,7 @@ import pytest
 import urllib3
 
 from product import ROOT
-from tests.config.settings.test_production_settings import GOOD
+from tests.config.settings.environments import VALID_ENVIRONMENT
 from tests.packages.building import plain_environment, run
 from tests.services import provide_redis
 from tests.services.databases import temporary_database
@@ -26,7 +26,7 @@ SHOW = (
 
 
 def write_settings_file(path, **changes):
-    values = GOOD | changes
+    values = VALID_ENVIRONMENT | changes
     path.write_text("".join(f"{name}='{value}'\n" for name, value in values.items()))
     return path
 

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from quickstart.processes import ROOT, python_command
-from tests.config.settings.test_production_settings import GOOD
+from tests.config.settings.environments import VALID_ENVIRONMENT
 
 NOT_THE_PRODUCT = {"bin", "tests", "benchmarks"}
 PROGRAM = """
@@ -42,7 +42,7 @@ def test_every_module_finds_what_it_imports(tmp_path):
     assert {"manage", "config.settings.production", "quorate.service_signer", "tss.models.requests"} <= set(
         names
     )
-    environment = GOOD | {
+    environment = VALID_ENVIRONMENT | {
         "QUORATE_STATE": str(tmp_path / "site"),
         "RELAY_STATE": str(tmp_path / "relay"),
         "SERVICE_SIGNER_DATABASE_URL": "postgresql://signer@db.example/signer",

@@ -1,22 +1,30 @@
 """Helpers for backup tests: files with given contents, and wallet signers with many synthetic wallets."""
 
+import shutil
 from dataclasses import replace
 from hashlib import sha256
+from pathlib import Path
 
 from mpc.certificate import Certificate, CurveResult, Statement, activated_message, prepared_message
 from mpc.curves import SECP256K1
 from mpc.keyshare import KeyShare
-from signers.backups import file_format
+from signers.backups import backup_restore, file_format
+from signers.backups.contents import BackupContents
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
-from signers.store.engine.encryption import read_key_file
+from signers.store.engine.encryption import UnlockSecret, parse_password, read_key_file
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import make_context, signer
-from tests.signers.cli.test_commands import run_ok
+from tests.signers.cli.running import run_ok
+from tests.signers.world import CHEAP as CHEAP_KEY
+from tests.signers.world import SECRET, World
 from verifier import quorate_recover
 
 _CONTEXT = replace(make_context(2, 2, curves=("secp256k1",)), domain="wallet")
 _SIGNERS = signer(1), signer(2)
+PASSWORD = parse_password("a password for backups")
+# The cheapest that a file may say: these tests are not about the cost of guessing.
+CHEAP_SCRYPT_COST = 10
 
 
 def encode_backup(label, contents, secret):
@@ -94,3 +102,29 @@ def hash_wallets(folder):
         count += 1
     node.store.close()
     return count, digest.hexdigest()
+
+
+def back_up(world: World, name: str = "a") -> Path:
+    path = world.folder / f"{name}.quorate"
+    backup_restore.create_backup(world.nodes[name], path, PASSWORD, CHEAP_SCRYPT_COST)
+    return path
+
+
+def backup_contents(path: Path, secret: UnlockSecret = PASSWORD) -> BackupContents:
+    return BackupContents.parse(decrypt_backup(path, secret), path.name)
+
+
+def restore_from(world: World, name: str, path: Path) -> SignerNode:
+    """Delete the node's folder, and restore the node from the backup alone."""
+    world.store(name).close()
+    shutil.rmtree(world.state(name))
+    store = open_store(world.state(name))
+    backup_restore.restore_node(
+        backup_restore.verify_backup(file_format.read(path), PASSWORD),
+        store,
+        SECRET,
+        world.state(name),
+        CHEAP_KEY,
+    )
+    store.close()
+    return world.reopen(name)

@@ -9,9 +9,8 @@ import pytest
 
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
-from tests.signers.cli.test_commands import run, run_ok
-from tests.signers.web.test_confirm_page import Browser
-from tests.signers.web.test_confirm_page_in_a_browser import command_of, confirm_page
+from tests.signers.cli.running import command_of, confirm_page, run, run_ok
+from tests.signers.web.page_client import Browser
 from tests.signers.world import World
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code, words_to_hex
 from wire.holders.holder_card import identity_hash

@@ -27,9 +27,9 @@ from signers.vertex_api.settings import load_settings
 from signers.wallets.rules import load_rules
 from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
-from tests.signers.cli.test_commands import run, run_ok
-from tests.signers.test_private_key_formats import MNEMONIC, SECRET, pkcs8
-from tests.signers.wallets.test_authorization import rules_text
+from tests.signers.cli.running import run, run_ok
+from tests.signers.sample_keys import MNEMONIC, SECRET, pkcs8
+from tests.signers.wallets.sample_rules import rules_text
 from tests.signers.world import ASK_POLICY
 from verifier import quorate_recover, quorate_verify
 from wire.codec.canonical_json import CanonicalError

@@ -6,13 +6,9 @@ import json
 from base64 import b64encode
 
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import (
-    BestAvailableEncryption,
     Encoding,
-    NoEncryption,
-    PrivateFormat,
     PublicFormat,
 )
 from embit import bip32 as independent
@@ -29,27 +25,13 @@ from signers.hd_keys import derive_ed25519_seed, parse_hardened_path
 from signers.private_key_formats import parse_private_key
 from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
 from tests.shared_files import require
-from tests.signers.cli.test_commands import as_key_file, run
+from tests.signers.cli.running import as_key_file, run
+from tests.signers.sample_keys import ED, MNEMONIC, SECP, SECRET, SEED, WALLET, pkcs8
 from tests.signers.world import VAULT, World
 
-SECP, ED = SECP256K1.name, ED25519.name
-WALLET = independent.HDKey.from_seed(b"\x01" * 32).derive("m/84h/0h/0h")
-SECRET = WALLET.key.secret
-SEED = bytes.fromhex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60")  # RFC 8032, 7.1
 PAIR = SEED + SigningKey(SEED).verify_key.encode()
 SCALAR = b"\x06" * 32
-MNEMONIC = "abandon " * 11 + "about"
 OWN = ExtendedPrivateKey(ExtendedPublicKey(ED, ED25519.base_multiply(SCALAR).encoded, b"\x07" * 32), SCALAR)
-
-
-def pkcs8(curve: str, encoding: Encoding = Encoding.PEM, password: str = "") -> bytes:
-    key = (
-        ec.derive_private_key(int.from_bytes(SECRET, "big"), ec.SECP256K1())
-        if curve == SECP
-        else Ed25519PrivateKey.from_private_bytes(SEED)
-    )
-    lock = BestAvailableEncryption(password.encode()) if password else NoEncryption()
-    return key.private_bytes(encoding, PrivateFormat.PKCS8, lock)
 
 
 @pytest.mark.parametrize(

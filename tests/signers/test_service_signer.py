@@ -27,8 +27,8 @@ from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode, create_node
 from tests.services import provide_pgbouncer
 from tests.services.server import free_port
-from tests.signers.coordinator.test_transport import EMPTY, reply, server
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
+from tests.signers.http_server import EMPTY, reply, server
 from tests.signers.world import CHEAP, DEMO_POLICY, World
 
 # Some of the node's processes are others than this one.

@@ -10,6 +10,7 @@ from typing import Any
 from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
+from signers.coordinator.responses import NodeSyncResponse
 from signers.store.engine.database import open_database
 from signers.store.engine.encryption import KdfCost, UnlockSecret
 from signers.store.store import NodeStore
@@ -233,3 +234,17 @@ class World:
         shutil.rmtree(self.state(name))
         shutil.copytree(copy, self.state(name))
         return self.reopen(name)
+
+
+class PushTransport(MailboxTransport):
+    """A mailbox transport that can also submit items without a full sync."""
+
+    def submit(self, items: dict[str, Any]) -> NodeSyncResponse:
+        empty = {"refusals": [], "statements": [], "evidence": [], "epochs": {}, "known": [], "sessions": {}}
+        return self.sync({**empty, "passkeys": {}, **items}, 0)
+
+
+def listening_node(world: World, name: str) -> SignerNode:
+    node = world.nodes[name]
+    node._transport = PushTransport(world.mailbox, node.identity.node_id)
+    return node

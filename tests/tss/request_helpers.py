@@ -7,17 +7,22 @@ import pytest
 from django.contrib.auth.models import User
 from django.utils import timezone
 
-from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner
+from mpc.certificate import Certificate
+from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request, run_job
 from tss.documents import parse_intent
+from tss.job_queue import JobKind
 from tss.models import Approval, ShareSet, TssRequest, Voter
+from tss.nodes import sync_response
+from tss.reports.explanation import explain_request
 from tss.services import guarded_group_changes
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, Member, Node, Vault
 from vaults.policies import store_attachments
-from wire.intents.intent import Intent
+from wire.intents.intent import ExpectedKey, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.vault_policy import VaultPolicy, serialize_book
+from wire.trust_anchor import TrustAnchor
 
 SOURCE = "source_key_share_holder_group.key_share_holder_group_id"
 SOURCE_NODES = "source_key_share_holder_group.tss_node_ids"
@@ -80,3 +85,50 @@ def go_offline(*node_ids: str, seconds: int = 3600) -> None:
     then = timezone.now() - timedelta(seconds=seconds)
     Node.objects.filter(pk__in=node_ids).update(last_seen_at=then)
     Approval.objects.filter(node__in=node_ids).update(received_at=then)
+
+
+def group_with_shares(site: SimulatedCoordinator, type: str, *names: str) -> Group:
+    """A group of new nodes with shares of the key."""
+    group = site.new_group(type=type, signers=site.join(*names))
+    site.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
+    group.refresh_from_db()
+    return group
+
+
+def explanation_of(request: TssRequest) -> dict[str, Any]:
+    answer = explain_request(reload_request(request))
+    assert answer["state"] == reload_request(request).state
+    assert answer["summary"].endswith(".")
+    assert answer["next"]
+    return answer
+
+
+def apply_change(site: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
+    request = site.approved(group, **changes)
+    run_job(JobKind.START_CEREMONY, request.id)
+    return reload_request(request)
+
+
+def sync_response_for(signer: SimulatedSigner, *known: str, **passkeys: str) -> sync_response.SyncResponse:
+    """Return what the coordinator sends to a node that already knows these digests and votes."""
+    return sync_response.build_sync_response(
+        signer.row, sync_response.SyncCursor(frozenset(known), {}, {}, passkeys)
+    )
+
+
+def anchor_of(key_gen: TssRequest) -> str:
+    """As a node that took part in the KeyGen exports it."""
+    wanted = Intent.parse(key_gen.intent.encode())
+    certificate = Certificate.parse(bytes(ShareSet.objects.get(ceremony__request=key_gen).certificate))
+    anchor = TrustAnchor(
+        organisation_id=wanted.organisation_id,
+        vault_id=wanted.vault_id,
+        certificate_hash=certificate.hash(),
+        root_keys=tuple(
+            ExpectedKey(each.curve, each.root_key, each.chain_code) for each in certificate.statement.curves
+        ),
+        policy_hash=wanted.policy_hash,
+        main_group_id=wanted.target.group_id,
+        main_since=wanted.not_before,
+    )
+    return anchor.encode().decode()

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from foundation.runtime import task_queue
 from quorate.dashboard.requests.ceremony_progress import load_progress
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import reload_request
 from tss import compaction, services, tasks
 from tss.ceremonies.evidence import accept_evidence

@@ -13,7 +13,7 @@ from django.utils import timezone
 from foundation.events import event_feed, models, outbox
 from foundation.events.models import EventTemplate, OutboxEvent
 from quorate.webhooks import representation
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.sign_requests import sign_params
 from tss import retention
 
 pytestmark = pytest.mark.embedded

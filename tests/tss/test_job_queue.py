@@ -12,7 +12,7 @@ from django.utils import timezone
 from kombu.exceptions import OperationalError
 
 from config.celery import app
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, run_job
 from tss import job_queue, tasks
 from tss.ceremonies import driver

@@ -1,16 +1,11 @@
 """T07: with many pending requests, the frequent operations still make few queries and use indexes."""
 
-import json
-from collections.abc import Callable
-from typing import Any
-
 import pytest
 from django.db import connection
-from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from foundation.audit import throttle
-from foundation.db.raw_sql import SEPARATOR
+from tests.foundation.db.query_plans import MANY, analyse, copy_row, count_queries_and_scans
 from tests.tss.simulation import SimulatedCoordinator
 from tss import job_queue, selectors, tasks
 from tss.models import Ceremony, TssRequest
@@ -18,22 +13,6 @@ from tss.nodes import sync_response
 from tss.sync import reported_epochs
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
-
-# Enough for Postgres to prefer an index wherever there is one; benchmarks.api_lists takes a million.
-MANY = 5_000
-# What grows with the number of requests.
-LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
-
-
-def copy(table: str, pk: Any, **changes: str) -> None:
-    """Insert `MANY` copies of a row. `changes` maps a column to SQL in terms of n, the copy's number."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT column_name FROM information_schema.columns WHERE table_name = %s", [table])
-        columns = [name for (name,) in cursor.fetchall() if name not in changes and name != "id"]
-        names = ", ".join([*columns, *changes])
-        values = ", ".join([*columns, *changes.values()])
-        source = f"{table}, generate_series(1, {MANY}) AS n WHERE {table}.id = %s"
-        cursor.execute(f"INSERT INTO {table} ({names}) SELECT {values} FROM {source}", [pk])  # noqa: S608
 
 
 @pytest.fixture
@@ -48,41 +27,13 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
     bob.decide(request)
     number, group = "lpad(n::text, 32, '0')", "lpad(n::text, 32, '0')::uuid"
     digest = "lpad(n::text, 64, '0')"
-    copy("vaults_group", site.group.pk, id=group)
-    copy("tss_tssrequest", request.pk, id=number, digest=digest, target_group_id=group)
-    copy("tss_voter", request.voters.get(node=carol.node_id).pk, request_id=number)
-    copy("tss_approval", request.approvals.get().pk, request_id=number)
+    copy_row("vaults_group", site.group.pk, id=group)
+    copy_row("tss_tssrequest", request.pk, id=number, digest=digest, target_group_id=group)
+    copy_row("tss_voter", request.voters.get(node=carol.node_id).pk, request_id=number)
+    copy_row("tss_approval", request.approvals.get().pk, request_id=number)
     analyse()
     assert TssRequest.objects.count() == MANY + 1
     return site
-
-
-def analyse() -> None:
-    with connection.cursor() as cursor:
-        cursor.execute("ANALYZE")
-
-
-def count_queries_and_scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
-    """Return how many queries `act` makes, and which large tables it scans in full."""
-    with CaptureQueriesContext(connection) as captured:
-        act()
-    read: set[str] = set()
-    for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
-        if statement.startswith(("SELECT", "UPDATE", "DELETE")):
-            with connection.cursor() as cursor:
-                cursor.execute(f"EXPLAIN (FORMAT JSON) {statement}")
-                [[plan]] = cursor.fetchall()
-            read |= _scanned(json.loads(plan) if isinstance(plan, str) else plan)
-    return len(captured), read & large
-
-
-def _scanned(plan: Any) -> set[str]:
-    if isinstance(plan, list):
-        return set().union(*map(_scanned, plan))
-    if not isinstance(plan, dict):
-        return set()
-    own = {plan["Relation Name"]} if plan.get("Node Type") == "Seq Scan" else set()
-    return own.union(*map(_scanned, plan.values()))
 
 
 @pytest.mark.story

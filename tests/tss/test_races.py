@@ -14,9 +14,9 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from foundation.audit import services as audit
-from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.consistency import assert_records_agree
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,

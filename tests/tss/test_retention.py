@@ -13,9 +13,9 @@ from django.utils import timezone
 from foundation.events import event_feed
 from foundation.events.models import OutboxEvent
 from foundation.runtime import pruning
-from tests.tss.builders.test_key_import_export import ALLOWED, export_params
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.key_transfers import ALLOWED, export_params
 from tests.tss.request_helpers import overwrite_policy
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, reload_request, submit_envelope
 from tss import metrics, retention, tasks
 from tss.errors import ItemRefused

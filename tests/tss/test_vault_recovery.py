@@ -11,7 +11,7 @@ from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.request_helpers import intent
 from tests.tss.simulation import SYSTEM
-from tests.verifier.test_mutations import check
+from tests.verifier.documents import check
 from tss import freezes, proofs
 from tss.models import Freeze, ShareSet, TssRequest
 from tss.reports import verification_documents

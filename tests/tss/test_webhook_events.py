@@ -4,7 +4,7 @@ from collections import Counter
 from typing import Any
 
 from foundation.events.models import OutboxEvent
-from tests.tss.requests.test_governance_changes import apply_change
+from tests.tss.request_helpers import apply_change
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import Ceremony
 from vaults import policies

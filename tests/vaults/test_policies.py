@@ -10,7 +10,8 @@ from django.conf import settings
 from bin._bootstrap import ROOT
 from foundation.audit.sequencer import current_rows
 from tests.chains.evm_builders import BOOK
-from tests.vaults.api.test_replay import in_parallel
+from tests.vaults.api.callers import in_parallel
+from tests.vaults.api.endpoints import policy_path
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.wire.builders import many_recipients
@@ -24,17 +25,14 @@ from wire.intents.intent import REQUEST_TYPES
 from wire.policy.address_book import AddressBook
 from wire.policy.vault_policy import VaultPolicy
 
+__all__ = ["policy_path"]
+
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
 # A new vault lets nobody ask for the others: whole private keys go in and out there.
 ON = [type for type in REQUEST_TYPES if type not in ("Import", "Export", "Erase")]
-
-
-@pytest.fixture
-def policy_path(tenant: Tenant) -> str:
-    return f"/vaults/{tenant.vault()}/policy"
 
 
 def test_first_policy(tenant: Tenant, policy_path: str) -> None:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.vaults.test_policies import policy_path
-from tests.wire.test_typed_input import EVM, SEGWIT, TOKEN
+from tests.chains.sample_addresses import EVM, SEGWIT, TOKEN
+from tests.vaults.api.endpoints import policy_path
 
 __all__ = ["policy_path"]
 

@@ -10,8 +10,8 @@ import pytest
 from chains.address_types import ADDRESS_TYPES
 from mpc.certificate import Certificate
 from mpc.xpub import ExtendedPublicKey
+from tests.verifier.documents import another_vault, signed_by_all
 from tests.verifier.sample_vault import Document, b64, node_id, vault
-from tests.verifier.test_forgeries import another_vault, signed_by_all
 from tests.wire.builders import VAULT
 from verifier.quorate_verify import Fault, VerificationReport, base58, extended_root, parse_path, verify
 from wire.address_list import AddressQuery, list_addresses

@@ -20,8 +20,8 @@ from nacl.signing import SigningKey
 
 from mpc.curves import ED25519 as FAST_ED25519
 from mpc.curves import SECP256K1 as FAST_SECP256K1
-from tests.mpc.test_xpub import PUBLISHED_STEPS
-from tests.wire.votes.test_passkeys import authenticator
+from tests.mpc.bip32_vectors import PUBLISHED_STEPS
+from tests.wire.passkey_builders import authenticator
 from verifier import quorate_verify
 from verifier.quorate_verify import (
     ED25519,

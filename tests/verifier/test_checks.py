@@ -23,7 +23,7 @@ from tests.wire.builders import (
     reference,
     rosters,
 )
-from tests.wire.votes.test_passkeys import authenticator, with_passkeys
+from tests.wire.passkey_builders import authenticator, with_passkeys
 from verifier import quorate_verify
 from verifier.quorate_verify import (
     Check,

@@ -4,38 +4,18 @@ import json
 
 import pytest
 
-from mpc.certificate import Certificate
 from tests.fixture_cache import cached_setup
+from tests.tss.request_helpers import anchor_of
 from tests.tss.simulation import SimulatedCoordinator, reload_request
-from tss.models import ShareSet, TssRequest
+from tss.models import TssRequest
 from tss.reports import verification_documents
 from tss.services import guarded_group_changes
 from vaults.models import Holder, RootKey
 from verifier.quorate_verify import verify
 from wire.codec.canonical_json import canonical_bytes
-from wire.intents.intent import ExpectedKey, Intent
 from wire.intents.sign_batch import BatchItem, SignBatch
-from wire.trust_anchor import TrustAnchor
 
 pytestmark = pytest.mark.slow
-
-
-def anchor_of(key_gen: TssRequest) -> str:
-    """As a node that took part in the KeyGen exports it."""
-    wanted = Intent.parse(key_gen.intent.encode())
-    certificate = Certificate.parse(bytes(ShareSet.objects.get(ceremony__request=key_gen).certificate))
-    anchor = TrustAnchor(
-        organisation_id=wanted.organisation_id,
-        vault_id=wanted.vault_id,
-        certificate_hash=certificate.hash(),
-        root_keys=tuple(
-            ExpectedKey(each.curve, each.root_key, each.chain_code) for each in certificate.statement.curves
-        ),
-        policy_hash=wanted.policy_hash,
-        main_group_id=wanted.target.group_id,
-        main_since=wanted.not_before,
-    )
-    return anchor.encode().decode()
 
 
 def intent_response(request: TssRequest) -> str:

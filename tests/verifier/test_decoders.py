@@ -4,7 +4,6 @@ agree (R34).
 
 import base64
 import copy
-import json
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
@@ -18,53 +17,44 @@ from hypothesis import strategies as st
 
 from chains.bitcoin.psbt import Psbt, PsbtMap
 from chains.bitcoin.serialization import encode_var_bytes
-from chains.decoders import eip712_effects, rlp
+from chains.decoders import rlp
 from chains.decoders.effects import DecodeError
-from chains.decoders.eip712 import TypedData
 from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
-from tests.chains.bitcoin.test_psbt import BTC, LIES, ROOT, SEEDS, payment_psbt
-from tests.chains.decoders.test_cosmos import PAYMENT, UNKNOWN_PARTS, WITH_A_NOTE
-from tests.chains.decoders.test_effects import (
-    EXECUTE,
-    MULTI_SEND,
-    OTHER,
-    SAFE,
-    TO,
-    multi_send_entry,
-    safe_exec_call,
-)
-from tests.chains.decoders.test_eip712 import PERMIT2, permit2
-from tests.chains.decoders.test_solana import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
-from tests.chains.decoders.test_tron import COINS
-from tests.chains.decoders.test_tron import TOKENS as TETHERS
+from tests.chains.bitcoin.psbt_samples import BTC, LIES, ROOT, SEEDS, payment_psbt
+from tests.chains.decoders.cosmos_samples import PAYMENT, UNKNOWN_PARTS, WITH_A_NOTE
+from tests.chains.decoders.solana_samples import LASTING, NEWEST, TO_A_PERSON, TOKENS, TRANSFER, WITH_A_TABLE
+from tests.chains.decoders.tron_samples import COINS
+from tests.chains.decoders.tron_samples import TOKENS as TETHERS
 from tests.chains.eip712_builders import (
     EVERYTHING,
-    OWNER_TEXT,
     PERMIT,
+    PERMIT2,
     permit,
+    permit2,
     safe_message,
     safe_transaction,
     typed_document,
 )
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
 from tests.chains.library_transactions import MESSAGES
 from tests.chains.misdecoded_transactions import amino
 from tests.chains.psbt_builders import PATHS, Coin, payment
 from tests.chains.psbt_builders import PAYEE as STRANGER
+from tests.chains.safe_builders import EXECUTE, MULTI_SEND, OTHER, SAFE, TO, multi_send_entry, safe_exec_call
 from tests.shared_files import load
-from tests.wire.builders import policy
+from tests.verifier.both_decoders import (
+    ETHEREUM,
+    NAMES,
+    RULES,
+    SOLANA,
+    decode_psbt_with_both,
+    decode_typed_data_with_both,
+    decode_with_both,
+)
 from verifier import quorate_read as reader
 from verifier import quorate_verify
-from verifier.quorate_verify import ExtendedKey
-from wire.intents.payloads import DecodedPsbt
-from wire.policy.address_book import EMPTY_ADDRESS_BOOK
-from wire.policy.vault_policy import SpendingTier
-from wire.summaries.effects import describe_effect
 
-RULES = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
-NAMES = reader.Book.of(RULES.to_json())
-ETHEREUM, SOLANA = ("ecdsa", "keccak256"), ("ed25519", "none")
 BATCH = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
 NUMBERS = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
 LEGACY = [*map(rlp.encode_integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.encode_integer(10**18), b""]
@@ -135,19 +125,6 @@ OTHERS = [
 def _fast_hash(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keccak in Python would take nearly all the time; test_verifier_arithmetic.py has it."""
     monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
-
-
-def decode_with_both(message: bytes, scheme: str, hash: str) -> list[str]:
-    """Decode the message with both decoders, assert that they agree, and return the sentences."""
-    found = [reader.say(each) for each in reader.decode_message(scheme, hash, message)]
-    assert found == [
-        describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects(scheme, hash, message)
-    ], message.hex()
-    named = [reader.say(each, NAMES) for each in reader.decode_message(scheme, hash, message)]
-    assert named == [describe_effect(each, RULES.book) for each in decode_effects(scheme, hash, message)], (
-        message.hex()
-    )
-    return found
 
 
 @pytest.mark.parametrize("hash", ["keccak256", "sha256", "sha256d", "none"])
@@ -307,31 +284,6 @@ def test_r34_both_read_any_bytes_alike(message: bytes, form: tuple[str, str]) ->
 # typed data
 
 
-def decode_typed_data_with_both(document: Any) -> bool:
-    """Assert that both decoders agree on the document, and return whether they can decode it."""
-    given = json.dumps(document).encode()
-    try:
-        expected: TypedData | None = TypedData.parse(given)
-    except DecodeError:
-        expected = None
-    try:
-        found: reader.TypedData | None = reader.parse_typed_data(given)
-    except reader.DecodeError:
-        found = None
-    assert (found is None) == (expected is None), document
-    if found and expected:
-        assert found.signed == expected.signed
-        assert (found.kind, found.message, found.domain) == (expected.type, expected.message, expected.domain)
-        assert tuple(found.lines) == expected.lines
-        for signer in (OWNER_TEXT, PAYEE_TEXT):
-            said = [reader.say(each) for each in reader.decode_typed_data(found, signer)]
-            assert said == [
-                describe_effect(each, EMPTY_ADDRESS_BOOK)
-                for each in eip712_effects.decode_effects(expected, signer)
-            ]
-    return found is not None
-
-
 def test_both_read_the_typed_data_of_ethers_alike() -> None:
     for case in load("vectors/evm/typed-data.json.gz")[::8]:
         members = {name: case[name] for name in ("types", "domain", "primaryType")}
@@ -412,26 +364,6 @@ def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None
 
 
 # PSBTs
-
-
-def decode_psbt_with_both(data: bytes, scheme: str) -> bool:
-    """Assert that both decoders agree on the PSBT, and return whether they can decode it."""
-    try:
-        expected: DecodedPsbt | None = DecodedPsbt.decode(data, ROOT, scheme)
-    except DecodeError:
-        expected = None
-    try:
-        found: reader.Spend | None = reader.Spend.read(data, ExtendedKey(ROOT.key, ROOT.chain_code), scheme)
-    except reader.DecodeError:
-        found = None
-    assert (found is None) == (expected is None), (data.hex(), scheme)
-    if found and expected:
-        assert [reader.say(each) for each in found.effects()] == [
-            describe_effect(each, EMPTY_ADDRESS_BOOK) for each in expected.effects
-        ]
-        assert "\n".join(found.lines()) == expected.text
-        assert found.items() == [item.to_json() for item in expected.items]
-    return found is not None
 
 
 def test_psbts_are_what_their_bips_call_them() -> None:

@@ -6,10 +6,9 @@ import pytest
 
 from tests.chains.erc7730.builders import CONTRACT, call_data
 from tests.chains.evm_builders import BOOK, USDC_TEXT
-from tests.signers.checks.test_spending_limits import make_batch
-from tests.tss.nodes import test_policy_attachments
-from tests.tss.restore.test_database_restore import current_main_group
-from tests.verifier.test_coordinator_documents import anchor_of
+from tests.tss.real_vaults import current_main_group, site
+from tests.tss.request_helpers import anchor_of
+from tests.wire.batch_builders import evm_batch
 from tests.wire.contract_builders import ROUTER, SWAP, THIEF, call, many_contracts, swap_data
 from tss.models import TssRequest
 from tss.reports.verification_documents import build_receipt
@@ -17,7 +16,7 @@ from verifier import quorate_read
 from verifier.quorate_verify import verify
 from wire.policy.contract_descriptors import ContractDescriptors
 
-site = test_policy_attachments.site
+__all__ = ["site"]
 
 
 @pytest.mark.slow
@@ -25,7 +24,7 @@ site = test_policy_attachments.site
 def test_a_receipt_has_only_the_descriptor_that_was_used_and_no_other_can_replace_it(site):
     contracts = [ROUTER | {"descriptor": SWAP}, *many_contracts(1)]
     site.succeed("PolicyChange", policy={"book": BOOK.to_json() | {"contracts": contracts}})
-    request = site.succeed("Sign", current_main_group(site), batch=make_batch(call(swap_data(THIEF))))
+    request = site.succeed("Sign", current_main_group(site), batch=evm_batch(call(swap_data(THIEF))))
     receipt = build_receipt(TssRequest.objects.get(pk=request.pk))
     anchor = anchor_of(TssRequest.objects.get(type="KeyGen"))
     descriptors = ContractDescriptors.from_documents([SWAP])

@@ -9,8 +9,8 @@ import pytest
 
 from mpc import pop
 from mpc.curves import ED25519, SECP256K1
+from tests.verifier.documents import check, fault_of, notes_of
 from tests.verifier.sample_vault import Document, GroupState, Vault, ancestors
-from tests.verifier.test_mutations import check, fault_of, notes_of
 from tests.wire.builders import manifest
 from verifier import quorate_verify
 from verifier.quorate_verify import Fault, VerificationReport, check_erase, is_key_proof

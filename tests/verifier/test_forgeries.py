@@ -3,52 +3,29 @@
 Changing one byte breaks a signature, so here all keys of a set sign the invalid content (R3, R6, R25).
 """
 
-import json
 from collections.abc import Callable
 from dataclasses import replace
-from functools import cache
 from typing import Any
 
 import pytest
 
-from mpc.certificate import Certificate, CurveResult, Statement, activated_message, prepared_message
+from mpc.certificate import CurveResult, Statement
 from mpc.session import SessionContext
-from tests.verifier.sample_vault import NAMES, Document, GroupState, Vault, approvals, b64, node_id, vault
-from tests.verifier.test_mutations import check, copy_of_document, fault_of
-from tests.wire.builders import approval, card, intent, manifest, policy, reference, signer
+from tests.verifier.documents import (
+    SIGNING,
+    another_vault,
+    check,
+    copy_of_document,
+    fault_of,
+    group_of,
+    signed_by_all,
+)
+from tests.verifier.sample_vault import Document, approvals, b64, node_id, vault
+from tests.wire.builders import approval, card, intent, manifest, policy, reference
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 
 pytestmark = pytest.mark.slow
-
-SIGNING = "KeyGenFromKeyGroup"
-
-
-def group_of(request: str) -> GroupState:
-    return vault().groups[json.loads(vault().documents[request]["manifest"])["group_id"]]
-
-
-@cache
-def another_vault() -> Vault:
-    """The same people and ids, another key."""
-    made = Vault()
-    main = made.run("KeyGen", "KeyGen", manifest("alice", "bob", "carol"))
-    made.run(
-        SIGNING,
-        "KeyGenFromKeyGroup",
-        manifest("dave", "erin", role="signing"),
-        source=main,
-        dealers=("alice", "bob"),
-    )
-    return made
-
-
-def signed_by_all(statement: Statement) -> Certificate:
-    """Return a certificate for the statement with valid signatures of all its participants."""
-    signers = [signer(NAMES[member.node_id]) for member in statement.context.participants]
-    prepared = tuple(sign(prepared_message(statement)) for sign in signers)
-    activated = tuple(sign(activated_message(statement, prepared)) for sign in signers)
-    return Certificate(statement, prepared, activated)
 
 
 def forged_request(statement: Statement) -> Document:

@@ -11,9 +11,8 @@ import pytest
 from mpc.certificate import Certificate, Statement
 from mpc.encoding import tagged_hash
 from mpc.session import Dealer, Participant, SessionContext
+from tests.verifier.documents import copy_of_document, fault_of, group_of, signed_by_all
 from tests.verifier.sample_vault import Document, approvals, b64, node_id, vault
-from tests.verifier.test_forgeries import group_of, signed_by_all
-from tests.verifier.test_mutations import copy_of_document, fault_of
 from tests.wire.builders import BATCH, DAY, approval, card, intent, manifest, policy, reference
 from verifier.quorate_verify import (
     Fault,

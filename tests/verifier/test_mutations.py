@@ -3,16 +3,16 @@
 """
 
 import base64
-import copy
 import json
 from typing import Any
 
 import pytest
 
+from tests.verifier.documents import check, copy_of_document, fault_of, notes_of
 from tests.verifier.sample_vault import NAMES, Document, imported_vault, node_id, vault
 from tests.wire.builders import NOW, approval
-from tests.wire.intents.test_intent import leaves, with_leaf
-from verifier.quorate_verify import Fault, VerificationReport, verify
+from tests.wire.json_leaves import leaves, with_leaf
+from verifier.quorate_verify import verify
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.intent import REQUEST_TYPES, intent_digest
 
@@ -23,30 +23,6 @@ Path = tuple[str | int, ...]
 
 def own_anchor() -> Any:
     return vault().anchor().to_json()
-
-
-def check(document: Document, anchor: Any = None, **options: Any) -> tuple[VerificationReport, Fault | None]:
-    if anchor is None:
-        whose = imported_vault() if "import/1" in str(document.get("canonical")) else vault()
-        anchor = whose.anchor().to_json()
-    return verify(json.dumps(document), canonical_bytes(anchor).decode(), **options)
-
-
-def fault_of(document: Document, anchor: Any = None, **options: Any) -> Fault:
-    _, fault = check(document, anchor, **options)
-    assert fault is not None, "the change was not found"
-    return fault
-
-
-def notes_of(document: Document, anchor: Any = None) -> list[str]:
-    report, fault = check(document, anchor)
-    assert fault is None, fault
-    return report.notes
-
-
-def copy_of_document(name: str) -> Document:
-    """Return a copy of a real request's document, which the test may change."""
-    return copy.deepcopy((vault().documents | imported_vault().documents)[name])
 
 
 def every_leaf(field: str) -> list[tuple[str, Path]]:

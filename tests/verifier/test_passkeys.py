@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.wire.builders import NOW, approval, card, intent, main_group, policy, reference
-from tests.wire.votes.test_passkeys import authenticator, with_passkeys
+from tests.wire.passkey_builders import authenticator, with_passkeys
 from verifier.quorate_verify import Fault, VerificationReport, check_request
 from wire.holders.passkey_credential import ALGORITHMS, ES256
 

@@ -16,8 +16,8 @@ import pytest
 
 from mpc.xpub import ExtendedPublicKey, parse_path
 from tests.chains.eip712_builders import encode_document, permit
+from tests.verifier.documents import PAID, receipt
 from tests.verifier.sample_vault import imported_vault, vault
-from tests.verifier.test_receipts import PAID, receipt
 from tests.wire.builders import EXPECTED
 from verifier import quorate_read, quorate_verify
 from verifier.quorate_verify import addresses

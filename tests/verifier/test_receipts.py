@@ -4,29 +4,28 @@ R9, R34).
 
 import copy
 import json
-from hashlib import sha512
 from typing import Any
 
 import pytest
-from coincurve import PrivateKey, PublicKey
+from coincurve import PublicKey
 
 from chains.bitcoin.transaction import BitcoinTransaction
 from chains.decoders import rlp
 from mpc.base58 import b58encode
-from mpc.curves import curve_named
 from mpc.message_hash import hash_message
 from mpc.signing import Signature, Tweak
-from mpc.xpub import ExtendedPublicKey
-from tests.chains.bitcoin import test_psbt
-from tests.chains.bitcoin.test_psbt import BTC
+from tests.chains import psbt_builders
+from tests.chains.bitcoin import psbt_samples
+from tests.chains.bitcoin.psbt_samples import BTC
 from tests.chains.call_builders import ACCOUNT, batch_of, user_operation
-from tests.chains.decoders.test_solana import TRANSFER, TWO
+from tests.chains.decoders.solana_samples import TRANSFER, TWO
 from tests.chains.eip712_builders import encode_document, permit
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
+from tests.chains.evm_builders import PAYEE_TEXT
 from tests.chains.misdecoded_transactions import TIERS, UNDERSTATED
 from tests.chains.psbt_builders import Coin, payment
 from tests.shared_files import load
-from tests.verifier.sample_vault import Document, Vault, imported_vault, node_id
+from tests.verifier.documents import PAYMENT, receipt, signature
+from tests.verifier.sample_vault import Document, imported_vault, node_id
 from tests.wire.builders import EXPECTED, VAULT, intent, policy
 from verifier import quorate_read, quorate_verify
 from verifier.quorate_read import ethereum_transaction_hash
@@ -41,40 +40,6 @@ from verifier.quorate_verify import (
 )
 from wire.intents.payloads import complete_new_batch, decode_payloads
 from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
-
-PAYMENT = transaction(PAYEE, value=10**18)
-PAID = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (44, 60, 0, 0, 0)),))
-
-
-def signature(batch: SignBatch, item: BatchItem) -> bytes:
-    """With the private keys of the vault that came in: 1 on each curve."""
-    message, curve = hash_message(batch.hash, item.message), curve_named(batch.curve)
-    (root,) = (each for each in EXPECTED if each.curve == batch.curve)
-    key, secret = ExtendedPublicKey(root.curve, root.root_key, root.chain_code, rule=batch.derivation_rule), 1
-    for step in item.path:
-        secret = (secret + curve.decode_int(key.child_tweak(step)[0])) % curve.order
-        key = key.child(step)
-    for tweak in item.tweaks:
-        if tweak.x_only and PrivateKey(curve.encode_int(secret)).public_key.format()[0] == 3:
-            secret = -secret
-        secret = (secret + curve.decode_int(tweak.scalar)) % curve.order
-    if batch.scheme == "ecdsa":
-        return PrivateKey(curve.encode_int(secret)).sign_recoverable(message, hasher=None)[:64]
-    if batch.scheme == "bip340":
-        return PrivateKey(curve.encode_int(secret)).sign_schnorr(message)
-    nonce = curve.base_multiply(curve.encode_int(5)).encoded
-    challenge = int.from_bytes(sha512(nonce + key.key + message).digest(), "little")
-    return nonce + curve.encode_int((5 + challenge * secret) % curve.order)
-
-
-def receipt(batch: SignBatch = PAID) -> Document:
-    """Return a receipt as the coordinator serves it."""
-    (held,) = imported_vault().groups.values()
-    made = Vault(groups=imported_vault().groups, keys=imported_vault().keys)
-    made.add_request_without_new_shares("Sign", "Sign", held, held, sign=batch, protocol=batch.protocol)
-    signatures = [{"signature": signature(batch, each).hex()} for each in batch.items]
-    names = {VAULT: "Treasury", node_id("alice"): "alice", node_id("bob"): "bob"}
-    return {**made.documents["Sign"], "signatures": signatures, "names": names}
 
 
 def check(document: Document, **options: Any) -> tuple[VerificationReport, Fault | None]:
@@ -166,7 +131,7 @@ def test_r34_a_user_operation_is_shown_and_is_what_was_signed() -> None:
 def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
     root = EXPECTED[0].extended()
     coins = payment(
-        root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, test_psbt.PAYEE)]
+        root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, psbt_builders.PAYEE)]
     )
     batch = complete_new_batch(SignBatch("ecdsa", "", (), (SignPayload("psbt", coins.serialize()),)), root)
     made = [Signature(signature(batch, item), b"") for item in batch.items]
@@ -174,7 +139,7 @@ def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
     transaction = BitcoinTransaction.parse(bytes.fromhex(reading.signed(made)["transaction"]))
     words = receipt_text(receipt(batch))
     assert (
-        f"  Pay 1 BTC to {test_psbt.PAYEE_TEXT} on Bitcoin.\n  Pay a fee of at most 2 BTC.\n  | Input 0: "
+        f"  Pay 1 BTC to {psbt_samples.PAYEE_TEXT} on Bitcoin.\n  Pay a fee of at most 2 BTC.\n  | Input 0: "
         in words
     )
     assert f"  Transaction {transaction.txid[::-1].hex()}\n\nAPPROVED BY" in words

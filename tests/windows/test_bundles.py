@@ -12,10 +12,9 @@ from bin._bundle import pack
 from bin._wine import WINE_ONLY_DLL
 from product import NODE_PAGE_PORT, ROOT
 from tests.services.browser import chromium, tab
-from tests.signers.cli.test_join import ENROLLED
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.desktop.browser_steps import join, press, see
 from tests.signers.desktop.computer import Computer, wait_for
-from tests.signers.desktop.test_app_in_a_browser import join, press, see
+from tests.signers.http_server import ENROLLED, reply, server
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -9,12 +9,18 @@ from embit.bip32 import HDKey
 
 from product import ROOT
 from quickstart.nodes import DemoNode, DemoNodeError
-from tests.live.crashes.test_kill import ceremony_state
-from tests.live.manual_approval.test_signing import PATHS, check_signatures, request_signature
+from tests.live.backups import MAIN, PROGRAMS, back_up, password_of, restore
+from tests.live.ceremonies import (
+    PATHS,
+    ceremony_state,
+    check_signatures,
+    request_signature,
+    root_keys,
+    succeeded,
+    wait_for_epoch,
+)
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
-from tests.live.test_backup_recovery import MAIN, PROGRAMS, back_up, password_of, restore
-from tests.live.test_key_lifecycle import root_keys, succeeded, wait_for_epoch
 from tests.windows.machine import WindowsNode, windows_machine
 
 pytestmark = [pytest.mark.campaign, pytest.mark.paired, pytest.mark.timeout(1800)]

@@ -13,13 +13,13 @@ from nacl.signing import SigningKey
 from chains.address_types import ADDRESS_TYPES
 from chains.bitcoin.descriptors import electrum_xpub, with_checksum
 from mpc.base58 import b58encode
-from mpc.curves import ED25519, SECP256K1
+from mpc.curves import ED25519
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from signers import hd_keys
+from tests.chains.bitcoin.psbt_samples import ROOT
 from wire.address_list import MAX_COUNT, AddressQuery, list_addresses
 from wire.codec.fields import WireError
 
-ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 ED_ROOT = ExtendedPublicKey("ed25519", ED25519.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 # Of the test vectors in BIP 49, BIP 84 and BIP 86, and of many wallets' tests.
 MNEMONIC = (*["abandon"] * 11, "about")

@@ -6,6 +6,7 @@ import pytest
 
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS
+from tests.chains.sample_addresses import EVM, SEGWIT, TOKEN
 from wire.typed_input import (
     PaymentLink,
     chain_name,
@@ -18,10 +19,6 @@ from wire.typed_input import (
 )
 from wire.user_input import UserInputError
 
-# The addresses are examples from EIP-55 and BIP 173.
-EVM = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
-TOKEN = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359"
-SEGWIT = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
 TESTNET = "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx"
 LEGACY = "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH"
 SOLANA = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA"

@@ -43,7 +43,7 @@ from tests.wire.builders import (
     witness,
 )
 from tests.wire.builders import signing_key as identity_key
-from tests.wire.votes.test_passkeys import authenticator, vote, with_passkeys
+from tests.wire.passkey_builders import authenticator, vote, with_passkeys
 from wire.audit_checkpoint import link_hash
 from wire.ceremonies.ceremony_context import session_context, signing_context
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope

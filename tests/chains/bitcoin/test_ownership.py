@@ -9,7 +9,7 @@ from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect, UnknownEffect
 from chains.schemes import ECDSA
 from mpc.xpub import HARDENED
-from tests.chains.bitcoin.test_psbt import BTC, ROOT
+from tests.chains.bitcoin.psbt_samples import BTC, ROOT
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 
 MAIN_COIN, TEST_COIN = Coin(BTC), Coin(BTC, path="m/84/1/0/0/0")

@@ -11,7 +11,6 @@ from embit import script
 from embit.finalizer import finalize_psbt
 from embit.psbt import PSBT
 from embit.transaction import Transaction as TheirTransaction
-from embit.transaction import TransactionOutput
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -26,18 +25,26 @@ from chains.bitcoin.spend import BitcoinSpend
 from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
 from chains.decoders.effects import NETWORK, DecodeError, UnknownEffect
 from chains.schemes import BIP340, ECDSA
-from mpc.curves import SECP256K1
 from mpc.signing import Signature, Tweak
-from mpc.xpub import ExtendedPublicKey
+from tests.chains.bitcoin.psbt_samples import (
+    BTC,
+    CHANGE,
+    LIES,
+    PAYEE_TEXT,
+    ROOT,
+    SEEDS,
+    _lie_about_the_amount,
+    _lose_the_path,
+    decode_spend,
+    payment_psbt,
+)
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.shared_files import load
 from wire.intents.sign_batch import MAX_MESSAGE_BYTES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect
 
-ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 SIGNATURE = Signature(b"\x01" * 64, b"")
-BTC = 10**8
 ELECTRUM = (
     "cHNidP8BAHECAAAAAe2c+nA7sqOyoDzvGWW4UtXnTXsXOHXbwKhY8hTOkAqWAAAAAAD+////AoCWmAAAAAAAFgAUwM681sPTyox1"
     "3F7GLr5VMw75EOL4Nl0FAAAAABYAFFAlykrgrXSrZVjfJTYK7f4dtPAOAAAAAAABAR8A4fUFAAAAABYAFLfEZklWEr7Abs0kZbY6"
@@ -45,19 +52,7 @@ ELECTRUM = (
     "bs0kZbY6PhvkvvOwAAAAACIGAlCNlcBEGyD9IUOWzCHisg/xy7FE58wzhQlCuNsQXQn+DBQI0eUAAAAAAAAAAAAAIgID+SIOwbDj"
     "vQG8M+5mMuemYDSa+hc6ZycfuZi8vjbc1kwMFAjR5QEAAAAAAAAAAA=="
 )
-PAYEE_TEXT = "bc1qzc728t9cuy8sxthye5lnyrpn26mf5sdpwjlywh"
 PAID, FEE = f"Pay 0.3 BTC to {PAYEE_TEXT} on Bitcoin.", "Pay a fee of at most 0.00005 BTC."
-# 30 to the payee, and a fee of 5,000 satoshis.
-CHANGE = Coin(BTC * 7 // 10 - 5000, place="1/9")
-
-
-def payment_psbt(kind: str = "p2wpkh", change: Coin | None = None) -> PSBT:
-    """One coin of this kind, and change."""
-    return payment(ROOT, [Coin(BTC, kind)], [(BTC * 3 // 10, PAYEE), change or CHANGE._replace(kind=kind)])
-
-
-def decode_spend(psbt: PSBT, scheme: str = ECDSA) -> BitcoinSpend:
-    return BitcoinSpend.decode(psbt.serialize(), ROOT, scheme)
 
 
 def effect_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
@@ -442,87 +437,6 @@ def test_an_output_is_not_change_because_it_says_so() -> None:
 # lies, and what cannot be decoded
 
 
-def _lie_about_the_amount(psbt: PSBT) -> None:
-    psbt.inputs[0].witness_utxo = TransactionOutput(BTC // 2, psbt.inputs[0].witness_utxo.script_pubkey)
-
-
-def _show_another_transaction(psbt: PSBT) -> None:
-    """With a smaller amount, so that the fee looks small."""
-    psbt.inputs[0].witness_utxo = None
-    psbt.inputs[0].non_witness_utxo.vout[1].value = BTC - 5000
-
-
-def _show_none(psbt: PSBT) -> None:
-    psbt.inputs[0].non_witness_utxo = None
-
-
-def _spend_what_is_not_there(psbt: PSBT) -> None:
-    psbt.inputs[0].vout = 2
-
-
-def _pay_too_much(psbt: PSBT) -> None:
-    psbt.outputs[0].value = BTC
-
-
-def _sign_for_one_output(psbt: PSBT) -> None:
-    psbt.inputs[0].sighash_type = 3
-
-
-def _let_others_pay_in(psbt: PSBT) -> None:
-    psbt.inputs[0].sighash_type = 0x81
-
-
-def _show_another_script(psbt: PSBT) -> None:
-    psbt.inputs[0].redeem_script = PAYEE
-
-
-def _show_another_witness_script(psbt: PSBT) -> None:
-    """Of coins that scripts lock, spent beside the vault's."""
-    right = script.Script(b"\x51")
-    for place, nested in (("0/4", False), ("0/5", True)):
-        (other,) = payment(ROOT, [Coin(BTC, place=place)], []).inputs
-        locked = script.p2wsh(right)
-        other.redeem_script = locked if nested else None
-        other.non_witness_utxo.vout[1].script_pubkey = script.p2sh(locked) if nested else locked
-        other.txid, other.witness_script = other.non_witness_utxo.txid(), right
-        psbt.inputs.append(other)
-    assert decode_spend(psbt)
-    psbt.inputs[1].witness_script = script.Script(b"\x52")
-
-
-def _name_a_hardened_path(psbt: PSBT) -> None:
-    next(iter(psbt.inputs[0].bip32_derivations.values())).derivation[-1] = 2**31
-
-
-def _name_a_long_path(psbt: PSBT) -> None:
-    psbt.inputs = payment(ROOT, [Coin(BTC, path="m" + "/0" * 9)], []).inputs
-
-
-def _spend_twice(psbt: PSBT) -> None:
-    psbt.inputs.append(psbt.inputs[0])
-
-
-def _lose_the_path(psbt: PSBT) -> None:
-    psbt.inputs[0].bip32_derivations.clear()
-
-
-LIES = [
-    (_lie_about_the_amount, "witness_utxo in input 0 of the PSBT differs from the output"),
-    (_show_another_transaction, "input 0 of the PSBT includes a previous transaction that is not"),
-    (_show_none, "input 0 of the PSBT lacks the previous transaction"),
-    (_spend_what_is_not_there, "input 0 of the PSBT includes a previous transaction that is not"),
-    (_pay_too_much, "pays more than its inputs contain"),
-    (_sign_for_one_output, "lets others change"),
-    (_let_others_pay_in, "lets others change"),
-    (_show_another_script, "input 0 of the PSBT includes a script that does not match"),
-    (_spend_twice, "spends the same output twice"),
-    (_show_another_witness_script, "input 1 of the PSBT includes a script that does not match"),
-    (_lose_the_path, "has 0 inputs that this key signs with ecdsa"),
-    (_name_a_hardened_path, "has 0 inputs"),
-    (_name_a_long_path, "has 0 inputs"),
-]
-
-
 @pytest.mark.parametrize(("spoil", "why"), LIES)
 def test_what_lies_is_refused(spoil: Any, why: str) -> None:
     psbt = payment_psbt()
@@ -625,9 +539,6 @@ def test_transactions_are_read_as_they_are_written(
         assert BitcoinTransaction.parse(each.encode()) == each
         assert TheirTransaction.parse(each.encode()).txid() == each.txid[::-1]
     assert signed.without_witnesses() == transaction
-
-
-SEEDS = [payment_psbt(kind).serialize() for kind in PATHS]
 
 
 @settings(max_examples=100)

@@ -14,17 +14,21 @@ from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction, usdc_transfer
+from tests.chains.safe_builders import (
+    MULTI_SEND,
+    OTHER,
+    OTHER_TEXT,
+    SAFE,
+    SAFE_TEXT,
+    TO,
+    multi_send_entry,
+    safe_exec_call,
+)
 from tests.shared_files import load
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.effects import describe_effect, summarize_effects
 
 FEE = "Pay a fee of at most 0.004 ETH."
-TO, OTHER = int.from_bytes(PAYEE), int.from_bytes(b"\x11" * 20)
-OTHER_TEXT = "0x" + "11" * 20
-SAFE = b"\x22" * 20
-SAFE_TEXT = "0x" + "22" * 20
-MULTI_SEND = int("9641d764fc13c8B624c04430C7356C1C7C8102e2", 16)
-EXECUTE = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
 
 AUTHORIZED = (
     "d4e4e8971f0eba2757613f209f28ee58e7f0d5f68defd29f3fdebc84d1e4428c",
@@ -34,17 +38,6 @@ AUTHORIZED = (
 
 def effect_sentences(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> list[str]:
     return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects(scheme, hash, message)]
-
-
-def safe_exec_call(
-    to: int, data: bytes = b"", operation: int = 0, value: int = 0, gas_price: int = 0
-) -> bytes:
-    return abi_call(EXECUTE, to, value, data, operation, 0, 0, gas_price, 0, 0, b"s" * 65)
-
-
-def multi_send_entry(operation: int, to: int, value: int, data: bytes) -> bytes:
-    """One transaction of a MultiSend."""
-    return bytes([operation]) + to.to_bytes(20) + value.to_bytes(32) + len(data).to_bytes(32) + data
 
 
 @pytest.mark.slow

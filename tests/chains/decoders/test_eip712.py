@@ -18,8 +18,10 @@ from tests.chains.eip712_builders import (
     EVERYTHING,
     OWNER_TEXT,
     PERMIT,
+    PERMIT2,
     encode_document,
     permit,
+    permit2,
     safe_message,
     safe_transaction,
     typed_document,
@@ -28,8 +30,6 @@ from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, abi_call
 from tests.shared_files import load
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedToken
 from wire.summaries.effects import describe_effect, is_fully_decoded
-
-PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
 
 
 def effects(document: dict[str, Any], signer: str = OWNER_TEXT) -> list[Effect]:
@@ -290,28 +290,6 @@ def test_dais_older_permit_is_for_all_or_nothing() -> None:
     )
     assert "to spend 0 base units" in said(False)
     assert said(True, 1).endswith("(if submitted by 1970-01-01 00:00:01 UTC).")
-
-
-def permit2(amount: int, expiration: int, **changes: Any) -> dict[str, Any]:
-    """Of Permit2, for one token; changes: of the document."""
-    details = [
-        {"name": "token", "type": "address"},
-        {"name": "amount", "type": "uint160"},
-        {"name": "expiration", "type": "uint48"},
-        {"name": "nonce", "type": "uint48"},
-    ]
-    single = [
-        {"name": "details", "type": "PermitDetails"},
-        {"name": "spender", "type": "address"},
-        {"name": "sigDeadline", "type": "uint256"},
-    ]
-    value = {"token": USDC_TEXT, "amount": amount, "expiration": expiration, "nonce": 0}
-    return {
-        "types": {"PermitDetails": details, "PermitSingle": single},
-        "domain": {"name": "Permit2", "chainId": 1, "verifyingContract": PERMIT2},
-        "primaryType": "PermitSingle",
-        "message": {"details": value, "spender": PAYEE_TEXT, "sigDeadline": UNLIMITED},
-    } | changes
 
 
 def test_unlimited_has_160_bits_in_permit2() -> None:

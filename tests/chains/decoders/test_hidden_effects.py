@@ -14,20 +14,17 @@ from chains.decoders.eip712 import TypedData
 from chains.decoders.solana import SolanaMessage
 from chains.decoders.solana_message import Instruction
 from mpc.message_hash import hash_message
-from tests.chains.bitcoin import test_psbt
-from tests.chains.decoders.test_effects import (
-    OTHER,
-    OTHER_TEXT,
-    SAFE,
-    SAFE_TEXT,
-    TO,
-    multi_send_entry,
-    safe_exec_call,
+from tests.chains.bitcoin import psbt_samples
+from tests.chains.decoders.solana_samples import LASTING, SEVEN, TWO, WITH_A_TABLE
+from tests.chains.decoders.tron_samples import TOKENS as TETHERS
+from tests.chains.eip712_builders import (
+    OWNER_TEXT,
+    encode_document,
+    permit,
+    permit2,
+    safe_message,
+    typed_document,
 )
-from tests.chains.decoders.test_eip712 import permit2
-from tests.chains.decoders.test_solana import LASTING, SEVEN, TWO, WITH_A_TABLE
-from tests.chains.decoders.test_tron import TOKENS as TETHERS
-from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_message, typed_document
 from tests.chains.evm_builders import PAYEE_TEXT, USDC, abi_call, transaction
 from tests.chains.misdecoded_transactions import (
     BTC,
@@ -43,7 +40,16 @@ from tests.chains.misdecoded_transactions import (
     with_budget,
 )
 from tests.chains.psbt_builders import Coin, payment
-from tests.verifier.test_decoders import (
+from tests.chains.safe_builders import (
+    OTHER,
+    OTHER_TEXT,
+    SAFE,
+    SAFE_TEXT,
+    TO,
+    multi_send_entry,
+    safe_exec_call,
+)
+from tests.verifier.both_decoders import (
     SOLANA,
     decode_psbt_with_both,
     decode_typed_data_with_both,
@@ -139,7 +145,7 @@ def test_a_trailing_byte_does_not_make_a_durable_nonce_lapse():
 )
 def test_a_psbt_with_test_and_main_paths_is_refused_but_a_stored_one_opens(coins, change):
     asked = SignBatch("ecdsa", "", (), (SignPayload("psbt", payment(ROOT, coins, [change]).serialize()),))
-    assert decode_psbt_with_both(payment(test_psbt.ROOT, coins, [change]).serialize(), "ecdsa")
+    assert decode_psbt_with_both(payment(psbt_samples.ROOT, coins, [change]).serialize(), "ecdsa")
     with pytest.raises(WireError, match="mixes the vault's testnet paths"):
         complete_new_batch(asked, ROOT)
     stored = Intent.parse(intent("Sign", sign=derive_items(asked, ROOT)).encode())

@@ -11,17 +11,17 @@ from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
 from signers.checks.rule_input import RuleInput
 from tests.chains.library_transactions import BOOK, COSMOS, HUB, MESSAGES, PATH, SOLANA, TRON, library_batch
-from tests.signers.checks import test_spending_limits
-from tests.signers.checks.test_spending_limits import MIDNIGHT
+from tests.signers.checks import local_rules
+from tests.signers.checks.local_rules import MIDNIGHT
 from tests.wire.builders import EXPECTED, intent, policy
-from tests.wire.summaries.test_approval_summary import rows, summarize
+from tests.wire.summaries.summarizing import rows, summarize
 from verifier import quorate_read as reader
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.policy.required_approvals import tier_approvals, tier_approvals_of_0_3
 from wire.policy.vault_policy import SpendingTier
 from wire.summaries.effects import describe_effect
 
-verdict = partial(test_spending_limits.verdict, version=4)
+verdict = partial(local_rules.verdict, version=4)
 MOST = {"SOL": "10", "USDC": "30", "PYUSD": "30", "TRX": "200", "USDT": "30", "ATOM": "10"}
 RULE = {"to": sorted({each.name for each in BOOK.payees}), "most": MOST}
 TIERS = policy(

@@ -3,16 +3,12 @@
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
-from tests.chains.decoders.test_solana import LASTING, NEWEST, TRANSFER
+from tests.chains.decoders.solana_samples import LASTING, NEWEST, TRANSFER
+from tests.chains.evm_builders import SIGNED_TRANSACTION
 
 # EIP-155's own example.
 UNSIGNED = bytes.fromhex(
     "ec098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a764000080018080"
-)
-SIGNED = (
-    "f86c098504a817c800825208943535353535353535353535353535353535353535880de0b6b3a76400008025"
-    "a028ef61340bd939bc2195fe537567866003e1a15d3c71ff63e1590620aa636276"
-    "a067cbe9d8997f761aecb703304b3800ccf555c9f3dc64214b297fb1966a3b6d83"
 )
 
 
@@ -21,8 +17,10 @@ def make_signature(signature: str, recovery_id: int = 0, key: bytes = b"") -> Si
 
 
 def test_a_transaction_of_ethereum() -> None:
-    signature = make_signature(SIGNED[-130:-66] + SIGNED[-64:])
-    assert build_signed_output("ecdsa", "keccak256", UNSIGNED, signature) == {"transaction": SIGNED}
+    signature = make_signature(SIGNED_TRANSACTION[-130:-66] + SIGNED_TRANSACTION[-64:])
+    assert build_signed_output("ecdsa", "keccak256", UNSIGNED, signature) == {
+        "transaction": SIGNED_TRANSACTION
+    }
     assert build_signed_output("ecdsa", "sha256", UNSIGNED, signature) == {}
     assert (
         EvmTransaction.parse(UNSIGNED)

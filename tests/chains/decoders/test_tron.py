@@ -7,35 +7,21 @@ from hypothesis import strategies as st
 
 from chains.addresses import tron_address
 from chains.decoders.effects import ContractCallEffect, DecodeError, as_of_version
-from chains.decoders.protobuf import encode_bytes_field
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from chains.decoders.tron import TronTransaction
 from mpc.signing import Signature
-from tests.chains.decoders.test_effects import TO, safe_exec_call
+from tests.chains.decoders.tron_samples import COINS, OWNER, PAYEE, TOKENS, tron_call
 from tests.chains.evm_builders import abi_call, transaction
 from tests.chains.library_transactions import MESSAGES
+from tests.chains.safe_builders import TO, safe_exec_call
 from verifier import quorate_read as reader
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.summaries.effects import describe_effect
 
-# 125 TRX, with its signature.
-COINS = bytes.fromhex(
-    "0a02c25122085c685c92bf035e7240988c89d0f72d5a68080112640a2d747970652e676f6f676c65617069732e636f6d2f70726f"
-    "746f636f6c2e5472616e73666572436f6e747261637412330a1541859009fd225692b11237a6ffd8fdba2eb7140cca121541bf97"
-    "a54f4b829c4e9253b26024b1829e1a3b112018c0b2cd3b70e0cb85d0f72d"
-)
 SIGNED = (
     "1fd210045f5bdcf375cd478cf46ff735f132281b990bc199acf1952bd438929d"
     "1d03e12de5ea7dcb89cff5b8cfc5d161661a5c1fe6a6a2422edb313b91390753"
-)
-OWNER, PAYEE = "TN9RRaXkCFtTXRso2GdTZxSxxwufzxLQPP", "TTSFjEG3Lu9WkHdp4JrWYhbGP6K1REqnGQ"
-TOKENS = bytes.fromhex(
-    "0a023bc72208a5b57140c2f487fa40889c9dc6e7305aae01081f12a9010a31747970652e676f6f676c65617069732e636f6d2f70"
-    "726f746f636f6c2e54726967676572536d617274436f6e747261637412740a154175f09e51f8ecb695a0be1701581ec9493b1644"
-    "95121541eca9bc828a3005b9a3b909f2cc5c2a54794de05f2244a9059cbb000000000000000000000000526f3626eaccc3f5fadd"
-    "8f5f51fd9c49ce53b090000000000000000000000000000000000000000000000000000000000000006470ddda99c6e730900180"
-    "a3c347"
 )
 TETHER = "TXYZopYRdj2D9XRtbG411XZZ3kM5VkAeBf"
 # Trust Wallet Core 4.8.2 built this payment of 25,000,000 base units of TETHER from OWNER to PAYEE.
@@ -47,13 +33,6 @@ PREFIXED = bytes.fromhex(
     "87a70e"
 )
 ACCOUNT, WITH_PREFIX = int("bf" * 20, 16), int("41" + "bf" * 20, 16)
-
-
-def tron_call(data: bytes, contract: bytes = b"A" + b"\7" * 20, value: int = 0) -> bytes:
-    call = encode_bytes_field(1, b"A" * 21) + encode_bytes_field(2, contract)
-    call += (bytes([3 << 3, value]) if value else b"") + (encode_bytes_field(4, data) if data else b"")
-    url = encode_bytes_field(1, b"type.googleapis.com/protocol.TriggerSmartContract")
-    return encode_bytes_field(11, b"\x08\x1f" + encode_bytes_field(2, url + encode_bytes_field(2, call)))
 
 
 def effect_sentences(message: bytes, book: AddressBook | None = None) -> list[str]:

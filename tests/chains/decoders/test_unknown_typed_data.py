@@ -7,9 +7,9 @@ import pytest
 from chains.decoders import eip712_effects
 from chains.decoders.effects import UnknownEffect
 from chains.decoders.eip712 import TypedData
-from tests.chains.decoders.test_effects import OTHER, SAFE_TEXT
 from tests.chains.eip712_builders import OWNER_TEXT, encode_document, typed_document
 from tests.chains.evm_builders import abi_call
+from tests.chains.safe_builders import OTHER, SAFE_TEXT
 
 DIGEST = ("bytes32", "0x" + "ab" * 32)
 BINARY = ("bytes", "0x1901" + "ab" * 64)

@@ -9,11 +9,11 @@ from click.testing import CliRunner
 
 from signers.cli import main
 from signers.offline.directory import load_descriptor
+from tests.chains.erc7730.builders import REGISTRY_ARCHIVE
 from tests.shared_files import require
 from vaults.descriptor_input import import_files
 from wire.summaries.descriptor_previews import outline_descriptors
 
-ARCHIVE = "vectors/erc7730/registry.tar.gz"
 _ADDRESS = r"0x[0-9a-fA-F]{40}"
 # These cases are not described, each for a reason.
 REFUSED = {
@@ -26,7 +26,7 @@ REFUSED = {
 @pytest.fixture(scope="module")
 def registry(tmp_path_factory):
     folder = tmp_path_factory.mktemp("registry")
-    with tarfile.open(require(ARCHIVE)) as archive:
+    with tarfile.open(require(REGISTRY_ARCHIVE)) as archive:
         archive.extractall(folder, filter="data")
     return folder
 

@@ -3,30 +3,14 @@
 import json
 import resource
 import socket
-import threading
 import time
-from collections.abc import Iterator
 
 import pytest
-import uvicorn
 
-from config.asgi import application
+from tests.config.web_server import port
 from tests.vaults.client import ApiReply, verify
 
-
-@pytest.fixture(scope="module")
-def port() -> Iterator[int]:
-    server = uvicorn.Server(
-        uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning", lifespan="on")
-    )
-    thread = threading.Thread(target=server.run)
-    thread.start()
-    while not server.started:
-        assert thread.is_alive()
-        time.sleep(0.01)
-    yield server.servers[0].sockets[0].getsockname()[1]
-    server.should_exit = True
-    thread.join(10)
+__all__ = ["port"]
 
 
 def exchange(port: int, head: str, *chunks: bytes) -> ApiReply:

@@ -20,18 +20,11 @@ from psycopg import sql
 from config.database import postgres_settings
 from config.url_parsing import normalize_redis_url
 from quickstart.processes import python_command
+from tests.config.settings.environments import VALID_ENVIRONMENT
 from tests.services import provide_redis
 from tests.services.databases import temporary_database
 from tests.services.server import free_port
 
-GOOD = {
-    "DJANGO_SETTINGS_MODULE": "config.settings.production",
-    "SECRET_KEY": "0123456789abcdefghijklmnopqrstuvwxyz" * 2,
-    "DATABASE_URL": "postgresql://quorate@db.example/quorate",
-    "REDIS_URL": "rediss://redis.example",
-    "ALLOWED_HOSTS": "quorate.example",
-    "RESPONSE_SIGNING_KEY": "ab" * 32,
-}
 # Passwords with what has a meaning in addresses.
 HARD = ["#hash", "a/b", "what?", "me@home", "100%", "x@y/z?a#b:c%", "a b+c&d=e"]
 
@@ -39,7 +32,7 @@ HARD = ["#hash", "a/b", "what?", "me@home", "100%", "x@y/z?a#b:c%", "a b+c&d=e"]
 def run_deploy_check(**changes):
     return subprocess.run(
         python_command("manage.py", "check", "--deploy", "--fail-level", "WARNING"),
-        env={**os.environ, **GOOD, **changes},
+        env={**os.environ, **VALID_ENVIRONMENT, **changes},
         capture_output=True,
         text=True,
         check=False,
@@ -51,7 +44,7 @@ def load_settings(monkeypatch):
     """A function that loads the settings from valid variables and the given overrides."""
 
     def run(module="production", **changes):
-        for variable, text in (GOOD | changes).items():
+        for variable, text in (VALID_ENVIRONMENT | changes).items():
             monkeypatch.setenv(variable, text)
         return runpy.run_module(f"config.settings.{module}")
 
@@ -75,7 +68,11 @@ def test_deployment_check_has_nothing_to_say():
     ],
 )
 def test_every_program_refuses_with_one_line(program):
-    environment = {**os.environ, **GOOD, "DATABASE_URL": "postgresql://quorate:secret@h:port/quorate"}
+    environment = {
+        **os.environ,
+        **VALID_ENVIRONMENT,
+        "DATABASE_URL": "postgresql://quorate:secret@h:port/quorate",
+    }
     done = subprocess.run(python_command(*program), env=environment, capture_output=True, text=True)
     assert done.returncode == 1
     assert (done.stdout, done.stderr.count("\n")) == ("", 1)
@@ -91,7 +88,7 @@ uvicorn.Config("config.asgi:application", access_log={wanted}).load()
 print(logging.getLogger("uvicorn.access").hasHandlers())
 """
     done = subprocess.run(
-        python_command("-c", script), env={**os.environ, **GOOD}, capture_output=True, text=True
+        python_command("-c", script), env={**os.environ, **VALID_ENVIRONMENT}, capture_output=True, text=True
     )
     assert done.stdout == f"{wanted}\n", done.stderr
 
@@ -99,7 +96,7 @@ print(logging.getLogger("uvicorn.access").hasHandlers())
 @pytest.mark.slow
 def test_a_command_without_its_database_says_so_in_one_line():
     url = f"postgresql://quorate:secret@127.0.0.1:{free_port()}/quorate"
-    environment = {**os.environ, **GOOD, "DATABASE_URL": url}
+    environment = {**os.environ, **VALID_ENVIRONMENT, "DATABASE_URL": url}
     command = python_command("manage.py", "create_organisation", "--name", "x", "--admin-username", "ann")
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (1, "", 1)

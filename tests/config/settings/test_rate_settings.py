@@ -6,11 +6,11 @@ import pytest
 from django.core.exceptions import ImproperlyConfigured
 
 from foundation.runtime import rate_limiter
-from tests.config.settings.test_production_settings import GOOD
+from tests.config.settings.environments import VALID_ENVIRONMENT
 
 
 def load_limits(monkeypatch, **changes):
-    for name, value in (GOOD | changes).items():
+    for name, value in (VALID_ENVIRONMENT | changes).items():
         monkeypatch.setenv(name, value)
     return runpy.run_module("config.settings.production")["QUORATE"]
 

@@ -7,7 +7,7 @@ from html import unescape
 from urllib.request import urlopen
 
 import client
-from tests.config.middleware.test_body_limit import port  # noqa: F401
+from tests.config.web_server import port  # noqa: F401
 from tests.vaults.conftest import ACTOR
 from vaults import services
 from vaults.models import Vault

@@ -18,6 +18,7 @@ from foundation.audit import services as audit
 from foundation.audit.sequencer import CHAIN_LOCK
 from foundation.runtime import thread_pool
 from quickstart.processes import ProcessSupervisor, python_command
+from tests.foundation.db.other_sessions import other_session
 from tests.services import provide_postgres
 from tests.services.server import free_port
 from tests.services.tcp_link import link_to
@@ -25,13 +26,6 @@ from tests.services.tcp_link import link_to
 pytestmark = pytest.mark.django_db(transaction=True)
 
 PATIENCE = 30
-
-
-def other_session():
-    parameters = connection.get_connection_params()
-    return psycopg.connect(
-        **{name: parameters[name] for name in ("dbname", "host", "port", "user", "password")}
-    )
 
 
 def failed_checks():

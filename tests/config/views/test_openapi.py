@@ -15,7 +15,7 @@ from django.contrib.staticfiles import finders
 from django.urls import get_resolver
 
 from config.views import openapi
-from tests.vaults.api.test_tenant_isolation import patterns, routes
+from tests.vaults.api.endpoints import patterns, routes
 from tests.vaults.client import ApiReply, SignedApiRequest, send
 from tests.vaults.openapi_conformance import assert_conforms
 from vaults.api.base import ApiRequest, ApiView

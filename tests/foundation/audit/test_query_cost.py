@@ -5,8 +5,8 @@ from django.db import connection
 
 from foundation.audit.sequencer import current_rows
 from quorate.dashboard import selectors
+from tests.foundation.db.query_plans import analyse
 from tests.tss.simulation import SimulatedCoordinator
-from tests.tss.test_query_cost import analyse
 
 pytestmark = pytest.mark.django_db
 

@@ -13,7 +13,7 @@ from django.test.utils import CaptureQueriesContext
 
 from foundation.audit import metrics, sequencer, services, tasks
 from foundation.audit.models import AuditRow, PendingEvent
-from tests.config.views.test_health_deadlines import other_session
+from tests.foundation.db.other_sessions import other_session
 from wire.codec.canonical_json import CanonicalError
 
 pytestmark = pytest.mark.django_db

@@ -10,6 +10,7 @@ from coincurve.ecdsa import cdata_to_der, deserialize_compact
 from embit.bip32 import HDKey
 
 from quickstart.processes import ROOT
+from tests.live.ceremonies import succeeded
 from tests.live.stack import Stack
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(900)]
@@ -31,12 +32,6 @@ def import_key(stack: Stack, vault_id: str, private_key: str) -> dict[str, Any]:
     assert done.returncode == 0, done.stderr
     printed: dict[str, Any] = json.loads(done.stdout)
     return printed
-
-
-def succeeded(stack: Stack, vault_id: str, request_id: str) -> dict[str, Any]:
-    request = stack.finished(vault_id, request_id)
-    assert request["state"] == "Succeeded", request
-    return request
 
 
 def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:

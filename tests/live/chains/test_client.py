@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import client
-from tests.chains.decoders.test_solana import TRANSFER
+from tests.chains.decoders.solana_samples import TRANSFER
 from tests.live.chains.conftest import LiveVault, ManualApprovers
 from tests.live.chains.ethereum import AnvilChain
 from tests.live.chains.external_clients import docs_code_blocks

@@ -12,8 +12,8 @@ from tests.live.console.reloads import watch_reloads, without_reload
 from tests.quorate.webhooks.receiver import Receiver
 from tests.services.browser import DESKTOP, PHONE, SCREENSHOTS, save_screenshot, tab
 from tests.services.server import free_port
+from tests.signers.cli.running import confirm_page
 from tests.signers.desktop.computer import Computer
-from tests.signers.web.test_confirm_page_in_a_browser import confirm_page
 
 PATIENCE_MS = 60_000
 _NODE_PAGE = f"http://127.0.0.1:{NODE_PAGE_PORT}"

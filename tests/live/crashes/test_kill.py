@@ -6,6 +6,7 @@ stays in round r while the process is killed. The test checks this in the databa
 
 import pytest
 
+from tests.live.ceremonies import ceremony_state
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 
@@ -84,12 +85,6 @@ def test_t01_a_node_that_stays_away_is_named(stack: Stack) -> None:
     assert request["status"] == "KeyGeneratingFailed"
     assert request["failed_node_ids"] == [stack.node_ids[HELD]]
     assert HELD in request["state_reason"]
-
-
-def ceremony_state(stack: Stack, request_id: str) -> tuple[str, int]:
-    rows = stack.sql("SELECT state, round FROM tss_ceremony WHERE request_id = %s", request_id)
-    assert len(rows) == 1
-    return rows[0][0], rows[0][1]
 
 
 def root_keys_agree(stack: Stack, vault_id: str) -> bool:

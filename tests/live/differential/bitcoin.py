@@ -9,10 +9,10 @@ from embit.networks import NETWORKS
 from embit.script import Script
 
 from chains.decoders.effects import NETWORK
-from tests.chains.bitcoin.test_psbt import ROOT
+from tests.chains.bitcoin.psbt_samples import ROOT
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.live.differential.oracle import DECODED, REJECTED, UNKNOWN, is_decoded, mutated
-from tests.verifier.test_decoders import decode_psbt_with_both
+from tests.verifier.both_decoders import decode_psbt_with_both
 from wire.address_list import AddressQuery, list_addresses
 from wire.codec.fields import WireError
 from wire.intents.payloads import complete_new_batch, decode_payloads

@@ -12,8 +12,8 @@ from chains.decoders.eip712 import TypedData
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from tests.chains import eip712_builders
-from tests.chains.decoders.test_effects import EXECUTE, multi_send_entry
 from tests.chains.evm_builders import abi_call
+from tests.chains.safe_builders import EXECUTE, multi_send_entry
 from tests.live.differential.anvil import PACKAGES, PRESETS
 from tests.live.differential.oracle import (
     DECODED,
@@ -25,7 +25,7 @@ from tests.live.differential.oracle import (
     is_decoded,
     mutated,
 )
-from tests.verifier.test_decoders import ETHEREUM, decode_typed_data_with_both, decode_with_both
+from tests.verifier.both_decoders import ETHEREUM, decode_typed_data_with_both, decode_with_both
 from wire.summaries.effects import describe_effect
 
 # The package of each version, and the published addresses of its MultiSend and MultiSendCallOnly.

@@ -64,3 +64,18 @@ def mutated(random: Random, data: bytes) -> bytes:
             data[:at] + data[at + 1 :],
         )
     )
+
+
+def run_cases(model, seed, cases):
+    """Return how many cases ended in each way."""
+    outcomes = Counter()
+    for number in range(cases):
+        try:
+            outcomes[model.case(Random(f"{seed}:{number}"))] += 1
+        except Exception as error:
+            error.add_note(f"case {number} of seed {seed}")
+            raise
+    # A decoder that calls everything unknown would never disagree with the chain.
+    assert outcomes[DECODED] > cases // 5, outcomes
+    assert not getattr(model, "untested", ()), "these kinds of effect were never executed"
+    return outcomes

@@ -59,7 +59,7 @@ from tests.live.differential.solana_accounts import (
     token_account,
     writable_meta,
 )
-from tests.verifier.test_decoders import SOLANA, decode_with_both
+from tests.verifier.both_decoders import SOLANA, decode_with_both
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedToken
 from wire.summaries import transaction_expiry

@@ -8,15 +8,13 @@ bin/test runs a few cases with a fixed seed, bin/differential many with a new on
 import os
 import secrets
 import sys
-from collections import Counter
 from functools import partial
-from random import Random
 
 import pytest
 
 from mpc.message_hash import hash_message
 from tests.live.differential.anvil import anvil
-from tests.live.differential.oracle import DECODED, ENVIRONMENT
+from tests.live.differential.oracle import ENVIRONMENT, run_cases
 from verifier import quorate_verify
 
 pytestmark = pytest.mark.slow
@@ -50,24 +48,9 @@ def chain(request, monkeypatch, tmp_path):
             yield request.param, Evm(running)
 
 
-def run(model, seed, cases):
-    """Return how many cases ended in each way."""
-    outcomes = Counter()
-    for number in range(cases):
-        try:
-            outcomes[model.case(Random(f"{seed}:{number}"))] += 1
-        except Exception as error:
-            error.add_note(f"case {number} of seed {seed}")
-            raise
-    # A decoder that calls everything unknown would never disagree with the chain.
-    assert outcomes[DECODED] > cases // 5, outcomes
-    assert not getattr(model, "untested", ()), "these kinds of effect were never executed"
-    return outcomes
-
-
 def test_r34_the_decoding_is_what_the_chain_executes(chain):
     name, model = chain
-    run(model, "brief", CASES[name][0])
+    run_cases(model, "brief", CASES[name][0])
 
 
 @pytest.mark.campaign
@@ -76,4 +59,4 @@ def test_r34_the_decoding_is_what_the_chain_executes_at_length(chain):
     name, model = chain
     seed = os.environ.get("QUORATE_DIFFERENTIAL_SEED") or secrets.token_hex(4)
     cases = int(os.environ.get("QUORATE_DIFFERENTIAL_CASES") or CASES[name][1])
-    print(f"\n{name}, seed {seed}, {cases} cases: {dict(run(model, seed, cases))}")
+    print(f"\n{name}, seed {seed}, {cases} cases: {dict(run_cases(model, seed, cases))}")

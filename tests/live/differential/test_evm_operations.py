@@ -12,8 +12,8 @@ from tests.chains import call_builders as known
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
 from tests.live.differential.anvil import anvil, run_node
 from tests.live.differential.evm_operations import EvmOperations
-from tests.live.differential.test_differential import run
-from tests.signers.checks.test_call_rules import MOST, decide, describe
+from tests.live.differential.oracle import run_cases
+from tests.signers.checks.call_decisions import MOST, decide, describe
 from verifier import quorate_verify
 
 
@@ -30,7 +30,7 @@ def model(tmp_path):
 
 @pytest.mark.story
 def test_r34_operations_are_decoded_as_the_chain_executes_them(model):
-    run(model, "brief", 200)
+    run_cases(model, "brief", 200)
 
 
 @pytest.mark.campaign
@@ -38,7 +38,7 @@ def test_r34_operations_are_decoded_as_the_chain_executes_them(model):
 def test_r34_ethereum_operations_are_decoded_as_the_chain_executes_them_at_length(model):
     seed = os.environ.get("QUORATE_DIFFERENTIAL_SEED") or secrets.token_hex(4)
     cases = int(os.environ.get("QUORATE_DIFFERENTIAL_CASES") or 5000)
-    print(f"\nEVM operations, seed {seed}, {cases} cases: {dict(run(model, seed, cases))}")
+    print(f"\nEVM operations, seed {seed}, {cases} cases: {dict(run_cases(model, seed, cases))}")
 
 
 @pytest.mark.story

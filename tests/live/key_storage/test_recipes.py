@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 
+from tests.live.ceremonies import succeeded, wait_for_epoch
 from tests.live.key_storage import devices
 from tests.live.key_storage.machine import Machine, recipe
 from tests.live.stack import Stack
-from tests.live.test_key_lifecycle import succeeded, wait_for_epoch
 
 pytestmark = [pytest.mark.campaign, pytest.mark.timeout(900)]
 

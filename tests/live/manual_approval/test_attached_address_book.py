@@ -3,9 +3,8 @@
 import pytest
 
 from client.payloads import sign_request
-from tests.client.test_client import PAYMENT
-from tests.live.manual_approval.test_hostile_coordinator import approve
-from tests.live.manual_approval.test_signing import MEMBERS, vault_with_key
+from tests.client.payments import PAYMENT
+from tests.live.ceremonies import MEMBERS, approve, vault_with_key
 from tests.wire.builders import many_recipients
 from wire.policy.address_book import AddressBook, NamedRecipient
 

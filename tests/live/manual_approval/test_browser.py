@@ -9,7 +9,7 @@ from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
 from tests.live.browser_users import add_approver, open_account, origin
 from tests.live.stack import Stack
 from tests.services.browser import PHONE, chromium, tab
-from tests.signers.web.test_confirm_page_in_a_browser import confirm_page
+from tests.signers.cli.running import confirm_page
 from wire.holders.fingerprint import comparison_words, grouped_code
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]

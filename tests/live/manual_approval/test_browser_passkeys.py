@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import Browser, FloatRect, Locator, Route, expect
 
 from tests.live.browser_users import VirtualAuthenticator, add_approver, open_account, origin
-from tests.live.manual_approval.test_hostile_coordinator import approve, assert_no_keys, force_start
+from tests.live.ceremonies import approve, assert_no_keys, force_start
 from tests.live.stack import Stack
 from tests.services.browser import DESKTOP, PHONE, Tab, chromium, tab
 

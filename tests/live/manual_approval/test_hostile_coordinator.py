@@ -14,6 +14,7 @@ import pytest
 
 from quickstart.nodes import DemoNode
 from signers.store.identity import Fingerprint
+from tests.live.ceremonies import MEMBERS, approve, assert_no_keys, force_start
 from tests.live.stack import Stack
 from tests.wire.builders import card as attacker_card
 from tests.wire.builders import signing_key as attacker_key
@@ -25,8 +26,6 @@ from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import NodeApproval
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
-
-MEMBERS = ["alice", "bob", "carol"]
 
 
 def test_p10_forged_approval_rows_move_no_node(stack: Stack) -> None:
@@ -183,12 +182,6 @@ def nodes_paused(stack: Stack, *names: str) -> Iterator[None]:
         yield
 
 
-def approve(stack: Stack, name: str, request_id: str) -> None:
-    node = stack.nodes[name]
-    stack.wait_for(lambda: request_id in node.run_command("requests"), f"{name} to be asked")
-    node.run_command("approve", request_id, "--yes")
-
-
 def intent_of(stack: Stack, request_id: str) -> Intent:
     text = stack.sql("SELECT intent FROM tss_tssrequest WHERE id = %s", request_id)[0][0]
     return Intent.parse(text.encode())
@@ -223,10 +216,6 @@ def insert_approval(stack: Stack, request_id: str, name: str, signed: dict[str, 
         stack.node_ids[name],
         json.dumps(signed),
     )
-
-
-def force_start(stack: Stack, request_id: str) -> None:
-    stack.sql("UPDATE tss_tssrequest SET state = 'Approved', version = version + 1 WHERE id = %s", request_id)
 
 
 def insert_request(
@@ -305,9 +294,3 @@ def sent_decision(stack: Stack, name: str, digest: str) -> dict[str, Any]:
 
     found: dict[str, Any] = stack.wait_for(probe, f"{name}'s decision on the wire")
     return found
-
-
-def assert_no_keys(stack: Stack, vault_id: str) -> None:
-    assert not stack.api.get(f"/wallets/mpc/vaults/{vault_id}")["root_pubkeys"]
-    for name in MEMBERS:
-        assert not {key for key in stack.stored_keys(name) if key[0] == vault_id}

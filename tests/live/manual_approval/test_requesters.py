@@ -3,8 +3,8 @@
 import pytest
 
 from client.payloads import sign_request
-from tests.client.test_client import PAYMENT
-from tests.live.manual_approval.test_signing import MEMBERS, vault_with_key
+from tests.client.payments import PAYMENT
+from tests.live.ceremonies import MEMBERS, vault_with_key
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -1,55 +1,22 @@
 """Signing on real processes: every scheme with paths and batches, and a node that dies during a ceremony."""
 
 import signal
-from typing import Any
 
 import pytest
 
-from benchmarks.sign_throughput import hash_of, verify
-from mpc.xpub import ExtendedPublicKey, parse_path
-from tests.live.manual_approval.test_hostile_coordinator import approve
+from tests.live.ceremonies import (
+    PATHS,
+    approve,
+    check_signatures,
+    request_signature,
+    vault_with_key,
+)
 from tests.live.stack import Stack
 from wire.ceremonies.envelope import Envelope
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-MEMBERS = ["alice", "bob", "carol"]
-PATHS = ["m", "m/0", "m/0/7", "m/2147483647/3/1"]
 SCHEMES = ["ecdsa", "bip340", "ed25519"]
-
-
-def request_signature(stack: Stack, vault_id: str, scheme: str, paths: list[str], **fields: Any) -> str:
-    items = [{"message": message_for(path).hex(), "path": path} for path in paths]
-    batch = {"scheme": scheme, "hash": hash_of(scheme), "items": items}
-    body = {"type": "Sign", "sign": batch, **fields}
-    return str(stack.api.post(f"/vaults/{vault_id}/requests", body)["tss_request_id"])
-
-
-def message_for(path: str) -> bytes:
-    return f"pay from {path}".encode()
-
-
-def check_signatures(stack: Stack, scheme: str, paths: list[str], request: dict[str, Any]) -> None:
-    """Every signature is there and valid, under the key that the nodes' root key has at its path."""
-    curve = "ed25519" if scheme == "ed25519" else "secp256k1"
-    held = {(vault_id, name): xpub for vault_id, name, xpub in stack.stored_keys("alice")}
-    root = ExtendedPublicKey.parse(held[request["vault_id"], curve.upper()], curve)
-    assert [each["path"] for each in request["signatures"]] == paths
-    for path, made in zip(paths, request["signatures"], strict=True):
-        verify(scheme, message_for(path), made)
-        key = root.derive(parse_path(path)).key
-        assert bytes.fromhex(made["public_key"]) == (key[1:] if scheme == "bip340" else key)
-    # N19: a nonce that served two signatures would give the key away.
-    assert len({each["signature"][:64] for each in request["signatures"]}) == len(paths)
-
-
-def vault_with_key(stack: Stack, name: str) -> str:
-    vault_id = stack.vault(name)
-    request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
-    for member in MEMBERS:
-        approve(stack, member, request_id)
-    assert stack.finished(vault_id, request_id)["status"] == "Success"
-    return vault_id
 
 
 @pytest.mark.story

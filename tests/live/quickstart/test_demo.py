@@ -1,7 +1,6 @@
 """bin/quickstart as a user runs it: the first run, a second run, stopping it, and failures."""
 
 import json
-import os
 import re
 import shlex
 import signal
@@ -9,12 +8,9 @@ import stat
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode
-from urllib.request import HTTPCookieProcessor, Request, build_opener
 
 import psutil
 import pytest
@@ -25,29 +21,16 @@ from quickstart.processes import ROOT
 from quickstart.recovery import reveal_command
 from quickstart.state_file import DemoStateFile
 from tests.live import sdk_runner
+from tests.live.quickstart.demo_process import (
+    environment,
+    log_in,
+    read_state_file,
+    read_until,
+    run,
+    running_demo,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
-
-COMMAND = str(ROOT / "bin" / "quickstart")
-
-
-def environment() -> dict[str, str]:
-    """Return a plain user's environment, without the test run's databases, RPC providers or anvil."""
-    hidden = ("DATABASE_URL", "REDIS_URL", "ETHEREUM_NODES", "ETHEREUM_CONFIRMATIONS")
-    path = os.pathsep.join(each for each in os.get_exec_path() if not Path(each, "anvil").exists())
-    return {name: value for name, value in os.environ.items() if name not in hidden} | {"PATH": path}
-
-
-def run(state: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
-    command = [COMMAND, "--exit", "--state", str(state), *arguments]
-    return subprocess.run(
-        command, env=environment(), capture_output=True, text=True, timeout=500, check=False
-    )
-
-
-def read_state_file(state: Path) -> dict[str, Any]:
-    content: dict[str, Any] = json.loads((state / "quickstart.json").read_text())
-    return content
 
 
 @pytest.fixture(scope="module")
@@ -197,19 +180,6 @@ def test_second_run_adds_nothing(finished_demo: tuple[Path, str], second_run: Se
     assert any("steps are not repeated" in line for line in second_run.output)
 
 
-def log_in(data, output):
-    """Follow the login link in the demo's output, and return the logged-in HTTP client."""
-    (code,) = re.findall(r"/account/recover#(\S+)", output)
-    origin = data["admin_url"].removesuffix("/admin/")
-    browser = build_opener(HTTPCookieProcessor())
-    page = browser.open(data["recover_url"], timeout=10).read().decode()
-    token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', page)
-    assert token is not None
-    form = {"csrfmiddlewaretoken": token[1], "code": code, "password": "a long and new password"}
-    browser.open(Request(data["recover_url"], urlencode(form).encode(), {"Origin": origin}), timeout=10)
-    return browser
-
-
 @pytest.mark.story
 def test_the_printed_way_into_the_admin_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     data = read_state_file(finished_demo[0])
@@ -282,44 +252,6 @@ def test_a_failed_process_is_reported_with_its_log(
     assert second_run.process.wait(30) == 1
     assert second_run.process.stdout is not None
     assert "The process site exited" in second_run.process.stdout.read()
-
-
-@contextmanager
-def running_demo(
-    state: Path, *arguments: str, ignore_interrupts: bool = False, **variables: str
-) -> Iterator["subprocess.Popen[str]"]:
-    def prepare() -> None:
-        if ignore_interrupts:
-            signal.signal(signal.SIGINT, signal.SIG_IGN)
-
-    process = subprocess.Popen(
-        [COMMAND, "--state", str(state), *arguments],
-        env=environment() | variables,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        preexec_fn=prepare,
-    )
-    try:
-        yield process
-    finally:
-        if process.poll() is None:
-            process.kill()
-        process.wait()
-
-
-def read_until(process: "subprocess.Popen[str]", text: str) -> list[str]:
-    assert process.stdout is not None
-    lines = []
-    for line in process.stdout:
-        lines.append(line)
-        if text in line:
-            return lines
-    raise AssertionError("".join(lines))
-
-
-def child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:
-    return psutil.Process(process.pid).children(recursive=True)
 
 
 def wait_for_child_processes(process: "subprocess.Popen[str]") -> list[psutil.Process]:

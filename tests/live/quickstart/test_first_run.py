@@ -5,7 +5,7 @@ import re
 import pytest
 
 from quickstart.processes import ROOT
-from tests.live.quickstart.test_demo import log_in, read_state_file, read_until, running_demo
+from tests.live.quickstart.demo_process import log_in, read_state_file, read_until, running_demo
 from tests.quorate.dashboard.health_tiles import parse_health_tiles
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]

@@ -9,7 +9,7 @@ import pytest
 
 from client import Quorate
 from quickstart import signer_command
-from tests.live.quickstart.test_demo import read_state_file, read_until, run, running_demo
+from tests.live.quickstart.demo_process import read_state_file, read_until, run, running_demo
 from tests.quorate.accounts.authenticator import Authenticator
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]

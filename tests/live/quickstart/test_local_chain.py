@@ -10,7 +10,7 @@ from client import Quorate
 from quickstart import transfers
 from tests.live.chains.ethereum import PACKAGES, AnvilChain
 from tests.live.chains.external_clients import NODE
-from tests.live.quickstart.test_demo import child_processes, read_state_file, read_until, running_demo
+from tests.live.quickstart.demo_process import child_processes, read_state_file, read_until, running_demo
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -19,7 +19,7 @@ from tests.live.setup.conftest import new_machine
 from tests.quorate.webhooks.receiver import Receiver
 from tests.services.browser import PHONE, chromium, tab
 from tests.services.server import free_port
-from tests.signers.web.test_confirm_page_in_a_browser import confirm_page
+from tests.signers.cli.running import confirm_page
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -7,8 +7,7 @@ import pytest
 from signers.errors import NodeError
 from signers.rooms.relay_client import HttpRelay
 from signers.wallets.device import DeviceParams
-from tests.live.wallets.test_wallets import assert_signs
-from tests.live.wallets.wallet_stack import Phone, WalletStack
+from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 from wire.ceremonies.envelope import Envelope
 from wire.wallets.room import RoomRequest, RoomResponse
 

@@ -6,23 +6,16 @@ import pytest
 from coincurve import PublicKey, PublicKeyXOnly
 from Crypto.Hash import keccak
 from embit import bech32
-from nacl.signing import SigningKey, VerifyKey
+from nacl.signing import SigningKey
 
-from mpc.base58 import b58decode, b58encode
+from mpc.base58 import b58encode
 from mpc.curves import ED25519
 from quickstart.nodes import DemoNode
 from signers.errors import NodeError
 from signers.wallets.device import DeviceParams
-from tests.live.wallets.wallet_stack import Phone, WalletStack
+from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
-
-
-def assert_signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:
-    """Assert that the wallet signs, and that the signature verifies against its address alone."""
-    outcome = phone.sign(wallet_id, message)
-    assert outcome.signature is not None
-    VerifyKey(b58decode(outcome.address)).verify(message.encode(), outcome.signature.signature)
 
 
 def test_an_ethereum_wallet_signs_as_wallets_do(coordinator: WalletStack) -> None:

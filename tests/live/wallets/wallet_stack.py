@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import Any
 
 import urllib3
+from nacl.signing import VerifyKey
 
+from mpc.base58 import b58decode
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
@@ -144,3 +146,10 @@ class Phone:
     def sign(self, wallet_id: str, message: str = "hello", **options: Any) -> DeviceResult:
         room = self.user.request(f"{wallet_id}/signMessage", {"message": message, **options})
         return self.device.join(room["roomId"], DeviceParams(message, bool(options.get("isFormatted"))))
+
+
+def assert_signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:
+    """Assert that the wallet signs, and that the signature verifies against its address alone."""
+    outcome = phone.sign(wallet_id, message)
+    assert outcome.signature is not None
+    VerifyKey(b58decode(outcome.address)).verify(message.encode(), outcome.signature.signature)

@@ -5,7 +5,7 @@ from django.conf import LazySettings
 from django.test import Client
 
 from tests.quorate.accounts.conftest import BrowserUser
-from tests.vaults.api.test_rate_limit import exhaust_limit as use_up_rate
+from tests.vaults.api.callers import exhaust_limit as use_up_rate
 
 pytestmark = [pytest.mark.embedded, pytest.mark.usefixtures("isolated_rate_limits")]
 

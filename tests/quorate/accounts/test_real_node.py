@@ -12,9 +12,9 @@ from foundation.audit import throttle
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
-from tests.quorate.accounts.test_votes import vote
+from tests.quorate.accounts.voting import vote
 from tests.quorate.webhooks.receiver import Receiver
-from tests.signers.checks.test_passkeys import ALONE
+from tests.signers.holder_actions import PASSKEY_ALONE_POLICY
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
@@ -106,7 +106,7 @@ def test_r10_from_the_passkey_to_the_nodes_own_signature(
     coordinator: SimulatedCoordinator, node: SignerNode
 ) -> None:
     own_id = node.identity.node_id
-    node.policy_path.write_text(ALONE)
+    node.policy_path.write_text(PASSKEY_ALONE_POLICY)
     alice, request = _owner_and_request(coordinator, node)
     node.sync_once(0)
     assert [each.node_id for each in request.approvals.all()] == []

@@ -15,6 +15,7 @@ from mpc.encoding import tagged_hash
 from quorate.accounts.models import Passkey
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.quorate.accounts.conftest import BrowserUser, create_logged_in_user
+from tests.quorate.accounts.voting import vote, vote_options
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tss.models import Approval, TssRequest
@@ -25,31 +26,6 @@ from wire.codec.canonical_json import canonical_bytes
 from wire.votes.passkey_approval import PasskeyApproval
 
 pytestmark = pytest.mark.slow
-
-
-def vote_options(
-    person: BrowserUser, request: TssRequest, decision: str = "approve", **more: str
-) -> tuple[int, Any]:
-    return person.call(f"/account/requests/{request.id}/vote/options", {"decision": decision, **more})
-
-
-def vote(
-    person: BrowserUser, request: TssRequest, decision: str = "approve", reason: str = "", **changes: Any
-) -> tuple[int, Any]:
-    """Vote as vote.js does. `changes` override fields of the assertion or of the request body."""
-    status, options = vote_options(person, request, decision, reason=reason)
-    if status != 200:
-        return status, options
-    body = {
-        "decision": decision,
-        "reason": reason,
-        "time": options["time"],
-        "node_id": options["node_id"],
-        "code": "",
-    }
-    body |= {name: changes.pop(name) for name in list(changes) if name in body}
-    credential = changes.pop("by", person.device).get(options, **changes)
-    return person.call(f"/account/requests/{request.id}/vote", {**body, "credential": credential})
 
 
 def test_a_vote_is_taken_shown_and_receipted(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:

@@ -28,9 +28,9 @@ from tests.chains.evm_builders import BOOK, PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
 from tests.services.browser import Tab
-from tests.tss.builders.test_key_import_export import export_params, import_params
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.tss.key_transfers import export_params, import_params
 from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy, replace_holder
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import TssRequest
 from vaults import services as vaults

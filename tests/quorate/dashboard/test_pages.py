@@ -2,27 +2,30 @@
 
 import json
 import re
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from html import unescape
 from typing import Any
 
 import pytest
-from django.apps import apps
 from django.conf import settings
 from django.contrib import admin
 from django.contrib.admin import AdminSite
 from django.contrib.auth.models import User
-from django.contrib.contenttypes.models import ContentType
-from django.contrib.sessions.models import Session
-from django.db import connection
 from django.test import Client as Browser
-from django.test.utils import CaptureQueriesContext
 from django.urls import URLPattern, reverse
 from django.utils.html import strip_tags
 
 from config.middleware.csp import HEADER, POLICY
 from foundation.audit.sequencer import append_pending, current_rows
+from tests.quorate.dashboard.browsing import (
+    OF_A_REQUEST,
+    OF_A_VAULT,
+    PLAIN,
+    count_queries,
+    database_snapshot,
+    page_urls,
+    read_page,
+)
 from tests.quorate.dashboard.conftest import browser_of
 from tests.services.browser import LEAKED_REPR
 from tests.tss.request_helpers import create_member
@@ -30,39 +33,6 @@ from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
 from tests.wire.builders import BATCH
 from tss.models import TssRequest
 from vaults import services as vaults
-
-PLAIN = ("index", "inbox", "setup", "setup_live", "requests", "vaults", "nodes", "states")
-OF_A_REQUEST = (
-    *("request", "request_live", "ceremony", "ceremony_live"),
-    *("request_intent", "request_audit", "request_book"),
-)
-TABS = ("vault", "transfers", "vault_receive", "vault_holders", "vault_policy", "vault_recovery")
-OF_A_VAULT = (*TABS, "vault_addresses", "balances")
-
-
-def read_page(browser: Browser, name: str, *args: str, query: str = "") -> str:
-    answer = browser.get(reverse(f"admin:{name}", args=args) + query)
-    assert answer.status_code == 200, answer.content
-    return answer.content.decode()
-
-
-def page_urls(request: TssRequest) -> Iterator[str]:
-    """Return the URL of every page of the dashboard."""
-    yield from (reverse(f"admin:{name}") for name in PLAIN)
-    yield from (reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST)
-    yield from (reverse(f"admin:{name}", args=[request.vault_id]) for name in OF_A_VAULT)
-    yield reverse("admin:group", args=[request.vault_id, request.target_group_id])
-
-
-def database_snapshot() -> str:
-    """Return every row, except sessions and content types, which Django recreates on demand."""
-    append_pending()  # A page that shows audit events does this too.
-    rows = {
-        model._meta.label: list(model._default_manager.order_by("pk").values())
-        for model in apps.get_models()
-        if model not in (Session, ContentType)
-    }
-    return json.dumps(rows, default=repr)
 
 
 def without_token(answer: Any) -> str:
@@ -181,12 +151,6 @@ def many_requests(site: SimulatedCoordinator, names: range) -> list[TssRequest]:
         )
         made.append(request)
     return made
-
-
-def count_queries(browser: Browser, name: str, *args: str) -> int:
-    with CaptureQueriesContext(connection) as caught:
-        read_page(browser, name, *args)
-    return len(caught)
 
 
 @pytest.mark.story

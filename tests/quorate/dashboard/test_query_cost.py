@@ -14,12 +14,12 @@ from quorate.dashboard.emails import approver_emails
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_sign_request, create_transfers
+from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans
+from tests.quorate.dashboard.browsing import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
-from tests.quorate.dashboard.test_pages import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
-from tests.tss.test_query_cost import analyse, copy, count_queries_and_scans
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults import services as vaults
@@ -37,7 +37,7 @@ def test_t07_pages_and_emails_beside_many_requests_that_ended(
         cursor.execute("SET LOCAL statement_timeout = 0")
     request = coordinator.request()
     ended = {"id": "lpad(n::text, 32, '0')", "digest": "lpad(n::text, 64, '0')", "state": "'Succeeded'"}
-    copy("tss_tssrequest", request.pk, **ended)
+    copy_row("tss_tssrequest", request.pk, **ended)
     analyse()
     assert query_cost(lambda: list(TssRequest.objects.filter(description="no index"))) == (1, True)
     for browser in (ann, root):
@@ -101,7 +101,9 @@ def test_every_page_makes_as_many_queries_with_10_000_requests_as_with_a_few(key
     pay(range(5, 13))
     for digit, state in ((0, "state"), (1, "'Cancelled'")):
         ids = {"id": f"'{digit}' || lpad(n::text, 31, '0')", "digest": f"'{digit}' || lpad(n::text, 63, '0')"}
-        copy("tss_tssrequest", request.pk, **ids, state=state, created_at="created_at - interval '1 hour'")
+        copy_row(
+            "tss_tssrequest", request.pk, **ids, state=state, created_at="created_at - interval '1 hour'"
+        )
     analyse()
     assert TssRequest.objects.count() > 10_000
     assert {key: (few[key], count) for key, count in count_queries().items() if count > few[key]} == {}

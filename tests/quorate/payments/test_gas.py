@@ -1,6 +1,5 @@
 """Gas limits and fees on today's chains: headroom, the gas cap, the L1 fee, and the nodes' fee limit."""
 
-import httpx2
 import pytest
 from django.conf import settings
 
@@ -11,6 +10,14 @@ from quorate.payments.preparation import TransferOrder, prepare_transfers
 from signers.checks.spending_limits import SpendingLimits
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure
+from tests.quorate.payments.provider_answers import (
+    L1_FEE,
+    OPERATOR_FEE,
+    ORACLE,
+    RESERVE,
+    need_gas,
+    run_op_stack,
+)
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.services import replace_request
@@ -23,51 +30,8 @@ from wire.signing.transfer_request import EvmCall, format_amount
 pytestmark = pytest.mark.paired
 
 CAP = 16_777_216
-ORACLE, GET_L1_FEE = "0x420000000000000000000000000000000000000F", "0x49948e0e"
-L1_FEE, OPERATOR_FEE = 7 * GWEI, GWEI
-RESERVE = 2 * L1_FEE + OPERATOR_FEE
 # These are the least gas of payments under EIP-8037, as measured on @ethereumjs/vm 10.1.3.
 TOKEN_TO_HOLDER, TOKEN_TO_EMPTY_BALANCE, COIN_TO_NEW_ACCOUNT = 47_284, 145_204, 204_600
-
-
-def result(value):
-    return httpx2.Response(200, json={"result": value})
-
-
-def word(number):
-    return result(f"0x{number:064x}")
-
-
-def need_gas(pipeline, gas, *, osaka=False, amsterdam=False):
-    """Let every transaction need this much gas. The coordinator's contract creations show the fork."""
-
-    def intercept(method, parameters):
-        if method == "eth_call" and "to" not in parameters[0]:
-            return word(osaka or amsterdam)
-        if method == "eth_estimateGas":
-            return result(hex(gas if "to" in parameters[0] else 210_000 if amsterdam else 53_006))
-        return None
-
-    pipeline.chain.intercept = intercept
-
-
-def run_op_stack(pipeline, *, operator_fee=OPERATOR_FEE):
-    """Give the chain a GasPriceOracle, and return the list of the transactions that it is asked about."""
-    quoted = []
-
-    def intercept(method, parameters):
-        if method != "eth_call" or parameters[0]["to"] != ORACLE:
-            return None
-        if parameters[0]["data"].startswith(GET_L1_FEE):
-            argument = bytes.fromhex(parameters[0]["data"][10:])
-            quoted.append(argument[64:][: int.from_bytes(argument[32:64])])
-            return word(L1_FEE)
-        if operator_fee is None:
-            raise RpcFailure("execution reverted", 3)
-        return word(operator_fee)
-
-    pipeline.chain.intercept = intercept
-    return quoted
 
 
 def newest(transfer):

@@ -2,46 +2,19 @@
 
 import httpx2
 import pytest
-from django.db import connection
 
 from quorate.payments import replacement
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import BOOK
-from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
+from tests.quorate.payments.fake_chain import RpcFailure
+from tests.quorate.payments.provider_answers import SIX, USDC, USDT, answer_decimals, propose
 from tests.tss.request_helpers import overwrite_policy
 from tss.models import TssRequest
 
 pytestmark = pytest.mark.paired
 
-(USDC,) = BOOK["tokens"]
-USDT = {
-    "chain": "chain 1",
-    "contract": "0xdAC17F958D2ee523a2206206994597C13D831ec7",
-    "symbol": "USDT",
-    "decimals": 6,
-}
-SIX = f"0x{6:064x}"
 LACKING = ["0x", RpcFailure("execution reverted", 3), RpcFailure("invalid opcode: INVALID")]
 FAILING = [RpcFailure("missing trie node"), RpcFailure("Cannot fulfill request", -32046), "0x06", None]
-
-
-def answer_decimals(pipeline, answer):
-    """Deploy both tokens, and let the provider give this result or error for their decimals()."""
-
-    def intercept(method, parameters):
-        assert not connection.in_atomic_block
-        if method != "eth_call" or parameters[0]["data"] != "0x313ce567":
-            return None
-        if isinstance(answer, RpcFailure):
-            raise answer
-        return httpx2.Response(200, json={"result": answer})
-
-    pipeline.chain.intercept, pipeline.chain.contracts = intercept, {TOKEN.lower(), USDT["contract"].lower()}
-
-
-def propose(pipeline, *tokens):
-    body = {"type": "PolicyChange", "policy": {"book": {"tokens": list(tokens)}}}
-    return pipeline.api.post(f"/vaults/{pipeline.coordinator.vault.id}/requests", body)
 
 
 def test_a_policy_change_with_wrong_decimals_is_refused_by_name(pipeline):

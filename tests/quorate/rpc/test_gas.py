@@ -5,8 +5,7 @@ import pytest
 from quorate.payments.models import Attempt
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import GWEI, TOKEN
-from tests.quorate.payments.test_gas import RESERVE, need_gas, run_op_stack
-from tests.quorate.payments.test_token_decimals import answer_decimals
+from tests.quorate.payments.provider_answers import RESERVE, answer_decimals, need_gas, run_op_stack
 
 pytestmark = pytest.mark.paired
 

@@ -1,6 +1,5 @@
 """The HashiCorp Vault transit API, through which Solana signers request signatures from a vault."""
 
-import json
 from base64 import b64decode, b64encode
 from typing import Any
 
@@ -8,20 +7,12 @@ import pytest
 from nacl.signing import VerifyKey
 
 from quorate.rpc import rpc_keys
-from tests.chains.decoders.test_solana import LASTING, TRANSFER
+from tests.chains.decoders.solana_samples import LASTING, TRANSFER
 from tests.quorate.rpc.conftest import VaultRpcClient
+from tests.quorate.rpc.transit_client import call_transit
 from tests.tss.simulation import SYSTEM
-from tests.vaults.client import ApiReply, SignedApiRequest, send
 from tss.models import TssRequest
 from vaults import services
-
-
-def call_transit(
-    tool: VaultRpcClient, method: str, place: str, body: Any = None, token: str | None = None
-) -> ApiReply:
-    headers = {"X-Vault-Token": tool.key.token if token is None else token}
-    content = b"" if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
-    return send(SignedApiRequest(method, f"/v1/transit/{place}", "", content, headers))
 
 
 def sign(tool: VaultRpcClient, message: bytes, number: str = "") -> str:

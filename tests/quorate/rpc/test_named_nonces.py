@@ -8,7 +8,7 @@ from django.utils import timezone
 from quorate.payments.accounts import contract_address
 from quorate.payments.models import Transfer
 from quorate.rpc.models import Asked
-from tests.quorate.rpc.test_payments import HIGH_FEES, OTHER, PAYMENT, PENDING, send
+from tests.quorate.rpc.sample_payments import HIGH_FEES, OTHER, PAYMENT, PENDING, send
 
 __all__ = ["send"]
 

@@ -17,22 +17,15 @@ from quorate.payments.models import Attempt, Transfer
 from quorate.rpc.models import Asked
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI, REVERTING, SentTransaction
+from tests.quorate.rpc.sample_payments import HIGH_FEES, OTHER, PAYMENT, PENDING, send
 from tests.tss.simulation import reload_request
 from tss.models import TssRequest
 from tss.reports.timeline import build_timeline
 from tss.services import replace_request
 
+__all__ = ["send"]
+
 pytestmark = pytest.mark.paired
-
-PAYMENT = {"to": RECIPIENT.lower(), "value": "0x1"}
-OTHER = PAYMENT | {"value": "0x2"}
-HIGH_FEES = {"maxFeePerGas": hex(100 * GWEI), "maxPriorityFeePerGas": hex(10 * GWEI)}
-PENDING = -32002
-
-
-@pytest.fixture
-def send(rpc_client):
-    return lambda payment, **headers: rpc_client.ask("eth_sendTransaction", payment, **headers)
 
 
 @pytest.fixture

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from quorate.rpc import rpc_keys
-from tests.chains.decoders.test_solana import LASTING
+from tests.chains.decoders.solana_samples import LASTING
 from tests.quorate.payments.conftest import RECIPIENT
-from tests.quorate.rpc.test_hashicorp_transit import call_transit
-from tests.tss.api.test_groups import group_with_shares
+from tests.quorate.rpc.transit_client import call_transit
+from tests.tss.request_helpers import group_with_shares
 from tests.tss.simulation import SYSTEM
 from tss.models import TssRequest
 

@@ -17,9 +17,12 @@ from mpc.certificate import Certificate
 from quorate.relay.models import Room
 from quorate.waas.models import Backup, Ceremony, ShareSet, StoredShare, Wallet
 from quorate.waas.services import outcomes
-from tests.quorate.waas.test_errors import status_and_code
-from tests.quorate.waas.test_refresh import active_share_set
-from tests.quorate.waas.wallet_environment import WalletTestEnvironment, share_set_states
+from tests.quorate.waas.wallet_environment import (
+    WalletTestEnvironment,
+    active_share_set,
+    share_set_states,
+    status_and_code,
+)
 from tests.tss.node_api_client import base64
 from tests.vaults.client import ApiReply, SignedApiRequest, send
 

@@ -12,7 +12,7 @@ from django.urls import get_resolver
 
 from quorate.waas.models import Ceremony, ShareSet, Wallet
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment
-from tests.vaults.api.test_tenant_isolation import patterns
+from tests.vaults.api.endpoints import patterns
 from tests.vaults.client import ApiReply, SignedApiRequest, send
 
 pytestmark = pytest.mark.django_db(transaction=True)

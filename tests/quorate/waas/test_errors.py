@@ -12,24 +12,22 @@ from quorate.waas import embedded_issuer
 from quorate.waas.models import Ceremony, ShareSet
 from quorate.waas.services import environments
 from quorate.waas.signer_sync import WalletSignerWork
-from tests.config.views.test_event_stream import in_thread, open_stream
-from tests.quorate.waas.test_refresh import active_share_set
-from tests.quorate.waas.wallet_environment import ACTOR, SIGNER_PATH, WalletTestEnvironment, share_set_states
+from tests.config.web_server import in_thread, open_stream
+from tests.quorate.waas.wallet_environment import (
+    ACTOR,
+    NOBODY,
+    SIGNER_PATH,
+    WalletTestEnvironment,
+    active_share_set,
+    share_set_states,
+    status_and_code,
+)
 from tests.tss.node_api_client import post_as_node
-from tests.vaults.client import ApiReply, SignedApiRequest, send
+from tests.vaults.client import SignedApiRequest, send
 from vaults.models import Node
 from wire.codec.canonical_json import canonical_bytes
 
 pytestmark = pytest.mark.django_db(transaction=True)
-
-NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
-
-
-def status_and_code(reply: ApiReply) -> tuple[int, str]:
-    """Check the error's shape and return its status and code. Only 404 and 422 have a code."""
-    assert reply.json["error"]
-    assert set(reply.json) == ({"error", "code"} if reply.status in (404, 422) else {"error"})
-    return reply.status, reply.json.get("code", "")
 
 
 def test_no_token_no_answer(wallet_env: WalletTestEnvironment) -> None:

@@ -5,15 +5,11 @@ import re
 import pytest
 
 from quorate.waas.models import ShareSet
-from tests.quorate.waas.wallet_environment import WalletTestEnvironment, share_set_states
+from tests.quorate.waas.wallet_environment import WalletTestEnvironment, active_share_set, share_set_states
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
 BASE58 = re.compile(r"[1-9A-HJ-NP-Za-km-z]{1,100}")
-
-
-def active_share_set(wallet_id: str) -> str:
-    return str(ShareSet.objects.get(wallet__pk=wallet_id, state="active").pk)
 
 
 def test_the_answer_has_the_five_fields(wallet_env: WalletTestEnvironment) -> None:

@@ -5,9 +5,12 @@ from uuid import UUID
 import pytest
 
 from quorate.waas.models import ShareSet, ShareSetState, Wallet
-from tests.quorate.waas.test_errors import NOBODY, status_and_code
-from tests.quorate.waas.test_refresh import active_share_set
-from tests.quorate.waas.wallet_environment import WalletTestEnvironment
+from tests.quorate.waas.wallet_environment import (
+    NOBODY,
+    WalletTestEnvironment,
+    active_share_set,
+    status_and_code,
+)
 from wire.wallets.wallet_order import WalletOrder
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]

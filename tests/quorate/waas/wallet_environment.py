@@ -30,6 +30,7 @@ from wire.wallets.wallet_order import DOMAIN, ROLE, WalletOperation, WalletOrder
 
 ACTOR = Actor.system("tests")
 SIGNER_PATH = "/node/v1/wallets"
+NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 
 
 @dataclass
@@ -214,3 +215,14 @@ def share_set_states(wallet_id: str) -> list[str]:
     """Return the states of the wallet's share sets, oldest first."""
     sets = ShareSet.objects.filter(wallet__pk=wallet_id).order_by("created_at")
     return list(sets.values_list("state", flat=True))
+
+
+def status_and_code(reply: ApiReply) -> tuple[int, str]:
+    """Check the error's shape and return its status and code. Only 404 and 422 have a code."""
+    assert reply.json["error"]
+    assert set(reply.json) == ({"error", "code"} if reply.status in (404, 422) else {"error"})
+    return reply.status, reply.json.get("code", "")
+
+
+def active_share_set(wallet_id: str) -> str:
+    return str(ShareSet.objects.get(wallet__pk=wallet_id, state="active").pk)

@@ -4,60 +4,17 @@ import itertools
 import random
 import threading
 import uuid
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 
 import pytest
 from django.db import connection, transaction
 
 from foundation.events import event_feed
 from foundation.events.models import OutboxEvent
-from foundation.events.outbox import emit
+from tests.foundation.db.other_sessions import ORGANISATION, PATIENCE, emit_event, in_thread, open_transaction
 
 # The numbers begin at 1 in each test: a read passes a window of them, and a process that ran many tests is
 # far beyond it.
 pytestmark = pytest.mark.django_db(transaction=True, reset_sequences=True)
-
-ORGANISATION = str(uuid.uuid4())
-PATIENCE = 30.0
-
-
-def emit_event(type: str = "quorate.node.online", organisation: str = ORGANISATION) -> OutboxEvent:
-    return emit(organisation_id=organisation, type=type, data={})
-
-
-def in_thread(act: Callable[[], object]) -> threading.Thread:
-    def run() -> None:
-        try:
-            act()
-        finally:
-            connection.close()
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    return thread
-
-
-@contextmanager
-def open_transaction(*, commit: bool = True, organisation: str = ORGANISATION) -> Iterator[int]:
-    """Another connection that has drawn a number and has not committed; ends with the block."""
-    drawn, end = threading.Event(), threading.Event()
-    numbers: list[int] = []
-
-    def act() -> None:
-        with transaction.atomic():
-            numbers.append(emit_event("quorate.node.offline", organisation).sequence)
-            drawn.set()
-            assert end.wait(PATIENCE)
-            transaction.set_rollback(not commit)
-
-    thread = in_thread(act)
-    assert drawn.wait(PATIENCE)
-    try:
-        yield numbers[0]
-    finally:
-        end.set()
-        thread.join(PATIENCE)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from signers.backups.password import correct_typed_password, generate_password
 from signers.errors import NodeError
 from signers.store.engine.encryption import parse_password
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
-from tests.signers.cli.test_commands import run_ok
+from tests.signers.cli.running import run_ok
 from verifier import quorate_recover
 
 PASSWORD = "quorate-backup-7GQ2-M0XD-94KT-HB1W-ZE5R-C8NA-3VJ1"

@@ -6,62 +6,36 @@ import errno
 import hashlib
 import json
 import os
-import shutil
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from signers.backups import backup_restore, file_format
-from signers.backups.contents import BackupContents
 from signers.errors import NodeError
 from signers.store import backup_records
 from signers.store.engine.encryption import UnlockSecret, parse_password
-from signers.workflow.node import SignerNode, open_store
+from signers.workflow.node import open_store
 from tests.live.secret_search import encodings_of
-from tests.signers.backup_files import decrypt_backup
+from tests.signers.backup_files import (
+    PASSWORD,
+    back_up,
+    backup_contents,
+    decrypt_backup,
+    restore_from,
+)
+from tests.signers.interruptions import approved_refresh
 from tests.signers.platforms.helpers import has_mode
-from tests.signers.store.tables.test_share_sets import approved_refresh
 from tests.signers.tampering import sync_until_ceremony_ends, sync_until_round
 from tests.signers.world import CHEAP as CHEAP_KEY
 from tests.signers.world import GROUP, SECRET, VAULT, World
 
 pytestmark = pytest.mark.slow
 
-PASSWORD = parse_password("a password for backups")
-# The cheapest that a file may say: these tests are not about the cost of guessing.
-CHEAP = 10
-
-
-def back_up(world: World, name: str = "a") -> Path:
-    path = world.folder / f"{name}.quorate"
-    backup_restore.create_backup(world.nodes[name], path, PASSWORD, CHEAP)
-    return path
-
-
-def contents(path: Path, secret: UnlockSecret = PASSWORD) -> BackupContents:
-    return BackupContents.parse(decrypt_backup(path, secret), path.name)
-
-
-def restore_from(world: World, name: str, path: Path) -> SignerNode:
-    """Delete the node's folder, and restore the node from the backup alone."""
-    world.store(name).close()
-    shutil.rmtree(world.state(name))
-    store = open_store(world.state(name))
-    backup_restore.restore_node(
-        backup_restore.verify_backup(file_format.read(path), PASSWORD),
-        store,
-        SECRET,
-        world.state(name),
-        CHEAP_KEY,
-    )
-    store.close()
-    return world.reopen(name)
-
 
 def error_code(path: Path, secret: UnlockSecret = PASSWORD) -> str:
     with pytest.raises(NodeError) as caught:
-        contents(path, secret)
+        backup_contents(path, secret)
     assert path.name in caught.value.message
     return caught.value.code
 
@@ -218,7 +192,7 @@ def test_what_somebody_wrote_into_the_database_does_not_become_the_nodes_word(wo
 
 
 def test_an_old_backup_fits_newer_software_and_a_newer_one_says_so(world: World) -> None:
-    saved, store = contents(back_up(world)), open_store(world.folder / "restored")
+    saved, store = backup_contents(back_up(world)), open_store(world.folder / "restored")
     newer = replace(saved, tables={**saved.tables, "invented_later": []})
     with pytest.raises(NodeError, match="invented_later") as caught:
         backup_restore.restore_node(newer, store, SECRET, world.folder, CHEAP_KEY)
@@ -230,7 +204,7 @@ def test_an_old_backup_fits_newer_software_and_a_newer_one_says_so(world: World)
 
 
 def test_a_node_is_never_restored_over_another_one(keyed: World) -> None:
-    saved, other = contents(back_up(keyed)), keyed.nodes["b"]
+    saved, other = backup_contents(back_up(keyed)), keyed.nodes["b"]
     with pytest.raises(NodeError) as caught:
         backup_restore.restore_node(saved, other.store, SECRET, keyed.state("b"))
     assert caught.value.code == "already_initialised"
@@ -238,7 +212,7 @@ def test_a_node_is_never_restored_over_another_one(keyed: World) -> None:
 
 
 def test_no_secret_is_in_a_repr(keyed: World) -> None:
-    found, saved = file_format.read(back_up(keyed)), contents(back_up(keyed, "b"))
+    found, saved = file_format.read(back_up(keyed)), backup_contents(back_up(keyed, "b"))
     (share,) = saved.shares
     printed = repr(found) + repr(saved)
     for secret in (saved.identity, *share.share.secret_shares):

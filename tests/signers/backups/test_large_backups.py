@@ -18,7 +18,7 @@ from signers.store.engine.encryption import parse_password
 from signers.workflow.node import open_store
 from tests.campaigns.releases import RELEASES
 from tests.signers.backup_files import add_wallets, hash_wallets, unlock_node, wallet_keys, wallet_secret
-from tests.signers.cli.test_commands import run, run_ok
+from tests.signers.cli.running import run, run_ok
 from tests.signers.world import CHEAP, SECRET
 from verifier import quorate_recover
 

@@ -8,18 +8,19 @@ from signers.backups import rotation
 from signers.checks.gap_fillers import load_nonce_history
 from signers.checks.request_warnings import is_restored
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backups.test_backup_restore import PASSWORD, back_up, restore_from
-from tests.signers.checks.test_decided_payments import (
+from tests.signers.backup_files import PASSWORD, back_up, restore_from
+from tests.signers.checks.client_requests import (
     ASK,
+    AUTO,
     NEXT_NONCE,
+    PAYMENT,
+    RULE,
+    Transfers,
     move_clock,
     present_later,
-    reject,
-    shown,
 )
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_requesters import AUTO, RULE
-from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.holder_actions import reject
+from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.world import DAY, now_ms
 
 pytestmark = pytest.mark.slow
@@ -48,13 +49,13 @@ def test_a_restored_node_signs_nothing_unattended_until_its_holder_says_so(keyed
     restore_from(keyed, "a", back_up(keyed))
     request = transfers.present(PAYMENT, transfers.create())
     assert action(transfers, request) == after
-    assert "may have been paid or rejected since the backup" in shown(keyed, request)
+    assert "may have been paid or rejected since the backup" in description_after_sync(keyed, request)
     assert "backup resume-rules" in keyed.command("a", "changes", "list").output
     assert keyed.command("a", "backup", "resume-rules", input="n\n").exit_code == 1
     assert action(transfers, request) == after
     assert keyed.command("a", "backup", "resume-rules", "--yes").exit_code == 0
     assert action(transfers, request) == before
-    assert "RESTORED" not in shown(keyed, request)
+    assert "RESTORED" not in description_after_sync(keyed, request)
     assert "not suspended" in keyed.command("a", "backup", "resume-rules", "--yes").output
 
 
@@ -82,7 +83,7 @@ def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed):
     keyed.sync("a")
     restore_from(keyed, "a", back_up(keyed)).resume_rules()
 
-    assert "already signed different payments" in shown(
+    assert "already signed different payments" in description_after_sync(
         keyed, transfers.present(NEXT_NONCE, transfers.create())
     )
     for amount, verdict in ((2, "ask"), (1, "auto")):

@@ -23,37 +23,36 @@ from tests.chains.call_builders import (
     PAYMASTER,
     POOL,
     SAVINGS,
+    SPONSORED,
     STRANGER,
     SUPPLY,
     SUPPLY_ENTRY,
+    UNWRAP,
     WETH,
+    WRAP,
     batch_of,
     call,
     encode,
     execute,
     login,
+    savings,
     supply,
     user_operation,
 )
-from tests.chains.decoders.test_effects import EXECUTE
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC_TEXT, transaction
+from tests.chains.evm_builders import ETH, PAYEE, PAYEE_TEXT, USDC_TEXT, transaction
+from tests.chains.safe_builders import EXECUTE, ZERO, through_safe
 from tests.signers.builders import vault_policy as vault_document
-from tests.signers.checks.test_spending_limits import ETH, HOUR, MIDNIGHT, make_batch, rules, verdict
+from tests.signers.checks.call_decisions import MOST, decide, describe, tier, vault_policy
+from tests.signers.checks.local_rules import HOUR, MIDNIGHT, rules, verdict
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_signing import sync_until_ended
-from tests.wire.builders import intent, policy
-from verifier import quorate_read as reader
+from tests.signers.sign_requests import sync_until_ended
+from tests.wire.batch_builders import evm_batch
+from tests.wire.builders import intent
 from verifier import quorate_verify
 from wire.codec.fields import WireError
-from wire.policy.allowed_calls import AllowedCall
 from wire.policy.required_approvals import tier_approvals
-from wire.policy.vault_policy import SpendingTier
-from wire.summaries.effects import describe_effect
 from wire.summaries.titles import intent_title
 
-MOST = {"ETH": "2", "USDC": "1000", "sUSDC": "1000"}
-TIER = SpendingTier({symbol: int(amount) * 10**36 for symbol, amount in MOST.items()}, 3)
-ZERO = "0x" + "00" * 20
 TRANSFER = "transfer(address,uint256)"
 
 
@@ -62,60 +61,15 @@ def _fast_hash(monkeypatch):
     monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
 
 
-def vault_policy(calls=(), book=BOOK):
-    defaults = {"arguments": {}, "payable": False, "suffix": False}
-    entries = ({name: value for name, value in each.items() if name != "approve"} for each in calls)
-    return policy(
-        book=book, spending=(TIER,), calls=tuple(AllowedCall.from_json(defaults | each) for each in entries)
-    )
-
-
-def describe(content, book=BOOK):
-    """Return the sentences for a request, on which the nodes and the verifier must agree."""
-    asked = intent("Sign", sign=batch_of(content))
-    sentences = [describe_effect(effect, book) for effect in asked.decoded_payloads[0].effects]
-    names = reader.Book.of(vault_policy(book=book).to_full_json())
-    assert [reader.say(each, names) for each in reader.readings(asked.to_json())[0].effects] == sentences
-    return sentences
-
-
-def tier(content, calls=(), book=BOOK):
-    """Return the approvals that the tier requires, on which the nodes and the verifier must agree."""
-    asked, document = intent("Sign", sign=batch_of(content)), vault_policy(calls, book)
-    counts = tier_approvals(document, asked.decoded_payloads)
-    for old, count in enumerate(counts[: 1 if calls else 2]):
-        assert (
-            reader.approvals_to_pay(document.to_full_json(), reader.readings(asked.to_json(), old)) == count
-        )
-    return counts[0]
-
-
 def title(content):
     return intent_title(
         intent("Sign", sign=batch_of(content), policy_hash=vault_policy().hash()), vault_policy()
     )
 
 
-def decide(content, rule, book=BOOK, **options):
-    describe(content, book)
-    tier(content, rule.get("calls", ()), book)
-    return verdict(batch_of(content), rule, book=book, version=3, **options)
-
-
-def through_safe(safe, contract, data, value=0, operation=0):
-    return call(safe, EXECUTE, contract, value, data, operation, 0, 0, 0, ZERO, ZERO, b"")
-
-
 # WETH and ERC-4626
 
-WRAP, UNWRAP = call(WETH, "deposit()", value=ETH), call(WETH, "withdraw(uint256)", 5 * ETH)
 LISTED = {"to": ["WETH", "Savings", "payroll"], "most": MOST}
-
-
-def savings(function, amount=100, receiver=OWN, **options):
-    owner = [OWN] * (function in ("withdraw", "redeem"))
-    signature = f"{function}(uint256,address{',address' * len(owner)})"
-    return call(SAVINGS, signature, amount * 10**6, receiver, *owner, **options)
 
 
 def test_wrapping_and_deposits_are_described():
@@ -280,7 +234,7 @@ def test_r35_a_node_records_the_amounts_of_the_calls_that_it_signs(world):
 
     def stake(amount, to, nonce):
         message = call(POOL, "stake((uint256,address))", (amount * 10**6, to), nonce=nonce)
-        request = world.ask.sign(make_batch(message))
+        request = world.ask.sign(evm_batch(message))
         # A node sends its decision with the sync after the one that brings the request.
         world.sync("a", "b", "a", "b")
         return request
@@ -464,11 +418,6 @@ def test_a_rule_is_unreachable_only_if_an_earlier_rule_has_its_calls(first, seco
 # User operations
 
 PAYROLL = {"to": ["payroll"], "most": MOST}
-SPONSORED = {
-    "paymaster": PAYMASTER,
-    "paymasterVerificationGasLimit": 60_000,
-    "paymasterPostOpGasLimit": 40_000,
-}
 
 
 def test_r35_a_user_operation_is_a_payment_of_a_listed_account():

@@ -10,28 +10,10 @@ import pytest
 from signers.store.engine.database import open_database
 from signers.store.engine.schema import STEPS, migrate
 from signers.store.tables.request_ids import RequestIdBindings
-from tests.signers.checks.test_passkeys import stored_decision, stored_record
-from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Request
-from tests.signers.workflow.test_notifier import text_to_sign
-from tests.signers.workflow.test_signing import sync_until_ended
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED
+from tests.signers.node_records import stored_decision, stored_record
+from tests.signers.sign_requests import OTHER_BATCH, approved_then_closed, sync_until_ended, text_to_sign
 from tests.signers.world import DEMO_POLICY, World
-from wire.intents.sign_batch import BatchItem, SignBatch
-
-OTHER = SignBatch("ed25519", "none", (BatchItem(b"Something else"),))
-
-
-def approved_then_closed(world: World, *states: str) -> Request:
-    """Return a request that a and b approved, and that the coordinator closed in each of these states."""
-    request = text_to_sign(world)
-    world.mailbox._proceed = lambda *arguments: None
-    world.approve(request, "a", "b")
-    for state in states:
-        world.mailbox.tamper = lambda _, answer, state=state: answer["closed"].append(
-            {"digest": request.digest, "state": state}
-        )
-        world.sync()
-    world.mailbox.tamper = None
-    return request
 
 
 @pytest.mark.parametrize(
@@ -85,7 +67,7 @@ def test_r10_approve_by_id_is_for_the_request_that_was_shown(keyed: World) -> No
     request_id = shown.intent.request_id
     assert "Invoice 17" in keyed.command("a", "show", request_id).output
     shown.state = "Cancelled"
-    other = keyed.ask.sign(OTHER, request_id=request_id)
+    other = keyed.ask.sign(OTHER_BATCH, request_id=request_id)
     keyed.sync("a")
     assert stored_record(keyed, other).code == "request_id_reused"
     assert "unknown_request" in keyed.command("a", "approve", request_id, "--yes").output
@@ -99,7 +81,7 @@ def test_r10_a_digest_prefix_does_not_become_the_id_of_another_request(keyed: Wo
     prefix = shown.digest[:16]
     assert "Invoice 17" in keyed.command("a", "show", prefix).output
     shown.state = "Cancelled"
-    other = keyed.ask.sign(OTHER, request_id=prefix)
+    other = keyed.ask.sign(OTHER_BATCH, request_id=prefix)
     keyed.sync("a")
     assert "ambiguous_request" in keyed.command("a", "approve", prefix, "--yes").output
     assert stored_decision(keyed, other) is None

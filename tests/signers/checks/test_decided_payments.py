@@ -5,60 +5,40 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks import decision_facts, double_payments, request_warnings
+from signers.checks import decision_facts
 from signers.checks.requesters import VerifiedRequester
 from signers.daemon import StopSignal
-from signers.store import store as store_module
 from signers.workflow import compaction, request_status
 from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backups.test_backup_restore import back_up, restore_from
-from tests.signers.checks.test_passkeys import stored_record, vote
-from tests.signers.checks.test_requesters import (
+from tests.signers.backup_files import back_up, restore_from
+from tests.signers.checks.client_requests import (
+    ASK,
     AUTO,
     FIRST,
-    RULE,
+    NEXT_NONCE,
+    PAYMENT,
     SECOND,
+    Transfers,
     client_signed_request,
+    move_clock,
+    present_later,
     replacement_request,
     unsigned_request,
 )
-from tests.signers.checks.test_spending_limits import make_batch
-from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.holder_actions import reject, vote
+from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.notifications import NotificationInbox
 from tests.signers.world import DAY, now_ms
+from tests.wire.batch_builders import evm_batch
 from tests.wire.signed_requests import ApiClient
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.votes.approval import REJECT, NodeApproval
-
-ASK = f'{RULE}action = "ask"\n'
-NEXT_NONCE = replace(PAYMENT, nonce=PAYMENT.nonce + 1)
 
 
 @pytest.fixture
 def transfers(keyed):
     return Transfers(keyed, AUTO + ASK)
-
-
-def reject(world, request, names="a"):
-    world.sync(*names)
-    for name in names:
-        world.nodes[name].reject(stored_record(world, request, name), "the invoice is false")
-
-
-def shown(world, request):
-    world.sync("a")
-    return " ".join(request_status.full_description(world.store("a"), stored_record(world, request)).split())
-
-
-def move_clock(monkeypatch, milliseconds):
-    for module in (store_module, request_warnings, double_payments, decision_facts):
-        monkeypatch.setattr(module, "clock", lambda: now_ms() + milliseconds)
-
-
-def present_later(transfers, transaction, delay):
-    start = now_ms() + delay
-    return transfers.present(transaction, transfers.create(age=-delay), not_before=start, expires=start + DAY)
 
 
 @pytest.mark.paired
@@ -119,8 +99,8 @@ def test_two_ids_for_equal_payments_bring_no_notice(transfers, monkeypatch):
 def test_a_contract_call_counts_like_a_payment(keyed):
     Transfers(keyed, ASK.join(("version = 3\n", "")))
     first, second = (transaction(PAYEE, abi_call("claim(uint256)", 1), nonce=nonce) for nonce in (1, 2))
-    keyed.approve(unsigned_request(keyed, make_batch(first)), "a")
-    assert "POSSIBLE DOUBLE PAYMENT" in shown(keyed, client_signed_request(keyed, second))
+    keyed.approve(unsigned_request(keyed, evm_batch(first)), "a")
+    assert "POSSIBLE DOUBLE PAYMENT" in description_after_sync(keyed, client_signed_request(keyed, second))
 
 
 @pytest.mark.parametrize("by", ["own node", "own passkey", "another holder"])
@@ -138,7 +118,7 @@ def test_a_payment_that_was_rejected_without_its_id_is_not_paid_by_rule(transfer
         world.sync("a")
     again = transfers.present(PAYMENT, transfers.create())
     assert transfers.verdict(again) == "ask"
-    assert f"same payment in request {stripped.intent.request_id}" in shown(world, again)
+    assert f"same payment in request {stripped.intent.request_id}" in description_after_sync(world, again)
 
 
 @pytest.mark.parametrize("decision", ["approve", "reject"])
@@ -152,7 +132,7 @@ def test_a_copy_that_another_key_signed_has_no_id_of_its_own(transfers, decision
 def test_one_shared_nonce_does_not_hide_the_other_payments_of_a_batch(transfers):
     def batch(*nonces):
         messages = (transaction(PAYEE, value=PAYMENT.value, nonce=nonce) for nonce in nonces)
-        return unsigned_request(transfers.world, make_batch(*messages))
+        return unsigned_request(transfers.world, evm_batch(*messages))
 
     transfers.world.approve(batch(1, 9), "a")
     store, client = transfers.world.store("a"), VerifiedRequester("ab" * 32, "inv-17", "")
@@ -171,9 +151,11 @@ def test_a_rejected_allowance_is_remembered_too(keyed):
             USDC, abi_call("approve(address,uint256)", int.from_bytes(PAYEE), amount), nonce=nonce
         )
 
-    reject(keyed, unsigned_request(keyed, make_batch(allow(5, nonce=1))))
-    assert "REJECTED BEFORE" in shown(keyed, client_signed_request(keyed, allow(5, nonce=2)))
-    assert "REJECTED BEFORE" not in shown(keyed, client_signed_request(keyed, allow(6, nonce=2)))
+    reject(keyed, unsigned_request(keyed, evm_batch(allow(5, nonce=1))))
+    assert "REJECTED BEFORE" in description_after_sync(keyed, client_signed_request(keyed, allow(5, nonce=2)))
+    assert "REJECTED BEFORE" not in description_after_sync(
+        keyed, client_signed_request(keyed, allow(6, nonce=2))
+    )
 
 
 def test_a_rejected_digest_says_nothing_about_other_digests(keyed):

@@ -6,20 +6,13 @@ from signers.checks import double_payments
 from signers.workflow import request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.checks.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.fake_coordinator import SUCCEEDED, Request
+from tests.signers.holder_actions import submit_code, vote
+from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.notifications import NotificationInbox
-from tests.signers.workflow.test_notifier import submit_code
-from tests.signers.workflow.test_signing import sign
+from tests.signers.sign_requests import DOUBLE_PAYMENT_WARNING, request_payment, sign
 from tests.signers.world import DAY, World, now_ms
 from wire.intents.sign_batch import BatchItem, SignBatch
-
-WARNING = "POSSIBLE DOUBLE PAYMENT"
-
-
-def pay(world: World, nonce: int, value: int = 10**18, data: bytes = b"") -> Request:
-    message = transaction(PAYEE, data, value=value, nonce=nonce)
-    return world.ask.sign(SignBatch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
 
 
 def renderings(world: World, request: Request) -> list[str]:
@@ -32,32 +25,32 @@ def renderings(world: World, request: Request) -> list[str]:
 
 
 def is_warned(world: World, request: Request) -> bool:
-    (found,) = {WARNING in text for text in renderings(world, request)}
+    (found,) = {DOUBLE_PAYMENT_WARNING in text for text in renderings(world, request)}
     return found
 
 
 def test_an_equal_payment_that_is_still_approved(keyed: World) -> None:
-    first = pay(keyed, 1)
+    first = request_payment(keyed, 1)
     keyed.approve(first, "a")
     first.state = "Cancelled"
-    for text in renderings(keyed, pay(keyed, 2)):
-        assert f"{WARNING}: request {first.intent.request_id}" in text
+    for text in renderings(keyed, request_payment(keyed, 2)):
+        assert f"{DOUBLE_PAYMENT_WARNING}: request {first.intent.request_id}" in text
         assert "The coordinator reports it as Cancelled" in text
     assert not is_warned(keyed, first)
-    assert not is_warned(keyed, pay(keyed, 2, value=2 * 10**18))
+    assert not is_warned(keyed, request_payment(keyed, 2, value=2 * 10**18))
     # A chain executes only one transaction with a nonce.
-    assert not is_warned(keyed, pay(keyed, 1, data=b"\x00"))
+    assert not is_warned(keyed, request_payment(keyed, 1, data=b"\x00"))
     keyed.nodes["a"].withdraw(stored_record(keyed, first), "cancelled")
-    assert not is_warned(keyed, pay(keyed, 3))
+    assert not is_warned(keyed, request_payment(keyed, 3))
 
 
 @pytest.mark.paired
 def test_an_equal_payment_whose_signature_the_coordinator_may_have_kept(keyed: World, monkeypatch) -> None:
-    first = pay(keyed, 1)
+    first = request_payment(keyed, 1)
     sign(keyed, first, "a", "b")
     assert first.state == SUCCEEDED
     first.state = "Failed"
-    again = pay(keyed, 2)
+    again = request_payment(keyed, 2)
     assert all("this node took part in signing that request" in text for text in renderings(keyed, again))
     for days, warned in ((6, True), (8, False)):
         monkeypatch.setattr(double_payments, "clock", lambda days=days: now_ms() + days * DAY)
@@ -70,7 +63,7 @@ def test_a_batch_does_not_pass_a_second_payment_off_as_a_fee_bump(keyed: World) 
         return keyed.ask.sign(SignBatch("ecdsa", "keccak256", tuple(items)))
 
     keyed.approve(batch((1, 10**18), (2, 1), (3, 1)), "a")
-    assert is_warned(keyed, pay(keyed, 2))
+    assert is_warned(keyed, request_payment(keyed, 2))
     assert not is_warned(keyed, batch((1, 10**18), (2, 1), (3, 1)))
 
 
@@ -82,7 +75,7 @@ def write_rule(world: World, action: str) -> None:
 def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> None:
     node, device, phone = keyed.nodes["a"], Authenticator(), NotificationInbox(keyed, monkeypatch)
     node.add_passkey(device.credential("blue key"))
-    first, second = pay(keyed, 1), pay(keyed, 2)
+    first, second = request_payment(keyed, 1), request_payment(keyed, 2)
     # Both codes arrive before either request is approved, so neither notification has a warning.
     assert ["Code " in each for each in phone.news()] == [True, True]
     for request in (first, second):
@@ -99,11 +92,11 @@ def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World,
     device, phone = Authenticator(), NotificationInbox(keyed, monkeypatch)
     keyed.nodes["a"].add_passkey(device.credential("blue key"))
     write_rule(keyed, action)
-    first, second = pay(keyed, 1), pay(keyed, 2)
+    first, second = request_payment(keyed, 1), request_payment(keyed, 2)
     texts = phone.news()
     for request in (first, second):
         keyed.mailbox.vote(request, vote(keyed, request, device))
         texts += phone.news()
-    (notice,) = (each for each in texts if WARNING in each)
+    (notice,) = (each for each in texts if DOUBLE_PAYMENT_WARNING in each)
     assert f"A rule on your node automatically approved request {second.intent.request_id}" in notice
-    assert WARNING in notice
+    assert DOUBLE_PAYMENT_WARNING in notice

@@ -3,17 +3,10 @@
 import pytest
 
 from signers.checks import decision_facts
-from tests.signers.checks.test_erase_verification import approve_on_node, verify
+from tests.signers.checks.governance_steps import approve_on_node, verify, withdraw
 from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, now_ms, refusal
 
 pytestmark = pytest.mark.slow
-
-
-def withdraw(vault: VaultHistory, name: str, proposal) -> None:
-    node = vault.node(name)
-    node.withdraw(node.store.requests.get(proposal.intent.digest().hex()), "it was reported as failed")
-    for change in node.store.pending_changes.all():
-        node.lift_restriction(change)
 
 
 def main_after(vault: VaultHistory, name: str, promotion) -> str:

@@ -7,8 +7,8 @@ import pytest
 from signers.checks import decision_facts, erase_checks
 from signers.errors import RefusalError
 from signers.store.tables.requests import NEVER, OPERATOR
-from tests.signers.checks.test_erase_verification import key_proof
-from tests.signers.checks.test_recorded_decisions import save
+from tests.signers.checks.governance_steps import key_proof
+from tests.signers.checks.verdict_inputs import save
 from tests.signers.vault_history import SIGNING, SPARE, VaultHistory, refusal
 from tests.wire.builders import DAY, NOW, anchor, intent
 from wire.intents import erase_proof

@@ -1,47 +1,16 @@
 """Tests of the checks that a node runs before it erases its shares for a completed Erase request (R16)."""
 
-import secrets
 from dataclasses import replace
 
 import pytest
 
-from mpc import pop
-from mpc.curves import curve_named
-from mpc.encoding import tagged_hash
-from mpc.reconstruct import reconstruct
-from signers.checks import CheckedRequest
 from signers.coordinator.responses import ShownErasure
 from signers.store.tables.requests import PEER
-from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory, refusal
-from tests.signers.workflow.test_request_rechecks import add_freeze
+from tests.signers.checks.governance_steps import add_freeze, approve_on_node, key_proof, verify
+from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, VaultHistory, refusal
 from wire.votes.approval import WITHDRAW
 
 pytestmark = pytest.mark.slow
-
-
-def key_proof(vault: VaultHistory, proposal: Proposal) -> bytes:
-    """Return the Main group's proof for this request that it can use the root keys."""
-    main, proof = vault.sets[MAIN], b""
-    context = tagged_hash("quorate/key-proof/v1", proposal.intent.digest())
-    for key in proposal.intent.expected:
-        curve = curve_named(key.curve)
-        shares = {share.index: share.secret_share(key.curve) for share in main.shares.values()}
-        secret = reconstruct(main.certificate.statement, key.curve, shares)
-        nonce = curve.scalar_from_uniform(secrets.token_bytes(64))
-        proof += pop.prove(curve, context, 0, secret, curve.parse_point(key.root_key), nonce)
-    return proof
-
-
-def verify(vault: VaultHistory, erase: Proposal, approvers: str = "ab") -> CheckedRequest:
-    """Let node d of the Signing group verify the request, with a valid proof and these approvals."""
-    shown = ShownErasure(vault.documents(vault.decide(erase, *approvers)), key_proof(vault, erase))
-    return vault.members["d"].checks.check_erasure(shown)
-
-
-def approve_on_node(vault: VaultHistory, name: str, proposal: Proposal) -> None:
-    node = vault.node(name)
-    node.decisions.handle_presented(vault.documents(proposal), RULES)
-    node.decisions.approve(node.store.requests.get(proposal.intent.digest().hex()), RULES)
 
 
 def test_r16_an_erase_needs_the_approvals_of_the_main_group(vault: VaultHistory) -> None:

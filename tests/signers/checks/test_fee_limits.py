@@ -6,29 +6,32 @@ import pytest
 
 from chains import evm_networks
 from chains.amounts import format_decimal
-from chains.decoders import rlp
 from signers.checks.rule_input import RuleInput
 from signers.store.tables.requests import CODE
 from signers.workflow.request_status import waits_for_holder
-from tests.chains.evm_builders import BOOK, PAYEE, USDC, abi_call, transaction, usdc_transfer
+from tests.chains.evm_builders import (
+    BOOK,
+    ETH,
+    GWEI,
+    PAYEE,
+    USDC,
+    abi_call,
+    transaction,
+    transaction_with_fee,
+    usdc_transfer,
+)
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.checks.test_passkeys import stored_decision, stored_record, vote
-from tests.signers.checks.test_spending_limits import ETH, GWEI, HOUR, MIDNIGHT, make_batch, rules, verdict
+from tests.signers.checks.local_rules import HOUR, MIDNIGHT, rules, verdict
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_signing import sync_until_ended
+from tests.signers.holder_actions import vote
+from tests.signers.node_records import stored_decision, stored_record
+from tests.signers.sign_requests import sync_until_ended
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.policy.fee_limits import DEFAULT_FEES
 
 PAYROLL = {"to": ["payroll"]}
-
-
-def with_fee(fee, chain=1, nonce=7):
-    """Pay nothing to payroll, with this fee for whoever builds the block."""
-    price = fee // 100_000
-    return b"\x02" + rlp.encode(
-        [*map(rlp.encode_integer, (chain, nonce, price, price, 100_000)), PAYEE, b"", b"", []]
-    )
 
 
 @pytest.mark.parametrize(
@@ -42,25 +45,27 @@ def with_fee(fee, chain=1, nonce=7):
     ],
 )
 def test_r35_unattended_payment_rules_have_a_default_fee_limit(rule):
-    assert verdict(make_batch(with_fee(30_000_000 * GWEI)), rule) == rule.get("action", "auto")
-    said = verdict(make_batch(with_fee(30_000_001 * GWEI)), rule)
+    assert verdict(evm_batch(transaction_with_fee(30_000_000 * GWEI)), rule) == rule.get("action", "auto")
+    said = verdict(evm_batch(transaction_with_fee(30_000_001 * GWEI)), rule)
     assert "a fee of up to 0.030000001 ETH in one transaction: the limit is 0.03 ETH" in said
 
 
 def test_r35_fee_limits_each_transaction_of_a_request():
     rule, cent = PAYROLL | {"fee": {"ETH": "0.01"}}, ETH // 100
-    assert verdict(make_batch(with_fee(cent), with_fee(cent, nonce=8)), rule) == "auto"
-    above = make_batch(with_fee(GWEI), with_fee(cent + GWEI, nonce=8))
+    assert verdict(evm_batch(transaction_with_fee(cent), transaction_with_fee(cent, nonce=8)), rule) == "auto"
+    above = evm_batch(transaction_with_fee(GWEI), transaction_with_fee(cent + GWEI, nonce=8))
     assert verdict(above, rule).startswith("no_rule")
     assert verdict(above, rule, {"action": "ask"}) == "ask"
-    assert verdict(make_batch(with_fee(ETH)), PAYROLL | {"fee": {"ETH": "1"}}) == "auto"
+    assert verdict(evm_batch(transaction_with_fee(ETH)), PAYROLL | {"fee": {"ETH": "1"}}) == "auto"
 
 
 def test_rules_that_ask_and_rules_without_limits_have_no_default_fee_limit():
-    assert verdict(make_batch(with_fee(ETH)), PAYROLL | {"action": "ask"}) == "ask"
-    assert verdict(make_batch(with_fee(ETH)), {}) == "auto"
-    assert verdict(make_batch(with_fee(ETH)), {"action": "ask", "fee": {"ETH": "0.5"}}).startswith("no_rule")
-    assert verdict(make_batch(b"\x19Ethereum Signed Message:\n5hello"), {"fee": {"ETH": "0"}}) == "auto"
+    assert verdict(evm_batch(transaction_with_fee(ETH)), PAYROLL | {"action": "ask"}) == "ask"
+    assert verdict(evm_batch(transaction_with_fee(ETH)), {}) == "auto"
+    assert verdict(evm_batch(transaction_with_fee(ETH)), {"action": "ask", "fee": {"ETH": "0.5"}}).startswith(
+        "no_rule"
+    )
+    assert verdict(evm_batch(b"\x19Ethereum Signed Message:\n5hello"), {"fee": {"ETH": "0"}}) == "auto"
 
 
 def test_r35_a_coin_without_a_default_needs_a_limit():
@@ -68,7 +73,7 @@ def test_r35_a_coin_without_a_default_needs_a_limit():
         (NamedRecipient("payroll", "chain 5", BOOK.payees[0].address),),
         (NamedToken("chain 5", "", "GO", 18),),
     )
-    paid = make_batch(with_fee(ETH, chain=5))
+    paid = evm_batch(transaction_with_fee(ETH, chain=5))
     assert "the limit is 0 GO" in verdict(paid, PAYROLL, book=book)
     assert verdict(paid, PAYROLL | {"fee": {"GO": "1"}}, book=book) == "auto"
     assert verdict(paid, PAYROLL | {"most": {"GO": "1"}}, book=book) == "auto"
@@ -82,7 +87,7 @@ def test_every_known_coin_has_a_documented_default_that_covers_a_token_transfer(
     assert f"| coin | {' | '.join(DEFAULT_FEES)} |" in manual
     assert f"| default `fee` | {' | '.join(map(format_decimal, DEFAULT_FEES.values()))} |" in manual
     for network in evm_networks.NETWORKS.values():
-        paid = make_batch(with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=network.id))
+        paid = evm_batch(transaction_with_fee(100_000 * (3 * 50 + 2) * GWEI, chain=network.id))
         said = verdict(paid, {"to": ["*"]}, version=4)
         assert said == "auto" if network.symbol in DEFAULT_FEES else f"limit is 0 {network.symbol}" in said
 
@@ -104,10 +109,10 @@ def test_a_rule_for_higher_fees_is_not_hidden_by_the_default():
 )
 def test_r35_per_day_counts_allowances(allowance):
     rule = PAYROLL | {"per_day": {"USDC": "50000", "ETH": "1"}}
-    earlier = intent("Sign", sign=make_batch(transaction(USDC, allowance, nonce=1)))
+    earlier = intent("Sign", sign=evm_batch(transaction(USDC, allowance, nonce=1)))
     day = RuleInput(earlier, BOOK, MIDNIGHT - HOUR).payments
-    assert verdict(make_batch(usdc_transfer()), rule, day=day).startswith("not_now")
-    assert verdict(make_batch(transaction(PAYEE, value=1)), rule, day=day) == "auto"
+    assert verdict(evm_batch(usdc_transfer()), rule, day=day).startswith("not_now")
+    assert verdict(evm_batch(transaction(PAYEE, value=1)), rule, day=day) == "auto"
 
 
 @pytest.mark.paired
@@ -120,7 +125,7 @@ def test_r35_per_day_holds_for_approvals_that_were_collected_first(keyed, first,
         f'version = 2\n{rule}{limits}action = "{first}"\n{rule}action = "{second}"\n'
     )
     asked = [
-        keyed.ask.sign(make_batch(transaction(PAYEE, value=ETH * 9 // 10 + n, nonce=n))) for n in range(2)
+        keyed.ask.sign(evm_batch(transaction(PAYEE, value=ETH * 9 // 10 + n, nonce=n))) for n in range(2)
     ]
     keyed.sync("a")
     for request in asked:

@@ -8,27 +8,10 @@ from functools import partial
 import pytest
 
 from signers.backups import tables
-from signers.checks import RequestChecks
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, VaultHistory, refusal
+from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, refusal
 
 pytestmark = pytest.mark.slow
-
-
-def promote(vault: VaultHistory, old_main: str, source: str = MAIN) -> None:
-    """Make the Signing group Main, and let node a apply the change."""
-    voters = "abde" if source == MAIN else "fgde"
-    vault.decrees.append(vault.decree(vault.decide(vault.change_role(SIGNING, source, old_main), *voters)))
-    assert refusal(lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
-
-
-def as_left_by_0_2_0(vault: VaultHistory, name: str, *, history: bool) -> None:
-    """Remove what 0.2.0 did not record, and start the node again. A restored backup has no history."""
-    member = vault.members[name]
-    member.store.database.execute("DELETE FROM retired")
-    member.store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
-    if not history:
-        member.store.database.execute("DELETE FROM history")
-    member.checks = RequestChecks(member.store, member.data_key)
 
 
 @pytest.mark.parametrize("source", [MAIN, SPARE])

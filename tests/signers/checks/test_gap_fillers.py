@@ -6,15 +6,22 @@ import pytest
 
 from signers.checks.checked_request import Attempt
 from signers.errors import NodeError, RefusalError
-from tests.chains.evm_builders import BOOK, PAYEE, USDC
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_requesters import AUTO, CLIENT, RULE, refusal, unsigned_request
-from tests.signers.checks.test_spending_limits import GWEI, make_batch, rules
-from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
-from tests.signers.cli.test_commands import run_ok
+from tests.chains.evm_builders import BOOK, GWEI, PAYEE, USDC
+from tests.signers.checks.client_requests import (
+    AUTO,
+    CLIENT,
+    FILLING,
+    PAYMENT,
+    RULE,
+    Transfers,
+    unsigned_request,
+)
+from tests.signers.checks.local_rules import rules
+from tests.signers.cli.running import run_ok
 from tests.signers.fake_coordinator import FAILED
+from tests.signers.node_records import no_rule_message, stored_record
+from tests.wire.batch_builders import evm_batch
 
-FILLING = f"{AUTO}fill_gaps = true\n"
 FOR_ANYBODY = AUTO.replace(CLIENT.key.upper(), "*")
 ASK = f'{RULE}action = "ask"\n'
 ONLY_FILLERS = {"requesters": [], "per_day": {"ETH": "1"}, "fill_gaps": True}
@@ -49,7 +56,7 @@ def test_a_service_signer_does_not_wait_for_a_person_to_approve_a_filler(make_wo
 
 def test_the_refusal_of_a_filler_names_fill_gaps(keyed):
     transfers = Transfers(keyed, AUTO)
-    assert "set `fill_gaps = true`" in refusal(keyed, transfers.present(transfers.empty))
+    assert "set `fill_gaps = true`" in no_rule_message(keyed, transfers.present(transfers.empty))
 
 
 def test_r35_fill_gaps_approves_nothing_but_empty_transactions(keyed):
@@ -63,7 +70,7 @@ def test_r35_fill_gaps_approves_nothing_but_empty_transactions(keyed):
         {"type": 4, "authorizations": ((b"\1", USDC, b"", b"", b"\1", b"\1"),)},
     ):
         assert transfers.verdict(transfers.present(replace(transfers.empty, **changes))) == "refused"
-    mixed = unsigned_request(keyed, make_batch(transfers.empty.encode(), replace(PAYMENT, nonce=8).encode()))
+    mixed = unsigned_request(keyed, evm_batch(transfers.empty.encode(), replace(PAYMENT, nonce=8).encode()))
     assert transfers.verdict(mixed) == "refused"
 
 

@@ -12,6 +12,7 @@ from signers.checks.vote_counting import PresentedDecisions, find_valid_approver
 from signers.errors import RefusalError
 from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.checks.governance_steps import record_governance_change
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory, now_ms, refusal
 from wire.holders.holder_card import PASSKEY
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW
@@ -19,13 +20,6 @@ from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import holder_cards
 
 pytestmark = pytest.mark.slow
-
-
-def record_governance_change(vault: VaultHistory, proposal: Proposal) -> None:
-    """Record the governance change as successful, so that later requests include it."""
-    vault.decrees.append(vault.decree(proposal))
-    if proposal.new_policy is not None:
-        vault.policy = proposal.new_policy
 
 
 def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> None:

@@ -6,12 +6,14 @@ import pytest
 
 from signers.checks.decision_facts import is_accepted
 from signers.errors import RefusalError
-from tests.signers.checks.test_erase_and_promotion import withdraw
-from tests.signers.checks.test_erase_verification import approve_on_node
-from tests.signers.checks.test_governance_changes import record_governance_change
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_past_main_changes import verified
-from tests.signers.checks.test_weaker_protection import change_policy as withdrawable_change
+from tests.signers.checks.governance_steps import (
+    approve_on_node,
+    record_governance_change,
+    verified,
+    withdraw,
+)
+from tests.signers.holder_actions import change_policy as withdrawable_change
+from tests.signers.node_records import stored_record
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory, refusal
 
 pytestmark = pytest.mark.slow

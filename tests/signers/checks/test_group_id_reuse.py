@@ -11,7 +11,7 @@ import pytest
 from signers.errors import RefusalError
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL, PREPARED
 from tests.signers.builders import vault_policy
-from tests.signers.store.tables.test_share_sets import withhold
+from tests.signers.interruptions import withhold
 from tests.signers.tampering import sync_until_round
 from tests.signers.world import GROUP, VAULT, World
 from wire.holders.manifest import Manifest

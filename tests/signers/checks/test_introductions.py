@@ -13,7 +13,7 @@ from signers.checks import local_policy
 from signers.checks.introduced_nodes import find_vouched_nodes
 from signers.checks.local_policy import parse_policy
 from signers.workflow.request_description import ShownRequest, describe_request
-from tests.signers.cli.test_commands import as_key_file, run, run_ok
+from tests.signers.cli.running import as_key_file, run, run_ok
 from tests.signers.vault_history import VAULT, Proposal, VaultHistory, refusal
 from tests.wire.builders import card, intent, introduction, main_group
 from wire.holders.holder_card import HolderCard

@@ -18,32 +18,26 @@ from signers.checks.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.store.tables.requests import ASK, REFUSED
 from signers.workflow.request_status import full_description
-from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_message, safe_transaction
+from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_message, safe_transaction
 from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, abi_call, transaction
 from tests.chains.psbt_builders import PAYEE as PAYROLL
 from tests.chains.psbt_builders import Coin, payment
+from tests.chains.safe_builders import NEW_OWNER, THIEF
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
-from tests.wire.builders import EXPECTED, intent
+from tests.wire.batch_builders import PATH, typed_data_batch
+from tests.wire.builders import intent
 from wire.intents.payloads import complete_new_batch, derive_items
 from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 from wire.policy.address_book import NamedRecipient
 
-PATH = (44, 60, 0, 0, 0)
-THIEF = "0x" + "66" * 20
 TRANSFER = abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 5)
 # What the coordinator shows, and what it wants: the owners of a Safe sign both.
 SHOWN, THEFT = (
     safe_transaction(USDC_TEXT, TRANSFER),
     safe_transaction(THIEF, b"\xde\xad\xbe\xef", operation=1),
 )
-
-
-def typed_data_batch(document: dict[str, Any]) -> SignBatch:
-    """Return the batch that an honest coordinator builds for the typed data."""
-    payload = SignPayload("evm-typed", encode_document(document), PATH)
-    return complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
 
 
 def request_signature(world: World, batch: SignBatch) -> Request:
@@ -155,9 +149,6 @@ def test_no_node_signs_a_psbt_that_mixes_test_and_main_paths(keyed: World) -> No
     psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
     batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
     assert refusal(keyed, batch)[0] == "mixed_networks"
-
-
-NEW_OWNER = abi_call("addOwnerWithThreshold(address,uint256)", int(THIEF, 16), 1)
 
 
 def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from signers.checks.local_policy import parse_policy
-from tests.signers.backups.test_backup_restore import back_up, restore_from
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_weaker_protection import change_policy, freeze, renderings
+from tests.signers.backup_files import back_up, restore_from
+from tests.signers.holder_actions import change_policy, freeze
+from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, VAULT, World, now_ms
 from wire.codec.fields import WireError
 from wire.intents.intent import NAMED_FREEZES_SINCE, Intent

@@ -2,10 +2,9 @@
 
 import pytest
 
-from signers.workflow.request_status import full_description
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
-from tests.signers.fake_coordinator import Request
-from tests.signers.workflow.test_signing import sync_until_ended
+from tests.signers.node_records import description_of
+from tests.signers.sign_requests import sync_until_ended
 from tests.signers.world import World
 from wire.intents.sign_batch import BatchItem, SignBatch
 
@@ -14,12 +13,6 @@ pytestmark = pytest.mark.paired
 
 def payment_batch(value: int, nonce: int = 7) -> SignBatch:
     return SignBatch("ecdsa", "keccak256", (BatchItem(transaction(PAYEE, value=value, nonce=nonce)),))
-
-
-def description_of(world: World, name: str, request: Request) -> str:
-    record = world.store(name).requests.get(request.digest)
-    assert record is not None
-    return " ".join(full_description(world.store(name), record).split())
 
 
 def test_a_payment_for_a_nonce_that_was_signed_for_is_said_to_replace_it(keyed: World) -> None:

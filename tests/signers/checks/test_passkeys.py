@@ -13,17 +13,14 @@ import pytest
 from signers.checks.vote_counting import check_passkey_vote
 from signers.coordinator.responses import StartOrder, StreamEvent
 from signers.errors import NodeError, RefusalError
-from signers.store.tables.requests import RequestRecord
 from signers.store.tables.shares import Quarantine
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.signers.fake_coordinator import Request
-from tests.signers.workflow.test_event_commits import listening_node
-from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
-from wire.votes.approval import NodeApproval
-from wire.votes.passkey_approval import PasskeyApproval
+from tests.signers.holder_actions import PASSKEY_ALONE_POLICY, vote, write_policies
+from tests.signers.node_records import logged_codes, stored_decision, stored_record
+from tests.signers.world import ASK_POLICY, VAULT, World, listening_node, now_ms
 from wire.votes.vote_checks import holder_cards
 
-ALONE = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["KeyGen"]')
 AUTO = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "version = 1\ndemo = true")
 
 
@@ -39,34 +36,6 @@ def passkey_world(world: World, device: Authenticator) -> World:
     world.nodes["a"].add_passkey(device.credential("blue key"))
     world.nodes["a"].set_method("passkey")
     return world
-
-
-def vote(world: World, request: Request, device: Authenticator, **changes: Any) -> PasskeyApproval:
-    fields: dict[str, Any] = {
-        "digest": request.intent.digest(),
-        "node_id": world.node_id("a"),
-        "time": now_ms(),
-    } | changes
-    return device.vote(**fields)
-
-
-def write_policies(world: World, text: str, *names: str) -> None:
-    for name in names or world.names:
-        (world.state(name) / "policy.toml").write_text(text)
-
-
-def stored_record(world: World, request: Request, name: str = "a") -> RequestRecord:
-    record = world.store(name).requests.get(request.digest)
-    assert record is not None
-    return record
-
-
-def stored_decision(world: World, request: Request, name: str = "a") -> NodeApproval | None:
-    return world.store(name).requests.own_decision(request.digest, world.node_id(name))
-
-
-def logged_codes(world: World, name: str = "a") -> list[str]:
-    return [each.code for each in world.store(name).log_entries()]
 
 
 def start_code(world: World, request: Request, decisions: list[Any], name: str = "b") -> str:
@@ -245,7 +214,7 @@ def test_r10_by_default_a_passkey_decides_nothing_alone(passkey_world: World, de
 
 
 def test_r10_where_the_node_says_so_a_passkey_is_enough(passkey_world: World, device: Authenticator) -> None:
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.approve(request, "b", "c")
     passkey_world.sync("a")
@@ -256,7 +225,7 @@ def test_r10_where_the_node_says_so_a_passkey_is_enough(passkey_world: World, de
 
 
 def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world, device):
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.sync("a")
     node = listening_node(passkey_world, "a")
@@ -268,7 +237,7 @@ def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world
 
 
 def test_r10_a_vote_that_waited_for_a_pin_is_followed_without_a_sync(passkey_world, device):
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     passkey_world.store("a").pins.remove(passkey_world.node_id("b"))
     request = passkey_world.open_request()
     passkey_world.sync("a")
@@ -284,7 +253,7 @@ def test_r10_a_vote_that_waited_for_a_pin_is_followed_without_a_sync(passkey_wor
 def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
     passkey_world: World, device: Authenticator
 ) -> None:
-    write_policies(passkey_world, ALONE.replace("KeyGen", 'KeyGen", "Refresh', 1), "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY.replace("KeyGen", 'KeyGen", "Refresh', 1), "a")
     made = passkey_world.open_request()
     passkey_world.approve(made, "b", "c")
     passkey_world.sync("a")
@@ -306,7 +275,7 @@ def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
 def test_r10_a_passkey_decides_alone_only_where_the_card_asks_for_it(
     passkey_world: World, device: Authenticator
 ) -> None:
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     for method, decided in (("node", False), ("passkey", True)):
         passkey_world.nodes["a"].set_method(method)
         request = passkey_world.open_request()
@@ -317,7 +286,7 @@ def test_r10_a_passkey_decides_alone_only_where_the_card_asks_for_it(
         assert (stored_decision(passkey_world, request) is not None) == decided
 
 
-@pytest.mark.parametrize("text", [ALONE, AUTO])
+@pytest.mark.parametrize("text", [PASSKEY_ALONE_POLICY, AUTO])
 def test_r10_both_always_waits_for_the_operator(
     passkey_world: World, device: Authenticator, text: str
 ) -> None:
@@ -339,7 +308,7 @@ def test_r10_both_always_waits_for_the_operator(
 def test_p11_a_vote_that_does_not_count_is_not_followed(
     passkey_world: World, device: Authenticator, changes: dict[str, Any]
 ) -> None:
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.sync()
     voting = {"device": device} | changes
@@ -367,7 +336,7 @@ def test_p11_a_vote_that_does_not_count_is_not_followed(
 def test_a_vote_that_its_node_cannot_follow_any_more_is_answered(
     passkey_world: World, device: Authenticator
 ) -> None:
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.sync()
     passkey_world.store("a").pins.remove(passkey_world.node_id("b"))
@@ -396,7 +365,7 @@ def test_p11_a_passkey_that_was_taken_off_since_its_vote_is_not_followed(
     assert kept_vote is not None
     assert (kept_vote.code, stored_record(passkey_world, request).verdict) == ("", "ask")
     passkey_world.nodes["a"].remove_passkey(device.credential("blue key").fingerprint().hex())
-    write_policies(passkey_world, ALONE.replace("KeyGen", "KeyGenFromKeyGroup", 1), "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY.replace("KeyGen", "KeyGenFromKeyGroup", 1), "a")
     passkey_world.sync("a")
     assert stored_decision(passkey_world, request) is None
 
@@ -417,7 +386,7 @@ def test_votes_that_do_not_count_are_forgotten_with_their_request(passkey_world:
 
 
 def test_p05_an_expired_vote_is_not_followed(passkey_world: World, device: Authenticator) -> None:
-    write_policies(passkey_world, ALONE, "a")
+    write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request(expires=now_ms() + 30_000)
     passkey_world.sync()
     # The node's clock is past it, and no more ahead of ours than a clock may be.

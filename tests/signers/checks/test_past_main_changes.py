@@ -1,30 +1,14 @@
 """Tests of how a node without history verifies earlier changes of the Main group (R16)."""
 
-from collections.abc import Iterable
 from dataclasses import replace
 
 import pytest
 
-from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.governance_changes import VaultChanges
-from signers.checks.roster import TrustedPeers
 from signers.coordinator.responses import HistoryDocuments
-from tests.signers.checks.test_former_main_group import as_left_by_0_2_0, promote
-from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, now_ms, refusal
+from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote, verified
+from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, refusal
 
 pytestmark = pytest.mark.slow
-
-
-def verified(vault: VaultHistory, changes: Iterable[HistoryDocuments], **anchor_fields: object) -> list[str]:
-    """Return the types of the changes that node a accepts. By default, its anchor is newer than them."""
-    node, anchor = vault.members["a"], vault.anchor("a")
-    peers = TrustedPeers(node.card, node.store.pins, node.store.cards, node.data_key)
-    verifier = CertificateVerifier(node.store.anchors, node.data_key, anchor, vault.certificates)
-    anchor = replace(anchor, **{"main_since": now_ms(), **anchor_fields})
-    return [
-        intent.type
-        for intent in VaultChanges(node.store, peers, verifier, [*changes]).verify_past_main_changes(anchor)
-    ]
 
 
 def role_change(vault: VaultHistory, approvers: str = "abde") -> HistoryDocuments:

@@ -10,14 +10,13 @@ from signers.errors import RefusalError
 from signers.store import store as store_module
 from signers.store.tables.requests import ASK
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction
-from tests.signers.backups.test_backup_restore import back_up, restore_from
+from tests.signers.backup_files import back_up, restore_from
 from tests.signers.builders import vault_policy
-from tests.signers.checks.test_passkeys import logged_codes, stored_decision, stored_record
-from tests.signers.checks.test_weaker_protection import change_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
+from tests.signers.holder_actions import approve_and_withhold, change_policy
+from tests.signers.node_records import logged_codes, stored_decision, stored_record
 from tests.signers.notifications import NotificationInbox
-from tests.signers.workflow.test_notifier import text_to_sign
-from tests.signers.workflow.test_signing import sign, sync_until_ended
+from tests.signers.sign_requests import sign, sync_until_ended, text_to_sign
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
 from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
 from wire.intents.intent import SIGN
@@ -31,14 +30,6 @@ ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'
 def write_rules(world: World, *rules: str) -> None:
     for name in world.names:
         (world.state(name) / "policy.toml").write_text("\n[[rule]]\n".join(("version = 2", *rules)))
-
-
-def approve_and_withhold(world: World, request: Request, *names: str) -> Request:
-    """Let these holders approve a change whose success the coordinator then hides."""
-    world.approve(request, *names)
-    world.mailbox.decrees.clear()
-    world.sync()
-    return request
 
 
 def pay(world: World, nonce: int = 1) -> Request:

@@ -4,13 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, abi_call, transaction, usdc_transfer
-from tests.signers.checks.test_passkeys import stored_record, write_policies
-from tests.signers.checks.test_pending_changes import approve_and_withhold
-from tests.signers.checks.test_requesters import RULE
-from tests.signers.checks.test_spending_limits import ETH, make_batch
-from tests.signers.checks.test_weaker_protection import change_policy, renderings
+from tests.chains.evm_builders import BOOK, ETH, PAYEE, USDC_TEXT, abi_call, transaction, usdc_transfer
+from tests.signers.checks.client_requests import RULE
 from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import approve_and_withhold, change_policy, write_policies
+from tests.signers.node_records import renderings, stored_record
+from tests.wire.batch_builders import evm_batch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 AUTO = f'{RULE}requesters = ["*"]\naction = "auto"\n'
@@ -34,7 +33,7 @@ def listed(keyed):
 @pytest.mark.paired
 def test_the_daily_limit_after_the_change_holds_for_payments_that_start_together(listed):
     approve_and_withhold(listed, change_policy(listed, book=NO_PAYROLL), "a", "b")
-    payments = [listed.ask.sign(make_batch(transaction(PAYEE, value=ETH, nonce=nonce))) for nonce in range(4)]
+    payments = [listed.ask.sign(evm_batch(transaction(PAYEE, value=ETH, nonce=nonce))) for nonce in range(4)]
     for _ in range(8):
         listed.sync("a", "b")
     assert sum(payment.state == SUCCEEDED for payment in payments) == 2
@@ -58,7 +57,7 @@ def test_the_daily_limit_after_the_change_holds_for_payments_that_start_together
 )
 def test_an_entry_that_the_change_touches_has_a_warning_and_needs_the_node(listed, book, message, named):
     approve_and_withhold(listed, change_policy(listed, book=book), "a", "b")
-    request = listed.ask.sign(make_batch(message))
+    request = listed.ask.sign(evm_batch(message))
     for text in renderings(listed, request):
         assert ("ADDRESS BOOK CHANGED" in text) == bool(named)
         assert not named or f"this request uses: {named}" in text

@@ -5,9 +5,8 @@ from dataclasses import replace
 import pytest
 
 from tests.signers.builders import vault_policy
-from tests.signers.checks.test_erase_verification import approve_on_node
-from tests.signers.checks.test_governance_changes import record_governance_change
-from tests.signers.checks.test_passkeys import stored_record
+from tests.signers.checks.governance_steps import approve_on_node, record_governance_change
+from tests.signers.node_records import stored_record
 from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory, refusal
 from wire.intents.intent import POLICY_CHANGE, SIGN
 

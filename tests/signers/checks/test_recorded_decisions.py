@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from chains.addresses import evm_account
 from chains.decoders.effects import ContractCallEffect
 from chains.decoders.ethereum import EvmTransaction
 from signers.checks import decision_facts, request_warnings
@@ -19,68 +18,35 @@ from signers.checks.rule_input import RuleInput
 from signers.store.store import RESTORED_UNTIL, NodeStore
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
-from signers.store.tables.requests import ASK, OPERATOR, PEER, RULE, RequestRecord
+from signers.store.tables.requests import OPERATOR, PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord
-from tests.chains.decoders.test_solana import TOKENS
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
-from tests.signers.checks.test_spending_limits import ETH, make_batch
-from tests.signers.checks.test_verdict_conditions import CLIENT, POLICY, request, rules
-from tests.signers.vault_history import DAY, MAIN, SIGNING, Member, VaultHistory, now_ms
-from tests.wire.builders import EXPECTED, VAULT, anchor, card, intent
+from tests.chains.decoders.solana_samples import TOKENS
+from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
+from tests.signers.checks.verdict_inputs import (
+    REQUESTER,
+    SENDER,
+    change_book,
+    decided,
+    identify,
+    pay,
+    pin_anchor,
+    request,
+    rules,
+    save,
+)
+from tests.signers.vault_history import DAY, MAIN, SIGNING, VaultHistory, now_ms
+from tests.wire.batch_builders import evm_batch
+from tests.wire.builders import VAULT, anchor, card, intent
 from wire.codec.fields import WireError
 from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient, NamedToken
 from wire.summaries.documents import GroupQuorum, VaultContext
-from wire.trust_anchor import TrustAnchor
-from wire.votes.approval import NodeApproval
 from wire.votes.freeze import SignedFreeze
-
-SENDER = evm_account(EXPECTED[0].child_key((0, 1), ""))
-REQUESTER = VerifiedRequester(CLIENT, "inv-17", "")
-
-
-def pay(nonce: int, to: bytes = PAYEE, data: bytes = b"", value: int = ETH, **changes: Any) -> Intent:
-    batch = make_batch(transaction(to, data, value, nonce=nonce))
-    return intent(
-        "Sign", **{"sign": batch, "expires": now_ms() + DAY, "request_id": f"{nonce:032}"} | changes
-    )
-
-
-def save(store: NodeStore, asked: Intent, decision: str = "", origin: str = OPERATOR, **changes: Any) -> str:
-    """Store a request with a decision, as an older release did: without facts. Return its digest."""
-    digest, text = asked.digest().hex(), asked.encode().decode()
-    record = RequestRecord(digest, asked.request_id, VAULT, "", text, "{}", "", "", "", "", ASK, "", "")
-    store.requests.save(replace(record, **changes))
-    if changes.get("attempt"):
-        store.requests.enter_attempt(digest, changes["attempt"])
-    if decision:
-        node_id = (card("bob") if origin == PEER else store.card()).node_id
-        signed = NodeApproval(asked.digest(), decision, node_id, now_ms(), signature=bytes(64))
-        store.requests.add_decision(signed, origin)
-    return digest
-
-
-def identify(store: NodeStore, asked: Intent, external_id: str = "inv-17", **changes: Any):
-    """Record that the client has signed the request."""
-    digest = asked.digest().hex()
-    record = SignedRequestRecord(digest, digest, now_ms() + DAY, "", CLIENT, external_id, "payments")
-    store.signed_requests.add(record := replace(record, **changes), now_ms())
-    return record
-
-
-def decided(store: NodeStore, asked: Intent, requester: VerifiedRequester = REQUESTER) -> str:
-    return decision_facts.explain_decided_payment(store, asked, requester, now_ms()).partition(":")[0]
 
 
 def warnings(store: NodeStore, asked: Intent, book: AddressBook = BOOK) -> list[str]:
     return request_warnings.list_warnings(store, asked, book)
-
-
-def pin_anchor(lone: Member, anchor: TrustAnchor) -> None:
-    lone.store.anchors.pin(
-        anchor, checked_how="telephone", pinned_by="tester", pinned_at=now_ms(), data_key=lone.data_key
-    )
 
 
 def test_only_a_holder_s_approval_marks_a_payment_for_other_requests_with_an_id(store) -> None:
@@ -198,7 +164,7 @@ def test_a_transaction_that_replaces_the_earlier_one_is_no_double_payment(store)
     faster = transaction(PAYEE, value=ETH, nonce=1).replace(
         (40 * 10**9).to_bytes(5), (50 * 10**9).to_bytes(5)
     )
-    assert find_double_payments(store, pay(1, sign=make_batch(faster, usdc_transfer()))) == []
+    assert find_double_payments(store, pay(1, sign=evm_batch(faster, usdc_transfer()))) == []
     assert "reports it as Failed" in find_double_payments(store, pay(2))[0]
 
 
@@ -238,15 +204,6 @@ def test_r30_only_signatures_are_suspended_after_a_restore_and_only_for_a_time(l
         assert take_snapshot(store, lone.data_key, request(type), rules()).restored == (type == "Sign")
 
 
-def change_book(store: NodeStore, book: AddressBook, *, attached: bool = True) -> None:
-    """Record a pending RoleChange, and after it a pending PolicyChange to this address book."""
-    new = replace(POLICY, book=book)
-    for text in new.encode_attachments() if attached else ():
-        store.attachments.add(text)
-    store.pending_changes.add(intent("RoleChange", request_id="1" * 32), "", "main")
-    store.pending_changes.add(intent("PolicyChange"), new.encode().decode(), "main")
-
-
 def changed_names(store: NodeStore, asked: Intent, book: AddressBook) -> list[str]:
     return [each.split("uses: ")[1].split(". The names")[0] for each in warnings(store, asked, book)]
 
@@ -268,7 +225,7 @@ FULL_BOOK = AddressBook(BOOK.payees, (*BOOK.tokens, COIN), (CONTRACT,))
 )
 def test_a_pending_change_names_exactly_the_changed_entries_that_a_request_uses(store, new, names) -> None:
     change_book(store, new)
-    assert changed_names(store, intent("Sign", sign=make_batch(usdc_transfer())), FULL_BOOK) == names
+    assert changed_names(store, intent("Sign", sign=evm_batch(usdc_transfer())), FULL_BOOK) == names
     assert changed_names(store, pay(1, SENDER), FULL_BOOK) == []
 
 
@@ -386,7 +343,7 @@ def test_a_node_without_an_anchor_has_a_snapshot_of_a_replacement_too(lone, stor
 
 def test_a_veto_marks_each_payment_and_each_message_whatever_its_fee_and_nonce(store) -> None:
     def signing(*messages: bytes) -> Intent:
-        return pay(1, sign=make_batch(*messages))
+        return pay(1, sign=evm_batch(*messages))
 
     allowance, text = abi_call("approve(address,uint256)", 7, 1), b"I owe you nothing"
     vetoed = signing(transaction(USDC, allowance), b"\0\1", text, transaction(PAYEE, value=ETH))
@@ -446,7 +403,7 @@ def test_facts_and_indexed_payments_keep_their_first_time_and_expire(store) -> N
     ],
 )
 def test_payments_calls_and_operations_with_an_amount_have_a_key_and_fees_have_none(message, count) -> None:
-    asked = pay(1, sign=make_batch(message))
+    asked = pay(1, sign=evm_batch(message))
     assert len(payment_keys(asked, asked.decoded_payloads[0])) == count
 
 

@@ -25,24 +25,28 @@ from signers.store.tables.requests import OPERATOR, RULE
 from tests.chains.call_builders import BOOK, SUPPLY_ENTRY, batch_of, supply
 from tests.chains.evm_builders import USDC_TEXT
 from tests.chains.psbt_builders import Coin, payment
-from tests.signers.checks import test_spending_limits as limits
-from tests.signers.checks.test_erase_verification import approve_on_node, verify
-from tests.signers.checks.test_governance_changes import record_governance_change
-from tests.signers.checks.test_recorded_decisions import (
+from tests.signers.checks import local_rules
+from tests.signers.checks.governance_steps import approve_on_node, record_governance_change, verify
+from tests.signers.checks.verdict_inputs import (
+    POLICY,
     SENDER,
+    STRICTER,
     change_book,
     decided,
     identify,
     pay,
+    pending,
     pin_anchor,
+    request,
+    rules,
     save,
+    vetoed,
 )
-from tests.signers.checks.test_verdict_conditions import POLICY, STRICTER, pending, request, rules, vetoed
 from tests.signers.vault_history import RULES, SIGNING, VAULT, VaultHistory, now_ms, refusal
-from tests.wire import builders
+from tests.wire import batch_builders, builders
 from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
 from tests.wire.signed_requests import evm_body, forwarded
-from tests.wire.signing import test_signed_request as signed
+from tests.wire.signing import request_samples
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, allowed_protocols
 from wire.intents.intent import MAX_LIFETIME_MS, Intent, RetiredSets
 from wire.intents.payloads import derive_items
@@ -296,7 +300,7 @@ def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its
     batch, now = batch_of(supply(5)), now_ms()
     asked = request(policy=replace(POLICY, book=BOOK), sign=batch, not_before=now, expires=now + DAY)
     uncounted = SUPPLY_ENTRY | {"arguments": SUPPLY_ENTRY["arguments"] | {"amount": "any"}}
-    local = limits.rules({"vaults": ["0" * 32], "calls": [uncounted]}, {"calls": [SUPPLY_ENTRY]})
+    local = local_rules.rules({"vaults": ["0" * 32], "calls": [uncounted]}, {"calls": [SUPPLY_ENTRY]})
     digest, record = save(store, asked.intent), identify(store, asked.intent)
     lone.checks.confirm(asked, local)
     (spent,) = store.payments.last_24_hours(builders.VAULT, now_ms(), "")
@@ -368,14 +372,14 @@ def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_
 
 
 def test_a_rule_lists_only_api_keys_and_never_repeats_another_value() -> None:
-    assert limits.rules({"requesters": ["*", f" 0x{'AB' * 32}"]}).rules[0].requesters == ("*", "ab" * 32)
+    assert local_rules.rules({"requesters": ["*", f" 0x{'AB' * 32}"]}).rules[0].requesters == ("*", "ab" * 32)
     with pytest.raises(NodeError, match=r"requesters\[0\]: must be"):
-        limits.rules({"requesters": ["secret"]})
+        local_rules.rules({"requesters": ["secret"]})
 
 
 def test_r35_the_first_valid_signed_request_stays_and_backs_only_one_intent(store, monkeypatch) -> None:
     monkeypatch.setattr(store, "now", lambda: NOW)
-    asked, copy = signed.INTENT, replace(signed.INTENT, nonce=bytes(32))
+    asked, copy = request_samples.INTENT, replace(request_samples.INTENT, nonce=bytes(32))
 
     def shown(text: str, to: Intent = asked) -> str:
         save(store, to)
@@ -384,16 +388,23 @@ def test_r35_the_first_valid_signed_request_stays_and_backs_only_one_intent(stor
 
     assert "no API client signed" in shown("")
     assert shown("{}") != shown("[") != shown("{}")
-    assert shown(valid := forwarded(signed.CREATED)) == f"API key {signed.CLIENT.key}, external_id inv-17"
+    assert (
+        shown(valid := forwarded(request_samples.CREATED))
+        == f"API key {request_samples.CLIENT.key}, external_id inv-17"
+    )
     assert "API key" in shown("{}")
     assert "already used for another intent" in shown(valid, copy)
 
 
 @pytest.mark.parametrize(("age", "verified"), [(DAY, True), (DAY + 1, False)])
 def test_r35_a_fee_bump_of_an_expired_request_counts_only_if_the_node_signed_that(store, age, verified):
-    first = signed.CLIENT.call(signed.PATH, evm_body(signed.PAYMENT), NOW - age)
-    text = forwarded(first, signed.CLIENT.call(signed.REPLACE, {"external_id": "inv-17"}, NOW))
-    bump = replace(signed.INTENT, sign=build_replacement_batch(signed.INTENT, None, call_off=False))
+    first = request_samples.CLIENT.call(request_samples.PATH, evm_body(request_samples.PAYMENT), NOW - age)
+    text = forwarded(
+        first, request_samples.CLIENT.call(request_samples.REPLACE, {"external_id": "inv-17"}, NOW)
+    )
+    bump = replace(
+        request_samples.INTENT, sign=build_replacement_batch(request_samples.INTENT, None, call_off=False)
+    )
     check_signed_request(store, bump, text, "")
     assert bool(load_requester(store, bump).api_key) == verified
     store.signed_requests.bind(store.signed_requests.get(bump.digest().hex()), "earlier")
@@ -465,13 +476,15 @@ def test_r35_a_cancellation_of_an_unsigned_transfer_cannot_take_another_payment_
 
 
 def test_r35_a_nonce_s_history_tells_payments_from_fillers_and_rules_from_holders(store) -> None:
-    both = pay(4, sign=limits.make_batch(*(each.sign.items[0].message for each in (pay(4), filler(5)))))
+    both = pay(
+        4, sign=batch_builders.evm_batch(*(each.sign.items[0].message for each in (pay(4), filler(5))))
+    )
     signatures = [(pay(1), RULE), (filler(1), RULE), (filler(2), RULE), (filler(3), OPERATOR), (both, RULE)]
     for asked, origin in signatures:
         record_signature(store, asked, origin)
     history = [astuple(load_nonce_history(store, pay(nonce, value=9))) for nonce in (1, 2, 3, 5)]
     assert history == [(True, False), (False, True), (False, False), (True, False)]
-    batch = limits.make_batch(*(pay(nonce, value=9).sign.items[0].message for nonce in (1, 2)))
+    batch = batch_builders.evm_batch(*(pay(nonce, value=9).sign.items[0].message for nonce in (1, 2)))
     assert astuple(load_nonce_history(store, pay(1, sign=batch))) == (True, True)
 
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from signers.checks.intent_checks import parse_intent
 from signers.errors import RefusalError
-from tests.signers.checks.test_type_rules import EVERY, proposal_of_kind
+from tests.signers.checks.governance_steps import EVERY, proposal_of_kind
 from tests.signers.vault_history import Proposal, VaultHistory
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.intents.intent import intent_digest

@@ -10,26 +10,29 @@ from signers.checks import local_policy
 from signers.checks.local_policy import parse_policy
 from signers.errors import NodeError
 from signers.workflow import request_status
-from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
-from tests.signers.checks.test_fee_limits import with_fee
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_spending_limits import ETH, URL, make_batch, rules, verdict, verdict_code
-from tests.signers.cli.test_commands import run_ok
+from tests.chains.evm_builders import ETH, transaction_with_fee, usdc_transfer
+from tests.signers.checks.client_requests import (
+    AUTO,
+    CLIENT,
+    FIRST,
+    RULE,
+    SECOND,
+    client_signed_request,
+    replacement_request,
+    unsigned_request,
+)
+from tests.signers.checks.local_rules import URL, rules, verdict
+from tests.signers.cli.running import run_ok
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_signing import sync_until_ended
-from tests.signers.world import now_ms
+from tests.signers.node_records import no_rule_message, stored_record, verdict_code
+from tests.signers.sign_requests import sync_until_ended
+from tests.signers.world import DAY, now_ms
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
-from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.intents.intent import IntentRequester
+from tests.wire.signed_requests import ApiClient, forwarded
 from wire.policy.address_book import AddressBook, NamedToken
 from wire.signing.fee_bump import build_replacement_batch
 
-CLIENT, DAY = ApiClient(), 24 * 3600 * 1000
-RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
-AUTO = (
-    f'version = 3\n{RULE}requesters = ["{CLIENT.key.upper()}"]\nper_day = {{ ETH = "9" }}\naction = "auto"\n'
-)
-FIRST, SECOND = (transaction(PAYEE, value=ETH, nonce=nonce) for nonce in (1, 2))
 DAILY = {"requesters": ["*"], "per_day": {"ETH": "1"}}
 
 
@@ -40,55 +43,25 @@ def vault(keyed):
     return keyed
 
 
-def unsigned_request(world, batch, client=CLIENT, **changes):
-    fields = {
-        "requester": IntentRequester("robot", "1", client.key),
-        "description": "",
-        "overlap_accepted": False,
-    }
-    return world.ask.sign(batch, **fields | changes)
-
-
-def client_signed_request(world, message, client=CLIENT, age=0, **fields):
-    request = unsigned_request(world, make_batch(message), client)
-    path = f"/vaults/{request.intent.vault_id}/requests"
-    # Two equal bodies within one millisecond would be one signed request.
-    body = evm_body(message, **fields, padding=request.digest)
-    request.calls = [client.call(path, body, now_ms() - age)]
-    request.signed_request = forwarded(*request.calls)
-    return request
-
-
-def replacement_request(world, request, *, call_off=False):
-    later = unsigned_request(world, build_replacement_batch(request.intent, None, call_off=call_off))
-    body = {"external_id": "inv-17", "call_off": call_off}
-    later.calls = [
-        *request.calls,
-        CLIENT.call(f"/requests/{request.intent.request_id}/replace", body, now_ms()),
-    ]
-    later.signed_request = forwarded(*later.calls)
-    return later
-
-
-def refusal(world, request):
-    world.sync("a")
-    assert verdict_code(world, request) == "no_rule"
-    return stored_record(world, request).message
-
-
 def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
-    assert "no API client signed the request" in refusal(vault, unsigned_request(vault, make_batch(FIRST)))
-    assert f"API key {ApiClient(2).key}" in refusal(vault, client_signed_request(vault, FIRST, ApiClient(2)))
-    assert "external_id: is required" in refusal(vault, client_signed_request(vault, FIRST, external_id=None))
-    assert "had expired" in refusal(vault, client_signed_request(vault, FIRST, age=DAY))
+    assert "no API client signed the request" in no_rule_message(
+        vault, unsigned_request(vault, evm_batch(FIRST))
+    )
+    assert f"API key {ApiClient(2).key}" in no_rule_message(
+        vault, client_signed_request(vault, FIRST, ApiClient(2))
+    )
+    assert "external_id: is required" in no_rule_message(
+        vault, client_signed_request(vault, FIRST, external_id=None)
+    )
+    assert "had expired" in no_rule_message(vault, client_signed_request(vault, FIRST, age=DAY))
     good = client_signed_request(vault, FIRST)
-    swapped = unsigned_request(vault, make_batch(SECOND))
+    swapped = unsigned_request(vault, evm_batch(SECOND))
     swapped.signed_request = good.signed_request
-    assert "sign: differs" in refusal(vault, swapped)
+    assert "sign: differs" in no_rule_message(vault, swapped)
     assert (verdict_code(vault, good), stored_record(vault, good).verdict) == ("", "auto")
     shown = re.sub(r"\n +", "", request_status.full_description(vault.store("a"), stored_record(vault, good)))
     assert f"verified     API key {CLIENT.key}, external_id inv-17" in shown
-    elsewhere = unsigned_request(vault, make_batch(SECOND), organisation_id="another")
+    elsewhere = unsigned_request(vault, evm_batch(SECOND), organisation_id="another")
     elsewhere.signed_request = client_signed_request(vault, SECOND).signed_request
     vault.sync("a")
     assert stored_record(vault, elsewhere).verdict == "refused"
@@ -98,9 +71,9 @@ def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
     first = client_signed_request(vault, FIRST)
     vault.sync("a")
     vault.nodes["a"].reject(stored_record(vault, first), "not this one")
-    copy = unsigned_request(vault, make_batch(FIRST))
+    copy = unsigned_request(vault, evm_batch(FIRST))
     copy.signed_request = first.signed_request
-    assert "already used for another intent" in refusal(vault, copy)
+    assert "already used for another intent" in no_rule_message(vault, copy)
 
 
 @pytest.mark.parametrize("veto", ["reject", "withdraw"])
@@ -109,7 +82,9 @@ def test_r35_a_vetoed_payment_does_not_return_as_a_retry_of_its_client(vault, ve
     first = client_signed_request(vault, FIRST)
     vault.sync("a")
     getattr(vault.nodes["a"], veto)(stored_record(vault, first), "not this one")
-    assert "a holder rejected the same payments" in refusal(vault, client_signed_request(vault, FIRST))
+    assert "a holder rejected the same payments" in no_rule_message(
+        vault, client_signed_request(vault, FIRST)
+    )
     corrected, renamed = (
         client_signed_request(vault, SECOND),
         client_signed_request(vault, FIRST, external_id="inv-18"),
@@ -130,9 +105,9 @@ def test_r35_an_external_id_pays_once_across_restarts_and_fees_can_rise(vault):
     assert again.state != SUCCEEDED
     assert (
         f"different payments or nonces for the same `external_id`, in request {first.intent.request_id}"
-        in refusal(vault, again)
+        in no_rule_message(vault, again)
     )
-    assert "different payments" in refusal(vault, replacement_request(vault, again))
+    assert "different payments" in no_rule_message(vault, replacement_request(vault, again))
     bumped = replacement_request(vault, first)
     for request in (
         bumped,
@@ -156,7 +131,7 @@ def test_r35_two_payments_of_one_external_id_at_once_are_not_both_signed(vault):
 @pytest.mark.paired
 def test_r35_a_replacement_revives_no_expired_request_that_this_node_did_not_sign(vault):
     old = client_signed_request(vault, FIRST, age=2 * DAY)
-    assert "replaces an expired request" in refusal(vault, replacement_request(vault, old))
+    assert "replaces an expired request" in no_rule_message(vault, replacement_request(vault, old))
     sync_until_ended(vault, client_signed_request(vault, FIRST))
     late = unsigned_request(vault, build_replacement_batch(old.intent, 10, call_off=False))
     bump = CLIENT.call("/requests/1/replace", {"external_id": "inv-17", "rise": 10}, now_ms())
@@ -167,9 +142,9 @@ def test_r35_a_replacement_revives_no_expired_request_that_this_node_did_not_sig
 
 def test_made_up_signed_requests_do_not_fill_the_store(vault):
     for _ in range(3):
-        request = unsigned_request(vault, make_batch(FIRST))
+        request = unsigned_request(vault, evm_batch(FIRST))
         request.signed_request = "{}"
-        refusal(vault, request)
+        no_rule_message(vault, request)
         request.state = "Cancelled"
         vault.store("a").database.execute("DELETE FROM requests WHERE digest = ?", (request.digest,))
     assert vault.store("a").database.rows("SELECT COUNT(*) FROM signed_requests") == [(1,)]
@@ -177,9 +152,9 @@ def test_made_up_signed_requests_do_not_fill_the_store(vault):
 
 def test_requests_without_a_verified_requester_fit_rules_for_anybody():
     named = {"requesters": [CLIENT.key]}
-    assert verdict(make_batch(usdc_transfer()), named).startswith("no_rule")
-    assert verdict(make_batch(usdc_transfer()), named, {"action": "ask"}) == "ask"
-    assert verdict(make_batch(usdc_transfer()), {"requesters": [CLIENT.key, "*"]}) == "auto"
+    assert verdict(evm_batch(usdc_transfer()), named).startswith("no_rule")
+    assert verdict(evm_batch(usdc_transfer()), named, {"action": "ask"}) == "ask"
+    assert verdict(evm_batch(usdc_transfer()), {"requesters": [CLIENT.key, "*"]}) == "auto"
     assert not rules(named, {}).find_unreachable_rules("")
     assert (
         rules({}, named).find_unreachable_rules("").keys()
@@ -226,13 +201,13 @@ def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
     assert not rules(
         texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=3
     ).find_unreachable_rules("")
-    assert verdict(make_batch(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
-    assert "anything other than plain text messages" in verdict(make_batch(usdc_transfer()), texts)
+    assert verdict(evm_batch(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
+    assert "anything other than plain text messages" in verdict(evm_batch(usdc_transfer()), texts)
 
 
 def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
     book, rule = AddressBook((), (NamedToken("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
-    wanted = local_policy.RuleInput(intent("Sign", sign=make_batch(with_fee(ETH, chain=5))), book)
+    wanted = local_policy.RuleInput(intent("Sign", sign=evm_batch(transaction_with_fee(ETH, chain=5))), book)
     assert rules(rule, version=2).rules[0].limits_allow(wanted)
     assert not rules(rule, version=3).rules[0].limits_allow(wanted)
     assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].limits_allow(wanted)

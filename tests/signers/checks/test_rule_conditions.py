@@ -21,20 +21,30 @@ from tests.chains.call_builders import (
     OWN,
     POOL,
     SAVINGS,
+    SPONSORED,
     STRANGER,
     SUPPLY_ENTRY,
     WETH,
+    WRAP,
     batch_of,
     call,
     encode,
     login,
+    savings,
     supply,
     user_operation,
 )
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC_TEXT, transaction, usdc_transfer
-from tests.signers.checks.test_call_rules import SPONSORED, WRAP, savings, through_safe
-from tests.signers.checks.test_fee_limits import with_fee
-from tests.signers.checks.test_spending_limits import ETH, HOUR, MIDNIGHT, URL, rules
+from tests.chains.evm_builders import (
+    ETH,
+    PAYEE,
+    PAYEE_TEXT,
+    USDC_TEXT,
+    transaction,
+    transaction_with_fee,
+    usdc_transfer,
+)
+from tests.chains.safe_builders import through_safe
+from tests.signers.checks.local_rules import HOUR, MIDNIGHT, URL, rules
 from tests.wire.builders import intent
 from wire.codec.fields import FieldReader
 from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient
@@ -163,7 +173,7 @@ TO_PAYEE = f"to payroll ({PAYEE_TEXT})"
         ),
         (facts(savings("deposit"), book=NO_ASSET), [DAYTIME], "08:00:00 UTC"),
         (
-            facts(PAY, with_fee(ETH)),
+            facts(PAY, transaction_with_fee(ETH)),
             [MOST | {"most": {"ETH": "9"}}],
             "1 ETH in one transaction: the limit is 0.03 ETH. Send the request again"
             " with a lower fee, or raise `fee` in the rule",
@@ -310,7 +320,7 @@ def test_a_coin_without_a_default_fee_is_bound_by_another_limit_until_the_rule_s
 
 
 def test_release_0_2_0_limited_only_the_fees_that_a_rule_named() -> None:
-    costly = facts(with_fee(ETH))
+    costly = facts(transaction_with_fee(ETH))
     assert rule(MOST).allows_all_fees(costly.as_of(2))
     assert not rule(MOST).allows_all_fees(costly)
     assert not rule(MOST, {"fee": {}}).allows_all_fees(costly.as_of(2))

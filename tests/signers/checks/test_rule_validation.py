@@ -7,10 +7,12 @@ import pytest
 
 from signers.checks.rule_input import RuleInput
 from signers.errors import NodeError
-from tests.chains.evm_builders import PAYEE, transaction
-from tests.signers.checks.test_known_thefts import NEW_OWNER, OWNER_TEXT, safe_transaction, typed_data_batch
-from tests.signers.checks.test_spending_limits import ETH, make_batch, rules, verdict
+from tests.chains.eip712_builders import OWNER_TEXT, safe_transaction
+from tests.chains.evm_builders import ETH, PAYEE, transaction
+from tests.chains.safe_builders import NEW_OWNER
+from tests.signers.checks.local_rules import rules, verdict
 from tests.signers.vault_history import VaultHistory, refusal
+from tests.wire.batch_builders import evm_batch, typed_data_batch
 from tests.wire.builders import intent
 
 PAYROLL = {"to": ["payroll"], "most": {"ETH": "1"}}
@@ -58,11 +60,11 @@ def test_a_rule_without_requesters_still_matches_its_other_types() -> None:
 
 def test_r35_a_payment_above_the_limit_of_a_rule_goes_to_the_next_rule() -> None:
     for value, action in ((ETH // 2, "auto"), (2 * ETH, "ask")):
-        assert verdict(make_batch(transaction(PAYEE, value=value)), PAYROLL, {"action": "ask"}) == action
+        assert verdict(evm_batch(transaction(PAYEE, value=value)), PAYROLL, {"action": "ask"}) == action
 
 
 def test_r35_a_payment_outside_the_hours_of_a_rule_goes_to_the_next_rule() -> None:
-    batch = make_batch(transaction(PAYEE, value=1))
+    batch = evm_batch(transaction(PAYEE, value=1))
     for hours, action in (("00:00-01:00", "auto"), ("08:00-18:00", "ask")):
         assert verdict(batch, {"hours": hours}, {"action": "ask"}) == action
 
@@ -78,7 +80,7 @@ def test_a_refusal_says_why_no_rule_matches() -> None:
     owner_change = typed_data_batch(safe_transaction(OWNER_TEXT, NEW_OWNER))
     assert "who controls a Safe" in verdict(owner_change, {})
     assert "denied by default" in verdict(owner_change, {"types": ["Refresh"]})
-    assert "cannot be decoded" in verdict(make_batch(b"\xff"), {})
+    assert "cannot be decoded" in verdict(evm_batch(b"\xff"), {})
 
 
 def test_the_minimum_threshold_applies_to_the_new_group_and_not_to_its_source(vault: VaultHistory) -> None:

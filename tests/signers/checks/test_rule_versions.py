@@ -17,13 +17,14 @@ from signers.errors import NodeError, RefusalError
 from tests.campaigns.releases import RELEASES, extract
 from tests.chains import call_builders as calls
 from tests.chains import library_transactions as library
-from tests.chains.decoders.test_effects import SAFE, TO, safe_exec_call
-from tests.chains.decoders.test_tron import tron_call
-from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction, usdc_transfer
+from tests.chains.decoders.tron_samples import tron_call
+from tests.chains.evm_builders import ETH, PAYEE, USDC, abi_call, transaction, usdc_transfer
 from tests.chains.library_transactions import library_batch
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
-from tests.signers.checks.test_spending_limits import ETH, URL, make_batch
-from tests.signers.cli.test_commands import run_ok
+from tests.chains.safe_builders import SAFE, TO, safe_exec_call
+from tests.signers.checks.local_rules import ASK, NODE, URL, rules_document
+from tests.signers.cli.running import run_ok
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
@@ -42,7 +43,6 @@ NAMES = [each.name for each in (*BOOK.payees, *BOOK.contracts)]
 MOST = dict.fromkeys(("SOL", "USDC", "PYUSD", "TRX", "USDT", "ATOM", "ETH", "BTC"), "20000") | {"BTC": "2"}
 LISTED = {"to": NAMES, "most": MOST}
 SAFEGUARDS = {"requesters": ["*"], "per_day": MOST, "fee": {"ATOM": "1"}}
-ASK, NODE = {"action": "ask"}, {"action": "node"}
 MEMO, COSMOS_MEMO = library_batch("solana: deposit"), library_batch("cosmos: deposit")
 # An unknown chain, the networks of release 0.3.0, and some of each kind that release 0.4.0 added.
 _CHAIN_IDS = [777, 1, 10, 56, 100, 137, 8453, 42161, 43114, 59144, 5000, 11155111, 97, 31337]
@@ -52,12 +52,12 @@ REQUESTS = {
     **{name: library_batch(name) for name in library.MESSAGES},
     **OVERSTATED,
     **UNDERSTATED,
-    **{f"coin of chain {id}": make_batch(transaction(PAYEE, value=ETH, chain=id)) for id in _CHAIN_IDS},
+    **{f"coin of chain {id}": evm_batch(transaction(PAYEE, value=ETH, chain=id)) for id in _CHAIN_IDS},
     "tron: prefixed address": SignBatch(
         "ecdsa", "sha256", (BatchItem(tron_call(_PREFIXED, b"A" + b"\6" * 20), library.PATH),)
     ),
-    "token": make_batch(usdc_transfer()),
-    "suffix": make_batch(
+    "token": evm_batch(usdc_transfer()),
+    "suffix": evm_batch(
         transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 1) + b"\7")
     ),
     "wrap": calls.batch_of(calls.call(calls.WETH, "deposit()", value=ETH)),
@@ -65,11 +65,6 @@ REQUESTS = {
     "user operation": calls.batch_of(calls.user_operation()),
     "login": calls.batch_of(calls.login()),
 }
-
-
-def document(version, *rules, **top):
-    base = {"types": ["Sign"], "vaults": ["*"], "action": "auto"}
-    return {"version": version, "rule": [base | each for each in rules], **top}
 
 
 def match(batch, file, book=BOOK):
@@ -105,25 +100,25 @@ def decide(batch, file, book=BOOK):
 def test_r35_memos_and_operations_match_from_version_3_on(name, action):
     rule = LISTED | SAFEGUARDS | {"action": action}
     with pytest.raises(RefusalError, match=r"rules of version 2 do not know: .* write version = 3"):
-        match(REQUESTS[name], document(2, rule))
-    assert decide(REQUESTS[name], document(2, rule, ASK)) == ("ask", 0)
-    assert decide(REQUESTS[name], document(2, rule, LISTED | ASK)) == ("ask", 0)
+        match(REQUESTS[name], rules_document(2, rule))
+    assert decide(REQUESTS[name], rules_document(2, rule, ASK)) == ("ask", 0)
+    assert decide(REQUESTS[name], rules_document(2, rule, LISTED | ASK)) == ("ask", 0)
     for version in (3, 4):
-        assert decide(REQUESTS[name], document(version, rule)) == (action, 0)
+        assert decide(REQUESTS[name], rules_document(version, rule)) == (action, 0)
 
 
 def test_r35_older_files_still_sign_what_they_signed():
     for name in ("token", "coin of chain 1"):
-        assert decide(REQUESTS[name], document(2, LISTED)) == ("auto", 0)
-    assert decide(COSMOS_MEMO, document(2, {})) == ("auto", 0)
-    assert decide(MEMO, document(1, {})) == ("auto", 0)
+        assert decide(REQUESTS[name], rules_document(2, LISTED)) == ("auto", 0)
+    assert decide(COSMOS_MEMO, rules_document(2, {})) == ("auto", 0)
+    assert decide(MEMO, rules_document(1, {})) == ("auto", 0)
 
 
 def test_r35_rules_without_limits_do_not_sign_more():
-    assert decide(MEMO, document(2, {})) is None
+    assert decide(MEMO, rules_document(2, {})) is None
     # Release 0.2.0 saw a DELEGATECALL in this batch.
-    assert decide(REQUESTS["Safe 1.5.0"], document(1, {})) is None
-    assert decide(REQUESTS["Safe 1.5.0"], document(1, {"bare_digests": True})) == ("auto", 0)
+    assert decide(REQUESTS["Safe 1.5.0"], rules_document(1, {})) is None
+    assert decide(REQUESTS["Safe 1.5.0"], rules_document(1, {"bare_digests": True})) == ("auto", 0)
 
 
 @pytest.mark.parametrize(
@@ -136,25 +131,25 @@ def test_r35_rules_without_limits_do_not_sign_more():
     ],
 )
 def test_r35_a_request_never_falls_to_a_more_permissive_rule(first, expected):
-    file = document(2, LISTED | first, {})
+    file = rules_document(2, LISTED | first, {})
     assert decide(COSMOS_MEMO, file) == expected
     # The first rule matched a payment from an unlisted Safe in release 0.2.0, and no longer does.
-    assert decide(make_batch(transaction(SAFE, safe_exec_call(TO, b"", value=ETH))), file) == expected
+    assert decide(evm_batch(transaction(SAFE, safe_exec_call(TO, b"", value=ETH))), file) == expected
 
 
 def test_r35_the_rule_that_matched_before_keeps_its_delay_and_threshold():
-    expensive = make_batch(replace(EvmTransaction.parse(usdc_transfer()), gas_price=10**13).encode())
-    assert decide(expensive, document(2, LISTED | {"delay": 60}, {})) == ("auto", 60)
+    expensive = evm_batch(replace(EvmTransaction.parse(usdc_transfer()), gas_price=10**13).encode())
+    assert decide(expensive, rules_document(2, LISTED | {"delay": 60}, {})) == ("auto", 60)
     with pytest.raises(RefusalError, match="minimum_threshold = 9"):
-        match(MEMO, document(2, LISTED, ASK | {"minimum_threshold": 9}))
+        match(MEMO, rules_document(2, LISTED, ASK | {"minimum_threshold": 9}))
 
 
 def test_r35_a_passkey_alone_does_not_approve_more():
     alone = {"passkey_alone": ["Sign"]}
-    assert decide(MEMO, document(2, LISTED | ASK, **alone)) == ("node", 0)
-    assert decide(MEMO, document(2, LISTED | ASK, NODE, **alone)) == ("node", 0)
-    assert decide(MEMO, document(2, ASK, **alone)) == ("ask", 0)
-    assert decide(MEMO, document(3, LISTED | ASK, **alone)) == ("ask", 0)
+    assert decide(MEMO, rules_document(2, LISTED | ASK, **alone)) == ("node", 0)
+    assert decide(MEMO, rules_document(2, LISTED | ASK, NODE, **alone)) == ("node", 0)
+    assert decide(MEMO, rules_document(2, ASK, **alone)) == ("ask", 0)
+    assert decide(MEMO, rules_document(3, LISTED | ASK, **alone)) == ("ask", 0)
 
 
 def test_r35_calls_and_logins_keep_working_in_version_2():
@@ -162,9 +157,9 @@ def test_r35_calls_and_logins_keep_working_in_version_2():
     supply = calls.encode(calls.SUPPLY, calls.USDC_TEXT, 10**6, calls.ACCOUNT, 0)
     by_account = calls.user_operation(calls.execute(calls.POOL, 0, supply))
     for contents in ([calls.supply()], [calls.supply(), usdc_transfer(1)], [by_account]):
-        assert decide(calls.batch_of(*contents), document(2, rule)) == ("auto", 0)
-    assert decide(REQUESTS["login"], document(2, {"logins": ["app.example.com"]})) == ("auto", 0)
-    assert decide(MEMO, document(2, rule)) is None
+        assert decide(calls.batch_of(*contents), rules_document(2, rule)) == ("auto", 0)
+    assert decide(REQUESTS["login"], rules_document(2, {"logins": ["app.example.com"]})) == ("auto", 0)
+    assert decide(MEMO, rules_document(2, rule)) is None
 
 
 @pytest.mark.parametrize("action", ["auto", "passkey"])
@@ -181,44 +176,52 @@ def test_r35_calls_and_logins_keep_working_in_version_2():
 def test_r35_the_forms_of_release_0_4_0_match_from_version_4_on(name, action):
     rule = LISTED | SAFEGUARDS | {"action": action}
     with pytest.raises(RefusalError, match="write version = 4"):
-        match(REQUESTS[name], document(3, rule))
-    assert decide(REQUESTS[name], document(3, rule, ASK)) == ("ask", 0)
-    assert decide(REQUESTS[name], document(4, rule)) == (action, 0)
+        match(REQUESTS[name], rules_document(3, rule))
+    assert decide(REQUESTS[name], rules_document(3, rule, ASK)) == ("ask", 0)
+    assert decide(REQUESTS[name], rules_document(4, rule)) == (action, 0)
 
 
 def test_r35_a_new_coin_matches_from_version_4_on_unless_the_address_book_names_it():
     book = replace(BOOK, tokens=(*BOOK.tokens, NamedToken("chain 59144", "", "ETH", 18)))
     batch = REQUESTS["coin of chain 59144"]
-    assert [decide(batch, document(each, SAFEGUARDS)) for each in (2, 3, 4)] == [None, None, ("auto", 0)]
-    assert [decide(batch, document(each, SAFEGUARDS), book) for each in (2, 3)] == [("auto", 0)] * 2
+    assert [decide(batch, rules_document(each, SAFEGUARDS)) for each in (2, 3, 4)] == [
+        None,
+        None,
+        ("auto", 0),
+    ]
+    assert [decide(batch, rules_document(each, SAFEGUARDS), book) for each in (2, 3)] == [("auto", 0)] * 2
 
 
 def test_r35_a_test_coin_has_limits_of_its_own():
     batch, limit = REQUESTS["coin of chain 11155111"], {"testETH": "2"}
-    assert decide(batch, document(4, SAFEGUARDS)) is None
+    assert decide(batch, rules_document(4, SAFEGUARDS)) is None
     rule = SAFEGUARDS | {"per_day": limit, "fee": limit}
-    assert [decide(batch, document(each, rule)) for each in (3, 4)] == [None, ("auto", 0)]
-    assert decide(REQUESTS["coin of chain 1"], document(4, rule)) is None
-    assert not parse_policy(document(4, rule), URL).rules[0].explain_never_matches([BOOK])
+    assert [decide(batch, rules_document(each, rule)) for each in (3, 4)] == [None, ("auto", 0)]
+    assert decide(REQUESTS["coin of chain 1"], rules_document(4, rule)) is None
+    assert not parse_policy(rules_document(4, rule), URL).rules[0].explain_never_matches([BOOK])
 
 
 @pytest.mark.parametrize(("version", "delay"), [(2, 60), (3, 60), (4, 0)])
 def test_r35_a_higher_count_does_not_drop_a_request_to_a_more_permissive_rule(version, delay):
     # Only with the fee for several signatures does this payment of 125 TRX exceed the first rule.
-    file = document(version, SAFEGUARDS | {"most": {"TRX": "127"}, "delay": 60}, SAFEGUARDS)
+    file = rules_document(version, SAFEGUARDS | {"most": {"TRX": "127"}, "delay": 60}, SAFEGUARDS)
     assert decide(REQUESTS["tron: deposit without a memo"], file) == ("auto", delay)
     # Only with an earlier payment on Linea does this payment exceed the first rule.
-    file = document(version, SAFEGUARDS | {"per_day": {"ETH": "2"}, "delay": 60}, SAFEGUARDS)
+    file = rules_document(version, SAFEGUARDS | {"per_day": {"ETH": "2"}, "delay": 60}, SAFEGUARDS)
     earlier, asked = (intent("Sign", sign=REQUESTS[f"coin of chain {id}"]) for id in (59144, 1))
     request = RuleInput(asked, BOOK, spent=RuleInput(earlier, BOOK).payments)
     assert parse_policy(file, URL).rule_for(request).delay == delay
 
 
 def test_only_a_demo_rule_with_bare_digests_signs_anything_in_version_4():
-    anything, undecoded = {"bare_digests": True}, RuleInput(intent("Sign", sign=make_batch(b"\0\1")))
+    anything, undecoded = {"bare_digests": True}, RuleInput(intent("Sign", sign=evm_batch(b"\0\1")))
     local = "http://127.0.0.1:8000"
-    assert parse_policy(document(4, anything, demo=True), local).rule_for(undecoded).action == "auto"
-    for file in (document(4, anything), document(4, {}, demo=True), document(3, anything, demo=True)):
+    assert parse_policy(rules_document(4, anything, demo=True), local).rule_for(undecoded).action == "auto"
+    for file in (
+        rules_document(4, anything),
+        rules_document(4, {}, demo=True),
+        rules_document(3, anything, demo=True),
+    ):
         with pytest.raises(NodeError, match="requesters"):
             parse_policy(file, local)
 
@@ -263,17 +266,17 @@ def released_actions(release, folder, files, book, batches):
 
 _STRICTER_FIRST = (ASK, NODE, {"delay": 60}, {"action": "passkey"})
 OLD_FILES = [
-    document(1, {}),
-    document(2, {}),
-    document(2, {"most": MOST}),
-    document(2, LISTED),
-    document(2, LISTED | {"action": "passkey"}),
-    *(document(2, LISTED | first, {}) for first in _STRICTER_FIRST),
+    rules_document(1, {}),
+    rules_document(2, {}),
+    rules_document(2, {"most": MOST}),
+    rules_document(2, LISTED),
+    rules_document(2, LISTED | {"action": "passkey"}),
+    *(rules_document(2, LISTED | first, {}) for first in _STRICTER_FIRST),
 ]
 FILES_OF_VERSION_3 = [
-    document(3, SAFEGUARDS),
-    document(3, LISTED | SAFEGUARDS),
-    *(document(3, LISTED | first, SAFEGUARDS) for first in (ASK, {"action": "passkey"})),
+    rules_document(3, SAFEGUARDS),
+    rules_document(3, LISTED | SAFEGUARDS),
+    *(rules_document(3, LISTED | first, SAFEGUARDS) for first in (ASK, {"action": "passkey"})),
 ]
 
 

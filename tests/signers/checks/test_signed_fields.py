@@ -10,18 +10,19 @@ from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from signers.checks.local_policy import parse_policy
 from signers.checks.rule_input import RuleInput
 from signers.errors import RefusalError
-from tests.signers.checks.test_requesters import (
+from tests.signers.checks.client_requests import (
     AUTO,
     CLIENT,
     FIRST,
+    PAYMENT,
+    Transfers,
     client_signed_request,
-    refusal,
     unsigned_request,
 )
-from tests.signers.checks.test_rule_versions import ASK, document
-from tests.signers.checks.test_spending_limits import URL, make_batch
-from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.checks.local_rules import ASK, URL, rules_document
+from tests.signers.node_records import no_rule_message
 from tests.signers.world import GROUP, now_ms
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
 from tests.wire.signed_requests import forwarded
 from wire.signing.fee_bump import build_replacement_batch
@@ -55,9 +56,11 @@ def bump(world, request, path="1", **body):
 def test_r35_only_the_group_that_the_client_expects_pays_a_transfer(keyed, version):
     transfers = GroupTransfers(keyed, RULES[version])
     transfers.query = f"expected_group_id={uuid.uuid4()}"
-    assert "target_group_id: differs" in refusal(keyed, transfers.present(PAYMENT, transfers.create()))
+    assert "target_group_id: differs" in no_rule_message(
+        keyed, transfers.present(PAYMENT, transfers.create())
+    )
     both = transfers.create(target_group_id=GROUP)
-    assert "target_group_id: differs" in refusal(keyed, transfers.present(PAYMENT, both))
+    assert "target_group_id: differs" in no_rule_message(keyed, transfers.present(PAYMENT, both))
     transfers.query = f"expected_group_id={GROUP}"
     created = transfers.create()
     assert transfers.is_signed(transfers.present(PAYMENT, created))
@@ -68,7 +71,7 @@ def test_r35_only_the_group_that_the_client_expects_pays_a_transfer(keyed, versi
 def test_r35_version_4_requires_the_group(keyed):
     transfers = Transfers(keyed, RULES[4])
     for request in (transfers.present(PAYMENT, transfers.create()), client_signed_request(keyed, FIRST)):
-        assert "needs the API client to sign `target_group_id`" in refusal(keyed, request)
+        assert "needs the API client to sign `target_group_id`" in no_rule_message(keyed, request)
     assert transfers.is_signed(transfers.present(PAYMENT, transfers.create(target_group_id=GROUP)))
 
 
@@ -79,14 +82,16 @@ def test_r35_a_fee_bump_applies_only_to_the_request_that_it_names(keyed, version
     assert transfers.is_signed(first)
     cancellation = CLIENT.call("/requests/0/replace", {"external_id": "inv-17", "call_off": True}, now_ms())
     # The client bumps its cancellation, and the coordinator applies that to the payment.
-    assert "replaces_hash: differs" in refusal(keyed, bump(keyed, first, replaces_hash=hash_of(cancellation)))
+    assert "replaces_hash: differs" in no_rule_message(
+        keyed, bump(keyed, first, replaces_hash=hash_of(cancellation))
+    )
     assert transfers.is_signed(bump(keyed, first, replaces_hash=hash_of(first.calls[0])))
     unnamed = bump(keyed, first)
     if version == 3:
         assert transfers.is_signed(unnamed)
     else:
-        assert "`replaces_hash`" in refusal(keyed, unnamed)
-        assert "`replaces_hash`" in refusal(
+        assert "`replaces_hash`" in no_rule_message(keyed, unnamed)
+        assert "`replaces_hash`" in no_rule_message(
             keyed, bump(keyed, unnamed, "2", replaces_hash=hash_of(unnamed.calls[1]))
         )
 
@@ -101,10 +106,9 @@ def test_r35_a_fee_bump_applies_only_to_the_request_that_it_names(keyed, version
     ],
 )
 def test_version_4_refuses_the_old_ecdsa_protocol_unless_it_allows_it(version, entries, is_allowed):
-    policy = parse_policy(document(version, ASK, **entries), URL)
+    policy = parse_policy(rules_document(version, ASK, **entries), URL)
     new, old = (
-        RuleInput(intent("Sign", sign=make_batch(FIRST), protocol=each))
-        for each in (SIGN_ECDSA, SIGN_ECDSA_1)
+        RuleInput(intent("Sign", sign=evm_batch(FIRST), protocol=each)) for each in (SIGN_ECDSA, SIGN_ECDSA_1)
     )
     assert policy.rule_for(new)
     if is_allowed:

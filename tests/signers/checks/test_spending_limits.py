@@ -3,89 +3,68 @@ R35).
 """
 
 import time
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from chains.solana_token_account import derive_token_account
-from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.checks.rule_input import RuleInput
-from signers.errors import NodeError, RefusalError
+from signers.errors import NodeError
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from signers.workflow.request_status import status_line, waits_for_holder
-from tests.chains.decoders.test_effects import OTHER, SAFE, SAFE_TEXT, TO, safe_exec_call
-from tests.chains.decoders.test_solana import FOUR, TO_A_PERSON, TOKENS, TWO
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
-from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
+from tests.chains.decoders.solana_samples import FOUR, TO_A_PERSON, TOKENS, TWO
+from tests.chains.evm_builders import (
+    BOOK,
+    ETH,
+    PAYEE,
+    PAYEE_TEXT,
+    USDC,
+    abi_call,
+    transaction,
+    usdc_transfer,
+)
+from tests.chains.safe_builders import OTHER, SAFE, SAFE_TEXT, TO, safe_exec_call
+from tests.signers.checks.local_rules import DAILY, HOUR, MIDNIGHT, rules, verdict
+from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
+from tests.signers.node_records import verdict_code
+from tests.signers.sign_requests import pay, sync_until_ended
 from tests.signers.vault_history import VaultHistory, now_ms, refusal
-from tests.signers.workflow.test_signing import sync_until_ended
 from tests.signers.world import ASK_POLICY, World
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.signing.conflict_keys import conflict_keys
 from wire.votes.approval import APPROVE, NodeApproval
 
-URL = "https://quorate.example.com"
-ETH, GWEI = 10**18, 10**9
-# 2026-12-20 00:00 UTC.
-MIDNIGHT = 1_797_724_800_000
-HOUR = 3600 * 1000
 TO_PAYROLL = {"to": ["payroll"], "most": {"USDC": "12500", "ETH": "0.01"}}
 
 
-def rules(*entries: dict[str, Any], version: int = 2) -> LocalPolicy:
-    base = {"types": ["Sign"], "vaults": ["*"], "action": "auto"}
-    return parse_policy({"version": version, "rule": [base | each for each in entries]}, URL)
-
-
-def make_batch(*messages: bytes, hash: str = "keccak256") -> SignBatch:
-    return SignBatch("ecdsa", hash, tuple(BatchItem(each, (0, 1)) for each in messages))
-
-
-def verdict(
-    batch: SignBatch,
-    *entries: dict[str, Any],
-    at: int = 0,
-    day: Sequence[SignedPayment] = (),
-    book: AddressBook = BOOK,
-    version: int = 2,
-) -> str:
-    """The action of the rule that fits, or why none does. The rules need no safeguards in any version."""
-    asked = intent("Sign", sign=batch)
-    try:
-        wanted = RuleInput(asked, book, MIDNIGHT + at, load_recent_payments=lambda: day)
-        return replace(rules(*entries), version=version).rule_for(wanted).action
-    except RefusalError as refusal:
-        return f"{refusal.code}: {refusal.message}"
-
-
 def test_r35_a_rule_pays_whom_and_how_much_it_names() -> None:
-    assert verdict(make_batch(usdc_transfer()), TO_PAYROLL) == "auto"
-    above = verdict(make_batch(usdc_transfer(12_500_000_001)), TO_PAYROLL)
+    assert verdict(evm_batch(usdc_transfer()), TO_PAYROLL) == "auto"
+    above = verdict(evm_batch(usdc_transfer(12_500_000_001)), TO_PAYROLL)
     assert above == (
         f"no_rule: no rule in policy.toml allows paying 12,500.000001 USDC to payroll ({PAYEE_TEXT}):"
         " the highest limit is 12,500 USDC"
     )
     # Two together are one request.
-    assert "25,000 USDC" in verdict(make_batch(usdc_transfer(), usdc_transfer()), TO_PAYROLL)
+    assert "25,000 USDC" in verdict(evm_batch(usdc_transfer(), usdc_transfer()), TO_PAYROLL)
     stranger = transaction(USDC, abi_call("transfer(address,uint256)", 7, 1))
     assert (
-        verdict(make_batch(stranger), TO_PAYROLL)
+        verdict(evm_batch(stranger), TO_PAYROLL)
         == f"no_rule: no rule in policy.toml allows payments to 0x{7:040}"
     )
-    assert verdict(make_batch(usdc_transfer(), stranger), TO_PAYROLL).startswith("no_rule")
+    assert verdict(evm_batch(usdc_transfer(), stranger), TO_PAYROLL).startswith("no_rule")
     # On another chain the address may be anybody's.
     limits = TO_PAYROLL | {"most": {"ETH": "9"}}
     pay = [transaction(PAYEE, value=ETH, chain=chain) for chain in (8453, 1)]
-    assert verdict(make_batch(pay[1]), limits) == "auto"
-    assert verdict(make_batch(*pay), limits).startswith("no_rule")
-    assert verdict(make_batch(stranger), TO_PAYROLL | {"to": ["*"]}) == "auto"
+    assert verdict(evm_batch(pay[1]), limits) == "auto"
+    assert verdict(evm_batch(*pay), limits).startswith("no_rule")
+    assert verdict(evm_batch(stranger), TO_PAYROLL | {"to": ["*"]}) == "auto"
     # The fee is money, too.
-    assert "0.004 ETH" in verdict(make_batch(usdc_transfer()), TO_PAYROLL | {"most": {"USDC": "12500"}})
+    assert "0.004 ETH" in verdict(evm_batch(usdc_transfer()), TO_PAYROLL | {"most": {"USDC": "12500"}})
 
 
 def test_r35_a_payee_on_solana_is_paid_into_the_account_that_it_has_for_a_token() -> None:
@@ -111,12 +90,12 @@ def test_r35_every_paying_safe_must_be_in_the_address_book() -> None:
     book = replace(BOOK, payees=(*BOOK.payees, NamedRecipient("our Safe", "chain 1", SAFE_TEXT)))
     taken = safe_exec_call(int.from_bytes(USDC), abi_call("transferFrom(address,address,uint256)", TO, TO, 5))
     for content in (safe_exec_call(TO, value=1), taken):
-        direct = make_batch(transaction(SAFE, content))
+        direct = evm_batch(transaction(SAFE, content))
         assert verdict(direct, TO_PAYROLL, book=book) == "auto"
         assert f"through Safe {SAFE_TEXT}, which is not in" in verdict(direct, TO_PAYROLL)
         outer = transaction(OTHER.to_bytes(20), safe_exec_call(int.from_bytes(SAFE), content))
         for nested in (outer, transaction(SAFE, safe_exec_call(OTHER, content))):
-            assert "not in the vault's address book" in verdict(make_batch(nested), TO_PAYROLL, book=book)
+            assert "not in the vault's address book" in verdict(evm_batch(nested), TO_PAYROLL, book=book)
 
 
 @pytest.mark.parametrize(
@@ -132,14 +111,14 @@ def test_r35_every_paying_safe_must_be_in_the_address_book() -> None:
 )
 def test_r34_limits_fit_nothing_but_payments_of_known_money(message: bytes) -> None:
     limits = {"to": ["*"], "most": {"USDC": "1000000", "ETH": "1000000"}}
-    assert verdict(make_batch(message), limits).startswith("no_rule")
-    assert verdict(make_batch(message), limits, {"action": "ask"}) == "ask"
+    assert verdict(evm_batch(message), limits).startswith("no_rule")
+    assert verdict(evm_batch(message), limits, {"action": "ask"}) == "ask"
 
 
 def test_r34_no_automatic_rule_of_version_2_signs_what_is_not_read() -> None:
-    unread = make_batch(b"\xff", hash="sha256")
+    unread = evm_batch(b"\xff", hash="sha256")
     assert "cannot be decoded completely" in verdict(unread, {})
-    assert "cannot be decoded completely" in verdict(make_batch(b"d" * 32), {"bare_digests": True})
+    assert "cannot be decoded completely" in verdict(evm_batch(b"d" * 32), {"bare_digests": True})
     assert verdict(unread, {}, {"action": "ask"}) == "ask"
     # Older files go on.
     asked = intent("Sign", sign=unread)
@@ -148,10 +127,10 @@ def test_r34_no_automatic_rule_of_version_2_signs_what_is_not_read() -> None:
 
 def test_the_first_rule_that_fits_decides_also_on_amounts() -> None:
     small, large = TO_PAYROLL | {"most": {"USDC": "5", "ETH": "0.01"}}, TO_PAYROLL | {"action": "ask"}
-    assert verdict(make_batch(usdc_transfer(5_000_000)), small, large) == "auto"
-    assert verdict(make_batch(usdc_transfer(5_000_001)), small, large) == "ask"
+    assert verdict(evm_batch(usdc_transfer(5_000_000)), small, large) == "auto"
+    assert verdict(evm_batch(usdc_transfer(5_000_001)), small, large) == "ask"
     assert "the highest limit is 12,500 USDC" in verdict(
-        make_batch(usdc_transfer(13_000_000_000)), small, large
+        evm_batch(usdc_transfer(13_000_000_000)), small, large
     )
 
 
@@ -168,15 +147,15 @@ def test_r35_hours_say_when_they_begin_again(
     hours: str, open: tuple[float, ...], closed: tuple[float, ...], again: str
 ) -> None:
     rule = TO_PAYROLL | {"hours": hours}
-    assert {verdict(make_batch(usdc_transfer()), rule, at=int(hour * HOUR)) for hour in open} == {"auto"}
+    assert {verdict(evm_batch(usdc_transfer()), rule, at=int(hour * HOUR)) for hour in open} == {"auto"}
     for position, hour in enumerate(closed):
-        said = verdict(make_batch(usdc_transfer()), rule, at=int(hour * HOUR))
+        said = verdict(evm_batch(usdc_transfer()), rule, at=int(hour * HOUR))
         assert said.startswith("not_now"), hour
         assert position or f"will check it again automatically at {again}" in said
 
 
 def test_hours_alone_are_for_texts_too() -> None:
-    hello = make_batch(b"\x19Ethereum Signed Message:\n5hello")
+    hello = evm_batch(b"\x19Ethereum Signed Message:\n5hello")
     assert verdict(hello, {"hours": "08:00-18:00"}, at=9 * HOUR) == "auto"
     assert verdict(hello, {"hours": "08:00-18:00"}).startswith("not_now")
 
@@ -196,14 +175,14 @@ def test_r35_what_was_approved_within_the_hours_may_be_signed_after_them(vault: 
 def payment(amount: int, at: int, *unique: str) -> SignedPayment:
     asset = next(
         each.asset
-        for each in intent("Sign", sign=make_batch(transaction(PAYEE, value=1))).decoded_payloads[0].effects
+        for each in intent("Sign", sign=evm_batch(transaction(PAYEE, value=1))).decoded_payloads[0].effects
     )
     return SignedPayment(MIDNIGHT + at, frozenset(unique), ((asset, amount),))
 
 
 def test_r35_a_day_is_the_24_hours_before() -> None:
     rule = {"per_day": {"ETH": "10"}}
-    pay = make_batch(transaction(PAYEE, value=3 * ETH))
+    pay = evm_batch(transaction(PAYEE, value=3 * ETH))
     day = [payment(4 * ETH, -20 * HOUR, "a"), payment(3 * ETH, -10 * HOUR, "b")]
     said = verdict(pay, rule, day=day)
     assert said.startswith(
@@ -214,12 +193,12 @@ def test_r35_a_day_is_the_24_hours_before() -> None:
     assert verdict(pay, rule | {"per_day": {"ETH": "11"}}, day=day) == "auto"
     assert "08:00:00" in verdict(pay, rule | {"hours": "08:00-09:00"}, day=day)
     # No day is long enough for it.
-    assert "the highest limit is 10 ETH" in verdict(make_batch(transaction(PAYEE, value=11 * ETH)), rule)
+    assert "the highest limit is 10 ETH" in verdict(evm_batch(transaction(PAYEE, value=11 * ETH)), rule)
 
 
 def test_r35_payments_that_replace_each_other_count_once_the_largest() -> None:
     rule = {"per_day": {"ETH": "10.01"}}
-    pay = make_batch(transaction(PAYEE, value=5 * ETH))
+    pay = evm_batch(transaction(PAYEE, value=5 * ETH))
     (unique,) = conflict_keys(intent("Sign", sign=pay))
     other = payment(5 * ETH, -HOUR, "x")
     assert verdict(pay, rule, day=[other, payment(4 * ETH, -HOUR, unique)]) == "auto"
@@ -287,29 +266,6 @@ def test_rules_for_what_no_book_has_never_fit() -> None:
 
 
 # what a node counts
-
-DAILY = """
-version = 2
-[[rule]]
-types = ["Sign"]
-vaults = ["*"]
-per_day = { ETH = "10.1" }
-action = "auto"
-"""
-
-
-def pay(world: World, amount: int, nonce: int, names: str = "ab") -> Request:
-    """These nodes are asked, and their rules decide."""
-    message = transaction(PAYEE, value=amount * ETH, nonce=nonce)
-    request = world.ask.sign(make_batch(message))
-    world.sync(*names)
-    return request
-
-
-def verdict_code(world: World, request: Request) -> str:
-    record = world.store("a").requests.get(request.digest)
-    assert record is not None
-    return record.code
 
 
 @pytest.fixture
@@ -391,7 +347,7 @@ def test_r35_a_name_in_a_rule_allows_its_own_address_on_each_chain() -> None:
     )
     rule = {"to": ["Mu\u0308ller"]}
     verdicts = [
-        verdict(make_batch(transaction(to, value=ETH, chain=chain)), rule, book=book).split(":")[0]
+        verdict(evm_batch(transaction(to, value=ETH, chain=chain)), rule, book=book).split(":")[0]
         for to, chain in ((PAYEE, 1), (SAFE, 10), (PAYEE, 10), (SAFE, 1))
     ]
     assert verdicts == ["auto", "auto", "no_rule", "no_rule"]

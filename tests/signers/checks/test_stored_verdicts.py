@@ -13,11 +13,11 @@ from signers.store.tables import notice_queue
 from signers.store.tables.requests import ASK, NOTICE, REFUSED
 from signers.store.tables.share_set_rules import FINAL
 from signers.store.tables.shares import ShareRecord
-from tests.signers.checks.test_passkeys import stored_decision, stored_record
-from tests.signers.checks.test_spending_limits import rules
+from tests.signers.checks.local_rules import rules
 from tests.signers.fake_coordinator import Request
+from tests.signers.node_records import stored_decision, stored_record
+from tests.signers.sign_requests import text_to_sign
 from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory, refusal
-from tests.signers.workflow.test_notifier import text_to_sign
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World, now_ms
 
 HOUR = 3600 * 1000

@@ -1,78 +1,20 @@
 """Real nodes check a transaction against the signed transfer request, whatever the coordinator does (R35)."""
 
-import itertools
 from dataclasses import replace
 
 import pytest
 
-from chains.addresses import evm_account
-from chains.decoders.ethereum import EvmTransaction
 from signers.checks.requesters import check_signed_request, load_requester
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, abi_call
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_requesters import AUTO, CLIENT, DAY, refusal, unsigned_request
-from tests.signers.checks.test_spending_limits import ETH, GWEI, make_batch, rules
-from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_signing import sync_until_ended
-from tests.signers.world import GROUP, VAULT, now_ms
+from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC, abi_call
+from tests.signers.checks.client_requests import AUTO, CLIENT, PAYMENT, Transfers, unsigned_request
+from tests.signers.checks.local_rules import rules
+from tests.signers.node_records import no_rule_message, stored_record
+from tests.signers.world import DAY, GROUP, VAULT
 from tests.wire.signed_requests import forwarded
 from wire.codec.fields import WireError
-from wire.intents.intent import ExpectedKey
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedToken
 from wire.signing.signed_request import verify
-
-PAYMENT = EvmTransaction(2, 7, 40 * GWEI, 21_000, PAYEE, ETH, b"", chain_id=1, tip=GWEI)
-_retries = itertools.count()
-
-
-class Transfers:
-    """An honest API client, and a coordinator that attaches its signed requests to any transaction."""
-
-    def __init__(self, world, rules):
-        self.world = world
-        curves = world.mailbox.groups[GROUP].certificate.statement.curves
-        key = next(each for each in curves if each.curve == "secp256k1")
-        self.sender = evm_account(ExpectedKey(key.curve, key.root_key, key.chain_code).child_key((0, 1), ""))
-        self.empty = replace(PAYMENT, to=self.sender, value=0)
-        for name in "abc":
-            (world.state(name) / "policy.toml").write_text(rules)
-
-    def create(self, age=0, **changes):
-        body = {
-            "chain_id": 1,
-            "from": f"0x{self.sender.hex()}",
-            "to": PAYEE_TEXT,
-            "asset": "ETH",
-            "amount": "1",
-        }
-        return self.call(f"/vaults/{VAULT}/transfers", body | changes, age)
-
-    def replace(self, action, **body):
-        return self.call(f"/transfers/1/{action}", body)
-
-    def call(self, path, body, age=0):
-        # Like a retry, each call has its own timestamp and so its own signature.
-        return CLIENT.call(path, {"external_id": "inv-17"} | body, now_ms() - age + next(_retries))
-
-    def present(self, transaction, *calls, **changes):
-        request = unsigned_request(self.world, make_batch(transaction.encode()), **changes)
-        request.signed_request = forwarded(*calls) if calls else ""
-        return request
-
-    def verdict(self, request, name="a"):
-        self.world.sync(name)
-        return self.world.store(name).requests.get(request.digest).verdict
-
-    def is_signed(self, request):
-        sync_until_ended(self.world, request)
-        return request.state == SUCCEEDED
-
-    def sign_by(self, names, request):
-        """Let only these nodes hear of the request, and return whether they sign it."""
-        for _ in range(10):
-            self.world.sync(*names)
-        return request.state == SUCCEEDED
 
 
 @pytest.fixture
@@ -89,8 +31,10 @@ def mismatch(request):
 def test_r35_only_the_requested_transfer_is_approved(transfers):
     assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "auto"
     stolen = transfers.present(replace(PAYMENT, to=USDC), transfers.create())
-    assert "to, asset or amount: differs" in refusal(transfers.world, stolen)
-    assert "had expired" in refusal(transfers.world, transfers.present(PAYMENT, transfers.create(age=DAY)))
+    assert "to, asset or amount: differs" in no_rule_message(transfers.world, stolen)
+    assert "had expired" in no_rule_message(
+        transfers.world, transfers.present(PAYMENT, transfers.create(age=DAY))
+    )
 
 
 def test_r35_every_signed_field_is_compared(transfers):
@@ -159,7 +103,7 @@ def test_r35_a_signed_eth_selects_the_test_coin_on_its_own_chain(transfers):
     call, on_sepolia = transfers.create(chain_id=11155111, target_group_id=GROUP), {"chain_id": 11155111}
     request = transfers.present(replace(PAYMENT, **on_sepolia), call)
     assert transfers.verdict(request, "b") == "auto"
-    assert "the highest limit is 0 testETH" in refusal(transfers.world, request)
+    assert "the highest limit is 0 testETH" in no_rule_message(transfers.world, request)
     assert mismatch(transfers.present(PAYMENT, call)) == "chain_id"
 
 
@@ -184,7 +128,7 @@ def test_r35_a_named_gas_limit_binds_a_speed_up_but_not_a_cancellation(transfers
     # This node has not signed the transfer, so only the listed client sets the request apart from a filler.
     assert transfers.verdict(cancellation()) == "auto"
     assert mismatch(cancellation(nonce=8)) == "nonce"
-    assert "a fee of up to 0.04 ETH" in refusal(transfers.world, cancellation(gas=10**6))
+    assert "a fee of up to 0.04 ETH" in no_rule_message(transfers.world, cancellation(gas=10**6))
 
 
 @pytest.mark.paired
@@ -194,14 +138,14 @@ def test_r35_spare_retries_and_speed_ups_cannot_move_a_transfer_to_another_nonce
     for name in "abc":
         world.restart(name)
     moved = replace(PAYMENT, nonce=8)
-    assert "already used for another intent" in refusal(world, transfers.present(moved, created))
+    assert "already used for another intent" in no_rule_message(world, transfers.present(moved, created))
     for request in (
         transfers.present(moved, transfers.create()),
         transfers.present(moved, created, transfers.replace("speed_up")),
         transfers.present(replace(transfers.empty, nonce=8), created, transfers.replace("cancel")),
     ):
         assert not transfers.is_signed(request)
-        assert "different payments or nonces" in refusal(world, request)
+        assert "different payments or nonces" in no_rule_message(world, request)
 
     calls = [created, transfers.replace("speed_up")]
     assert transfers.is_signed(transfers.present(replace(PAYMENT, gas_price=90 * GWEI), *calls))
@@ -222,7 +166,9 @@ def test_r35_a_vetoed_transfer_does_not_return_with_another_nonce(transfers, vet
     getattr(world.nodes["a"], veto)(stored_record(world, first), "not this one")
     moved = replace(PAYMENT, nonce=8)
     for calls in ([transfers.create()], [transfers.create(), transfers.replace("speed_up")]):
-        assert "a holder rejected the same payments" in refusal(world, transfers.present(moved, *calls))
+        assert "a holder rejected the same payments" in no_rule_message(
+            world, transfers.present(moved, *calls)
+        )
     assert transfers.verdict(transfers.present(moved, transfers.create(external_id="inv-18"))) == "auto"
 
 
@@ -231,12 +177,12 @@ def test_r35_the_cancellation_of_one_transfer_cannot_cancel_another(transfers):
     assert transfers.sign_by("ab", transfers.present(PAYMENT, transfers.create(external_id="inv-16")))
     aimed = transfers.present(transfers.empty, transfers.create(), transfers.replace("cancel"))
     assert not transfers.is_signed(aimed)
-    assert "with a nonce for which it signed another payment" in refusal(transfers.world, aimed)
+    assert "with a nonce for which it signed another payment" in no_rule_message(transfers.world, aimed)
 
 
 def test_r35_a_fee_that_the_client_did_not_sign_is_limited(transfers):
     costly = transfers.present(replace(PAYMENT, gas=10**6), transfers.create())
-    assert "a fee of up to 0.04 ETH in one transaction" in refusal(transfers.world, costly)
+    assert "a fee of up to 0.04 ETH in one transaction" in no_rule_message(transfers.world, costly)
     # A version 2 rule may consist of `requesters` alone.
     rule = rules({"requesters": [CLIENT.key]}).rules[0]
     assert rule.fee_limit == rules({"to": ["*"]}).rules[0].fee_limit is not None

@@ -2,7 +2,6 @@
 46; R1, R6, R11, R16, R21, R26, R29).
 """
 
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,6 +11,7 @@ import pytest
 from signers import __version__
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
+from tests.signers.checks.governance_steps import EVERY, proposal_of_kind
 from tests.signers.vault_history import (
     MAIN,
     POLICY,
@@ -27,25 +27,6 @@ from wire.intents.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
 from wire.policy.vault_policy import CREATORS
 
 pytestmark = pytest.mark.slow
-
-Ask = Callable[[VaultHistory], Proposal]
-
-HONEST: dict[str, tuple[str, Ask]] = {
-    "KeyGenFromKeyGroup": ("a", lambda vault: vault.share_to("signing-2", "xy", 2)),
-    "Recovery": ("a", lambda vault: vault.recover({"c": "x"})),
-    "Recovery into another group": ("x", lambda vault: vault.recover_into("main-2", "axy", 2)),
-    "Refresh": ("a", lambda vault: vault.refresh()),
-    "Reshare": ("a", lambda vault: vault.reshare("abx", 3, replaces={"c": "x"})),
-    "RoleChange": ("a", lambda vault: vault.change_role(SIGNING)),
-    "RoleChange by Recovery": ("f", lambda vault: vault.change_role(SIGNING, source=SPARE)),
-    "PolicyChange": ("a", lambda vault: vault.change_policy(required_approvals=3)),
-}
-EVERY = sorted(HONEST)
-
-
-def proposal_of_kind(vault: VaultHistory, kind: str) -> tuple[str, Proposal]:
-    name, ask = HONEST[kind]
-    return name, ask(vault)
 
 
 def refusal_code(

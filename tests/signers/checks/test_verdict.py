@@ -8,16 +8,16 @@ from signers.checks import verdict
 from signers.checks.node_snapshot import take_snapshot
 from signers.errors import RefusalError
 from signers.store.tables.shares import Quarantine
-from tests.chains.evm_builders import PAYEE, abi_call, transaction
+from tests.chains.evm_builders import ETH, PAYEE, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.builders import vault_policy
-from tests.signers.checks.test_passkeys import logged_codes, stored_record, write_policies
-from tests.signers.checks.test_spending_limits import ETH, make_batch
-from tests.signers.checks.test_weaker_protection import freeze
 from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import freeze, write_policies
+from tests.signers.node_records import logged_codes, stored_record
+from tests.signers.sign_requests import text_to_sign
 from tests.signers.vault_history import VaultHistory
-from tests.signers.workflow.test_notifier import text_to_sign
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
+from tests.wire.batch_builders import evm_batch
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
@@ -48,10 +48,10 @@ def test_the_verdict_depends_on_the_snapshot_alone(keyed: World) -> None:
 @pytest.mark.parametrize(
     ("batch", "action"),
     [
-        (make_batch(transaction(PAYEE, value=ETH)), "passkey"),
+        (evm_batch(transaction(PAYEE, value=ETH)), "passkey"),
         (SignBatch("ed25519", "none", (BatchItem(bytes(range(32))),)), "node"),
-        (make_batch(transaction(PAYEE, abi_call("drain(uint256)", 1))), "node"),
-        (make_batch(transaction(PAYEE, abi_call("deposit()"), value=ETH)), "node"),
+        (evm_batch(transaction(PAYEE, abi_call("drain(uint256)", 1))), "node"),
+        (evm_batch(transaction(PAYEE, abi_call("deposit()"), value=ETH)), "node"),
     ],
     ids=["payment", "digest", "unknown call", "unlisted contract"],
 )

@@ -7,55 +7,44 @@ import pytest
 
 from signers.checks import verdict
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
-from signers.checks.local_policy import LocalPolicy, LocalRule
+from signers.checks.local_policy import LocalPolicy
 from signers.checks.node_snapshot import NodeSnapshot
-from signers.checks.pending_restrictions import PendingState
 from signers.checks.request_warnings import RESTORED
 from signers.checks.requesters import VerifiedRequester
 from signers.checks.rule_input import RuleInput
 from signers.checks.vote_counting import Exclusions
 from signers.errors import RefusalError
-from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.shares import Quarantine
-from tests.chains.decoders.test_effects import SAFE, safe_exec_call
-from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, abi_call, transaction
+from tests.chains.evm_builders import ETH, PAYEE, PAYEE_TEXT, abi_call, transaction
 from tests.chains.library_transactions import library_batch
-from tests.signers.checks.test_spending_limits import ETH, make_batch
+from tests.chains.safe_builders import SAFE, safe_exec_call
+from tests.signers.checks.verdict_inputs import (
+    CLIENT,
+    POLICY,
+    STRICTER,
+    pending,
+    request,
+    rules,
+    vetoed,
+)
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import (
     GROUPS,
     NOW,
     VAULT,
-    approval,
     card,
     intent,
     manifest,
     node_ids,
-    policy,
     reference,
-    rosters,
 )
-from wire.intents.intent import NAMED_FREEZES_SINCE, REQUEST_TYPES
+from wire.intents.intent import NAMED_FREEZES_SINCE
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedContract
 from wire.summaries.documents import VaultContext
 from wire.votes.freeze import SignedFreeze
 
-POLICY = policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin", "robot")), export_approvals=2)
-STRICTER = replace(POLICY, required_approvals=3)
-PAYMENT = make_batch(transaction(PAYEE, value=ETH))
-CLIENT = "ab" * 32
 QUARANTINE = Quarantine(VAULT, GROUPS["main"], 2, "rolled_back", "create a Refresh request", NOW)
-
-
-def request(type: str = "Sign", policy=POLICY, **changes: Any) -> CheckedRequest:
-    fields = {"sign": PAYMENT} if type == "Sign" else {}
-    new_policy = replace(STRICTER, predecessor=policy.hash()) if type == "PolicyChange" else None
-    return CheckedRequest(intent(type, **fields | changes), *rosters(type), policy, new_policy)
-
-
-def rules(action: str = "ask", *, version: int = 4, alone: tuple[str, ...] = (), **entries) -> LocalPolicy:
-    rule = LocalRule(types=REQUEST_TYPES, vaults=("*",), action=action, bare_digests=True, **entries)
-    return LocalPolicy(version=version, passkey_alone=alone, rules=(rule,))
 
 
 def decide(asked: CheckedRequest, **changes: Any) -> Verdict:
@@ -96,16 +85,6 @@ def outcome(asked: CheckedRequest, **changes: Any) -> str:
 
 def holder(**changes: str):
     return replace(card("dave"), **changes)
-
-
-def vetoed(name: str, decision: str) -> Exclusions:
-    return Exclusions((approval(name, bytes(32), decision),))
-
-
-def pending(new_policy=None, **changes: Any) -> list[PendingState]:
-    """Return a pending PolicyChange to `new_policy`, or else a pending RoleChange."""
-    text = intent("PolicyChange" if new_policy else "RoleChange", **changes).encode().decode()
-    return [PendingState(PendingChange("00", VAULT, "1", "", text, "", GROUPS["main"]), new_policy)]
 
 
 def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", "erin")) -> CheckedRequest:
@@ -203,7 +182,7 @@ def test_whatever_approves_a_stricter_verdict_approves_a_milder_one(action, enou
 
 
 def call(to: bytes, data: bytes, value: int = 0) -> SignBatch:
-    return make_batch(transaction(to, data, value))
+    return evm_batch(transaction(to, data, value))
 
 
 DEPOSIT = call(PAYEE, abi_call("deposit()"), ETH)
@@ -223,7 +202,7 @@ LISTED = replace(POLICY, book=AddressBook(contracts=(NamedContract("WETH", "chai
         (request(sign=call(SAFE, NEW_OWNER)), "controls a Safe"),
         (request(sign=call(PAYEE, abi_call("drain(uint256)", 1))), "decoded"),
         (request(sign=SignBatch("ed25519", "none", (BatchItem(bytes(range(32))),))), "decoded"),
-        (request(sign=make_batch(b"\x19Ethereum Signed Message:\n32" + b"a" * 32)), "decoded"),
+        (request(sign=evm_batch(b"\x19Ethereum Signed Message:\n32" + b"a" * 32)), "decoded"),
         (request(sign=library_batch("solana: stake")), ""),
         (request(sign=DEPOSIT), "not in the address book"),
         (request(sign=DEPOSIT, policy=LISTED), ""),

@@ -2,23 +2,21 @@
 (R33).
 """
 
-from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
 from signers.backups import rotation
 from signers.checks.verdict import DELAYED
-from signers.coordinator.transport import TransportError
 from signers.errors import RefusalError
-from signers.workflow import request_status
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backups.test_backup_restore import PASSWORD, back_up, contents, restore_from
+from tests.signers.backup_files import PASSWORD, back_up, backup_contents, restore_from
 from tests.signers.builders import vault_policy
-from tests.signers.checks.test_passkeys import stored_decision, stored_record, vote
 from tests.signers.fake_coordinator import Request
+from tests.signers.holder_actions import change_policy, freeze, submit_code, vote
+from tests.signers.node_records import renderings, stored_decision, stored_record
 from tests.signers.notifications import NotificationInbox
-from tests.signers.workflow.test_notifier import submit_code, text_to_sign
+from tests.signers.sign_requests import text_to_sign
 from tests.signers.world import ASK_POLICY, DAY, VAULT, World, now_ms
 from wire.intents.intent import EXPORT, SIGN
 from wire.summaries.changes import list_changes
@@ -42,28 +40,9 @@ PAIRS = {
 }
 
 
-def change_policy(world: World, **changes) -> Request:
-    world.mailbox.requests[-1] = request = world.ask.policy_change(**changes)
-    return request
-
-
 def with_not_before(world: World, request: Request, not_before: int) -> Request:
     request.intent = replace(request.intent, not_before=not_before, expires=not_before + DAY)
     return request
-
-
-def renderings(world: World, request: Request, name: str = "a") -> list[str]:
-    world.sync(name)
-    store, record = world.store(name), stored_record(world, request, name)
-    return [
-        " ".join(render(store, record).split())
-        for render in (request_status.full_description, request_status.short_description)
-    ]
-
-
-def freeze(world: World, name: str = "a") -> None:
-    with suppress(TransportError):
-        world.nodes[name].freeze(VAULT, "a payment that nobody asked for")
 
 
 def alarms(request: Request, old, new) -> list[str]:
@@ -164,7 +143,7 @@ def test_a_change_cannot_be_dated_ahead_to_lift_a_later_freeze(keyed: World) -> 
 
 def test_a_freeze_survives_backup_and_restore(keyed: World, tmp_path) -> None:
     # Releases before 0.3.0 can restore the backup of a node that is not frozen.
-    assert "freezes" not in contents(back_up(keyed, "b")).tables
+    assert "freezes" not in backup_contents(back_up(keyed, "b")).tables
     folder = tmp_path / "backups"
     folder.mkdir()
     first = rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7).newest

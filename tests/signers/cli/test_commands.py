@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import CliRunner
 
 from mpc.base58 import b58encode
 from mpc.xpub import COBO, ExtendedPublicKey
@@ -18,30 +18,20 @@ from product import ROOT
 from quickstart.processes import python_command
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store.engine.encryption import KdfCost, Keyring, UnlockSecret
+from signers.store.engine.encryption import KdfCost, Keyring
 from signers.workflow.node import open_store
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.coordinator.test_transport import EMPTY, reply, server
-from tests.signers.fake_coordinator import MailboxTransport
+from tests.signers.cli.running import as_key_file, run, run_ok
+from tests.signers.http_server import EMPTY, reply, serve_mailbox, server
 from tests.signers.platforms.helpers import has_mode, set_mode
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World
+from tests.waiting import wait_for
 from verifier.quorate_verify import verify
 from wire.address_list import AddressQuery, list_addresses
 from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import HolderCard, identity_hash
 
 pytestmark = pytest.mark.slow
-
-
-def run(folder: Path, *arguments: str, input: str | bytes | None = None) -> Result:
-    key = ("--key-file", str(folder.with_suffix(".key")))
-    return CliRunner().invoke(main, ["--state", str(folder), *key, *arguments], input=input)
-
-
-def run_ok(folder: Path, *arguments: str, input: str | None = None) -> str:
-    result = run(folder, *arguments, input=input)
-    assert result.exit_code == 0, result.output
-    return result.output
 
 
 @pytest.fixture
@@ -267,31 +257,6 @@ def test_enrol_refused_is_an_error_of_its_own_status(folder: Path) -> None:
 # mailbox
 
 
-def as_key_file(world: Any, name: str) -> Path:
-    """Let the command line unlock node `name` with a key file."""
-    folder = world.state(name)
-    secret = UnlockSecret("key-file", bytes(range(32)))
-    key = folder.with_suffix(".key")
-    key.write_text(secret.value.hex())
-    key.chmod(0o600)
-    store = world.store(name)
-    old = UnlockSecret("password", b"correct horse battery")
-    store.save_keyring(store.keyring().reseal(old, secret, KdfCost(1, 8192)))
-    return folder
-
-
-def serve_mailbox(world: World, name: str) -> Any:
-    """Run an HTTP server that serves node `name` from the world's mailbox."""
-    transport = MailboxTransport(world.mailbox, world.node_id(name))
-
-    def handle(request: Any, body: bytes) -> None:
-        call = json.loads(body)
-        answer = transport.raw(call)
-        reply(answer)(request, body)
-
-    return server(handle)
-
-
 def test_show_and_approve_print_the_intent_in_words(world: World) -> None:
     request = world.open_request(description="For the \x1b[31mtreasury")
     world.sync("a")
@@ -423,13 +388,6 @@ def test_addresses_come_from_the_nodes_own_store(world: World) -> None:
 def command(folder: Path, *arguments: str) -> tuple[str, ...]:
     key = str(folder.with_suffix(".key"))
     return python_command("-m", "signers", "--state", str(folder), "--key-file", key, *arguments)
-
-
-def wait_for(condition: Any, seconds: float = 20) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, "waited too long"
-        time.sleep(0.02)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])

@@ -13,7 +13,7 @@ from mpc.message_hash import hash_message
 from mpc.signing import Signature
 from signers.cli import main
 from tests.chains import psbt_builders
-from tests.chains.bitcoin.test_psbt import ROOT
+from tests.chains.bitcoin.psbt_samples import ROOT
 from tests.chains.eip712_builders import permit
 from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC_TEXT, usdc_transfer

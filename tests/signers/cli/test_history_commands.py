@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from signers.store.tables.shares import Quarantine
-from tests.signers.cli.test_commands import as_key_file, run, run_ok, serve_mailbox
+from tests.signers.cli.running import as_key_file, run, run_ok
 from tests.signers.fake_coordinator import Request
+from tests.signers.http_server import serve_mailbox
 from tests.signers.world import VAULT, World, now_ms
 from wire.trust_anchor import TrustAnchor
 

@@ -4,7 +4,6 @@ step.
 
 import json
 import os
-from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
@@ -17,14 +16,13 @@ from signers.cli import main
 from signers.store.engine import encryption
 from signers.store.identity import NodeIdentity
 from signers.workflow.node import open_store
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import ENROLLED, enrolment_handler, peers, reply, server
 from tests.signers.platforms.helpers import has_mode
 from wire.holders.holder_card import HolderCard
 
 pytestmark = pytest.mark.slow
 
 CODE = "one-time-code"
-ENROLLED = {"organisation_id": "org-1", "name": "alice"}
 
 
 @pytest.fixture(autouse=True)
@@ -51,21 +49,6 @@ def card(folder: Path) -> HolderCard:
         return store.card()
     finally:
         store.close()
-
-
-def enrolment_handler(codes: dict[str, str]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
-    """Return a handler that enrols like the coordinator: one node may use a code, repeatedly."""
-
-    def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
-        sent = json.loads(body)
-        node_id = sent["holder_card"]["card"]["node_id"]
-        if codes.setdefault(sent["code"], node_id) == node_id:
-            reply(ENROLLED)(request, body)
-        else:
-            refusal = {"error_code": 2025, "error_message": "code: was used by another node", "error_id": "1"}
-            reply(refusal, 403)(request, body)
-
-    return handle
 
 
 def test_join_makes_all_that_a_node_needs(home: Path) -> None:
@@ -264,15 +247,6 @@ def test_what_is_typed_counts_more_than_the_environment(home: Path, monkeypatch:
 
 
 # pin without a target: the coordinator lists the nodes, and people compare fingerprints
-
-
-def peers(*shown: tuple[str, NodeIdentity]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
-    listed = [{"name": name, "holder_card": identity.card("api").to_json()} for name, identity in shown]
-
-    def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
-        reply({"peers": listed} if request.path.endswith("/peers") else ENROLLED)(request, body)
-
-    return handle
 
 
 def test_r5_only_those_whose_words_were_compared_are_pinned(home: Path) -> None:

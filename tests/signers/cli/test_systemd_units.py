@@ -23,9 +23,10 @@ from signers.platforms import systemd_units
 from signers.store.engine.encryption import read_password_file, write_private_text
 from signers.workflow.node import open_store
 from tests.services.systemd import check_units
-from tests.signers.cli.test_commands import as_key_file, wait_for
-from tests.signers.coordinator.test_transport import EMPTY, reply, server
+from tests.signers.cli.running import as_key_file
+from tests.signers.http_server import EMPTY, reply, server
 from tests.signers.world import World
+from tests.waiting import wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import pytest
 import trustme
 
 from signers.coordinator.transport import JsonClient, TransportError
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import reply, server
 
 
 def test_a_blocked_request_fails_without_a_timeout_and_is_not_sent_again(tmp_path, monkeypatch):

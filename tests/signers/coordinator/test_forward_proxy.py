@@ -19,8 +19,7 @@ from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.workflow.notification_transport import make_sender
 from tests.services import programs
 from tests.services.server import Server, free_port, private_folder, running
-from tests.signers.coordinator.test_transport import reply, server
-from tests.signers.workflow.test_event_loop import ENDED, stream_handler
+from tests.signers.http_server import ENDED, reply, server, stream_handler
 
 PASSWORD = "proxy-secret"
 CA = trustme.CA()

@@ -2,12 +2,9 @@
 
 import json
 import socket
-import ssl
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 import pytest
@@ -27,73 +24,9 @@ from signers.coordinator.transport import (
 from signers.errors import NodeError
 from signers.store.identity import NodeIdentity
 from signers.threads import start_thread
+from tests.signers.http_server import EMPTY, Handler, reply, server
 from wire.codec.canonical_json import parse_json
 from wire.node_api.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
-
-EMPTY: dict[str, Any] = {
-    "requests": [],
-    "certificates": [],
-    "passkeys": [],
-    "closed": [],
-    "starts": [],
-    "messages": [],
-    "aborts": [],
-    "ended": [],
-    "errors": [],
-    "audit": None,
-    "server_time": 1,
-}
-Handler = Callable[[BaseHTTPRequestHandler, bytes], None]
-Call = tuple[str, dict[str, str], bytes]
-
-
-@contextmanager
-def server(
-    handle: Handler, tls: trustme.LeafCert | None = None, host: str = "127.0.0.1"
-) -> Iterator[tuple[str, list[Call]]]:
-    seen: list[Call] = []
-
-    class Quiet(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_POST(self) -> None:
-            body = self.rfile.read(int(self.headers["Content-Length"]))
-            seen.append((self.path, dict(self.headers), body))
-            handle(self, body)
-
-        def log_message(self, format: str, *arguments: object) -> None:
-            return
-
-    class Site(ThreadingHTTPServer):
-        address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
-
-    site = Site((host, 0), Quiet)
-    site.daemon_threads = True
-    if tls is not None:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        tls.configure_cert(context)
-        site.socket = context.wrap_socket(site.socket, server_side=True)
-    thread = threading.Thread(target=site.serve_forever, daemon=True)
-    thread.start()
-    try:
-        name = f"[{host}]" if ":" in host else host
-        yield f"http{'s' if tls else ''}://{name}:{site.server_port}", seen
-    finally:
-        site.shutdown()
-        site.server_close()
-        thread.join()
-
-
-def reply(value: Any, status: int = 200) -> Handler:
-    data = value if isinstance(value, bytes) else json.dumps(value).encode()
-
-    def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
-        request.send_response(status)
-        request.send_header("Content-Length", str(len(data)))
-        request.end_headers()
-        request.wfile.write(data)
-
-    return handle
 
 
 @pytest.fixture

@@ -5,15 +5,14 @@ import shlex
 from contextlib import closing
 
 import pytest
-from playwright.sync_api import expect
 
 from signers.backups import backup_restore, file_format
 from signers.backups.password import generate_password
 from signers.store.engine import encryption
 from tests.services.browser import chromium, tab
-from tests.signers.cli.test_join import enrolment_handler
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.desktop.browser_steps import join, press, see
 from tests.signers.desktop.computer import Computer, take_password, wait_for
+from tests.signers.http_server import enrolment_handler, reply, server
 
 pytestmark = [pytest.mark.slow, pytest.mark.story]
 
@@ -38,20 +37,6 @@ def coordinator():
         lambda request, body: (enrol if "enrol" in request.path else reply(b"", 503))(request, body)
     ) as made:
         yield made[0]
-
-
-def see(at, text):
-    expect(at.page.get_by_text(text).first).to_be_visible()
-    at.page.wait_for_load_state()
-
-
-def press(at, name):
-    at.page.get_by_role("button", name=name).click()
-
-
-def join(at, link):
-    at.page.get_by_label("Invitation link").fill(link)
-    press(at, "Join")
 
 
 def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coordinator):

@@ -12,9 +12,9 @@ from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError, RefusalError
 from signers.store.engine import encryption
 from signers.web.backup_pages import MAX_PASSWORD_ATTEMPTS
-from tests.signers.checks.test_weaker_protection import change_policy
 from tests.signers.desktop.pages import ORIGIN, Visitor, start_page
-from tests.signers.web.test_confirm_page import hidden_fields
+from tests.signers.holder_actions import change_policy
+from tests.signers.web.page_client import hidden_fields
 from tests.signers.world import VAULT
 
 WRONG = "not the backup password"

@@ -4,8 +4,7 @@ import pytest
 
 from signers.platforms import desktop
 from signers.store.engine import encryption
-from tests.signers.cli.test_join import ENROLLED
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import ENROLLED, reply, server
 from tests.signers.platforms.helpers import signer
 
 PASSWORD = "written down on paper"

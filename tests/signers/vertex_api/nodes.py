@@ -17,6 +17,12 @@ import urllib3
 from quickstart.nodes import DemoNode
 from quickstart.processes import ProcessSupervisor
 from signers.rooms.relay_client import HttpRelay
+from signers.store.engine.database import open_database
+from signers.store.engine.encryption import UnlockSecret
+from signers.store.store import NodeStore
+from signers.vertex_api.service import VertexService
+from signers.vertex_api.settings import VertexSettings
+from signers.workflow.node import create_node
 from tests.services.server import free_port
 from tests.signers.rooms.relays import TOKEN, running_relay
 
@@ -173,3 +179,13 @@ def key_gen(clients: Sequence[Client], scheme: str, threshold: int = 2) -> list[
 
     run_concurrently(parties, make)
     return parties
+
+
+def make_service(folder: Path) -> VertexService:
+    secret = UnlockSecret("key-file", bytes(32))
+    store = NodeStore(open_database(folder / "node"))
+    create_node(store, secret, "api")
+    store.close()
+    return VertexService(
+        lambda: open_database(folder / "node"), secret, VertexSettings(relay="http://127.0.0.1:1")
+    )

@@ -21,7 +21,7 @@ from signers.vertex_api.schemes import ECDSA, SCHEMES
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import ENCRYPTED, EXPORT, IMPORT, PLAINTEXT, REFRESH, RESHARE, RIGHTS, SIGN
 from tests.mpc.ceremony import run_keygen
-from tests.signers.vertex_api.test_rules import make_service
+from tests.signers.vertex_api.nodes import make_service
 
 # Below each scheme, with the right that it needs. Who has none may make keys and look at them.
 RIGHT_FOR = {

@@ -18,7 +18,7 @@ from signers.vertex_api.rules import KeyUse
 from signers.vertex_api.settings import RIGHTS
 from signers.vertex_api.users import VertexCaller
 from tests.signers.rooms.relays import slow_response_server
-from tests.signers.vertex_api.test_rules import make_service
+from tests.signers.vertex_api.nodes import make_service
 
 _CHUNK = b" " * (1 << 15)
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from signers.vertex_api.app import VertexApp
-from tests.signers.vertex_api.test_rules import make_service
+from tests.signers.vertex_api.nodes import make_service
 
 # Method and path, names sent (each must be read), names answered.
 COMMON = """

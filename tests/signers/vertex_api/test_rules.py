@@ -23,11 +23,11 @@ from signers.vertex_api.policies import VertexPolicyStore
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.vertex_api.rules import KeyUse, RateRuleCounter, enforce_built_in_rule, normalize_rule
 from signers.vertex_api.server import serve
-from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import RIGHTS, VertexSettings, load_settings
 from signers.vertex_api.users import VertexUserStore
 from signers.workflow.node import create_node
 from tests.services.databases import temporary_database
+from tests.signers.vertex_api.nodes import make_service
 from wire.intents.sign_batch import BatchItem, SignBatch
 
 HOUR_MS = 3_600_000
@@ -352,13 +352,3 @@ def refusal(api: VertexApp, endpoint: VertexEndpoint, given: dict[str, Any], key
     except (VertexError, NodeError) as error:
         return VertexError.from_error(error).err_type
     return ""
-
-
-def make_service(folder: Path) -> VertexService:
-    secret = UnlockSecret("key-file", bytes(32))
-    store = NodeStore(open_database(folder / "node"))
-    create_node(store, secret, "api")
-    store.close()
-    return VertexService(
-        lambda: open_database(folder / "node"), secret, VertexSettings(relay="http://127.0.0.1:1")
-    )

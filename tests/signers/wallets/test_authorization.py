@@ -9,7 +9,6 @@ from uuid import uuid4
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from signers.errors import NodeError, RefusalError
 from signers.rooms.key_store import RoomKeyStore
@@ -22,26 +21,10 @@ from signers.wallets.device import DeviceParams, WalletDevice
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules
 from signers.wallets.sync_messages import WalletCeremonyRequest
+from tests.signers.wallets.sample_rules import ENVIRONMENT, KEY, SET, STRANGER, WALLET, rules_text
 from wire.wallets.wallet_order import DOMAIN, RoomInvitation, WalletOperation, WalletOrder
 
-ENVIRONMENT, WALLET, SET = str(uuid4()), str(uuid4()), "ab" * 32
 NOW = int(time.time())
-KEY, STRANGER = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
-
-
-def rules_text(*operations: str, ceremonies: int = 2) -> str:
-    public_key = KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
-    return f'''version = 1
-[[environment]]
-id = "{ENVIRONMENT}"
-operations = {list(operations)}
-ceremonies_per_token = {ceremonies}
-[[environment.issuer]]
-name = "shop"
-algorithm = "EdDSA"
-public_key = """
-{public_key}"""
-'''
 
 
 def token(key: Ed25519PrivateKey = KEY, **changes: Any) -> str:

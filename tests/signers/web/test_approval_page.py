@@ -3,10 +3,11 @@
 from contextlib import closing
 
 from chains.addresses import ethereum_address
-from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
-from tests.signers.checks.test_double_payments import pay
-from tests.signers.web.test_confirm_page import Browser, own_decision
-from tests.wire.summaries.test_approval_summary import evm_batch, token_transfer
+from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, token_transfer
+from tests.signers.node_records import own_decision
+from tests.signers.sign_requests import request_payment
+from tests.signers.web.page_client import Browser
+from tests.wire.batch_builders import evm_batch
 
 
 def read_pages(world, *paths):
@@ -33,14 +34,14 @@ def test_the_sender_and_every_warning_come_before_the_decision(keyed):
 
 
 def test_the_list_and_the_page_have_the_decoded_title(keyed):
-    request = pay(keyed, 1)
+    request = request_payment(keyed, 1)
     home, page = read_pages(keyed, "/", f"/request/{request.digest}")
     assert f">Pay 1 ETH to {PAYEE_TEXT}</a>" in home
     assert f"<title>Pay 1 ETH to {PAYEE_TEXT}</title>" in page
 
 
 def test_a_request_that_cannot_be_displayed_cannot_be_approved(keyed, monkeypatch):
-    request = pay(keyed, 1)
+    request = request_payment(keyed, 1)
     keyed.sync("a")
     path = f"/request/{request.digest}"
     with closing(Browser(keyed)) as browser:

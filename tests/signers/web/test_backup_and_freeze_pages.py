@@ -10,9 +10,9 @@ from signers.store import backup_records
 from signers.store.engine.encryption import parse_password
 from signers.web import backup_pages
 from signers.web.rendering import PageRenderer
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import reply, server
 from tests.signers.platforms.helpers import has_mode
-from tests.signers.web.test_confirm_page import Browser
+from tests.signers.web.page_client import Browser
 from tests.signers.world import VAULT
 
 PASSWORD = "a password for the backup"

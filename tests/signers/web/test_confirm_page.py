@@ -5,81 +5,23 @@ A13).
 import re
 import signal
 import subprocess
-import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from http.client import HTTPConnection, HTTPResponse
+from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
 
+from product import ROOT
 from quickstart.processes import python_command
-from signers.web.app import PageApp
-from signers.web.server import PageServer
-from signers.web.sessions import BrowserSession
 from signers.workflow import request_status
-from tests.signers.cli.test_commands import ROOT, run_ok
+from tests.signers.cli.running import run_ok
 from tests.signers.fake_coordinator import Request
+from tests.signers.node_records import own_decision
+from tests.signers.web.page_client import Browser, hidden_fields
 from tests.signers.world import World
 
 HOSTILE = "<script>alert(1)</script>\u202e\u202dlive evil p\u0430yment"
-
-
-def hidden_fields(text: str, action: str = "") -> dict[str, str]:
-    form = re.search(rf'<form method="post" action="[^"]*{action}">(.*?)</form>', text, re.DOTALL)
-    return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form[1]))
-
-
-class Browser:
-    """Talks to the page of node a from another thread; the node works in ours."""
-
-    def __init__(self, world: World, *, persistent: bool = False) -> None:
-        self.server = PageServer(0)
-        self.app = PageApp(world.nodes["a"], self.server.origins, persistent=persistent)
-        self.origin = self.server.origins[0]
-        self.cookie = self.prefix = ""
-        self._pool = ThreadPoolExecutor(1)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
-
-    def close(self) -> None:
-        self.server.shutdown()
-        self.server.server_close()
-        self._pool.shutdown()
-
-    def get(self, path: str, **headers: str) -> tuple[HTTPResponse, str]:
-        return self._call("GET", path, b"", headers)
-
-    def post(self, path: str, headers: dict[str, str] | None = None, **form: str) -> tuple[HTTPResponse, str]:
-        return self._call("POST", path, urlencode(form).encode(), {"Origin": self.origin, **(headers or {})})
-
-    def open(self) -> str:
-        """Enter the code; the session's form token."""
-        response, _ = self.post("/open", code=self.app.access_code)
-        assert response.status == 303
-        self.cookie = response.headers["Set-Cookie"].partition(";")[0]
-        self.prefix = response.headers["Location"].rstrip("/")
-        return BrowserSession(self.prefix.rpartition("/")[2], self.cookie.partition("=")[2]).csrf_token
-
-    def hidden(self, path: str, action: str = "") -> dict[str, str]:
-        """Load a page, and return the hidden fields of its first form whose action ends like this."""
-        return hidden_fields(self.get(path)[1], action)
-
-    def _call(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> tuple[HTTPResponse, str]:
-        answer = self._pool.submit(self._exchange, method, path, body, headers)
-        self.server.process_next(self.app.respond)
-        return answer.result()
-
-    def _exchange(
-        self, method: str, path: str, body: bytes, headers: dict[str, str]
-    ) -> tuple[HTTPResponse, str]:
-        connection = HTTPConnection("127.0.0.1", self.server.server_port, timeout=20)
-        host = self.origin.removeprefix("http://")
-        connection.request(method, self.prefix + path, body, {"Host": host, "Cookie": self.cookie, **headers})
-        response = connection.getresponse()
-        text = response.read().decode()
-        connection.close()
-        return response, text
 
 
 @pytest.fixture
@@ -94,11 +36,6 @@ def request_(world: World) -> Request:
     request = world.open_request(description=HOSTILE)
     world.sync()
     return request
-
-
-def own_decision(world: World, request: Request) -> str:
-    own = world.store("a").requests.own_decision(request.digest, world.node_id("a"))
-    return own.decision if own else ""
 
 
 def test_a_request_is_shown_and_approved(world: World, browser: Browser, request_: Request) -> None:

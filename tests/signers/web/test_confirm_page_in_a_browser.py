@@ -1,20 +1,17 @@
 """Tests of the `confirm-page` command in a real browser: what an operator does and sees (R10)."""
 
-import re
-import subprocess
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 from playwright.sync_api import Browser, expect
 
-from quickstart.processes import ROOT, python_command
 from tests.chains.evm_builders import PAYEE_TEXT
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
-from tests.signers.checks.test_double_payments import pay
-from tests.signers.coordinator.test_transport import reply, server
-from tests.signers.world import SECRET, VAULT, World
+from tests.signers.cli.running import command_of, confirm_page
+from tests.signers.http_server import reply, server
+from tests.signers.sign_requests import request_payment
+from tests.signers.world import VAULT, World
 
 pytestmark = pytest.mark.slow
 
@@ -23,33 +20,6 @@ pytestmark = pytest.mark.slow
 def browser() -> Iterator[Browser]:
     with chromium() as opened:
         yield opened
-
-
-def command_of(folder: Path) -> tuple[str, ...]:
-    """The node's `confirm-page`."""
-    password = folder.with_suffix(".password")
-    password.write_bytes(SECRET.value)
-    password.chmod(0o600)
-    return python_command(
-        "-m", "signers", "--state", str(folder), "--password-file", str(password), "confirm-page"
-    )
-
-
-@contextmanager
-def confirm_page(
-    command: Sequence[str], environment: dict[str, str] | None = None
-) -> Iterator[tuple[str, str]]:
-    """Its address and code, as the terminal shows them."""
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, env=environment) as run:
-        try:
-            assert run.stdout is not None
-            printed = [run.stdout.readline() for _ in range(2)]
-            found = re.fullmatch(r"open +(http://127\.0\.0\.1:\d+)\ncode +(\S+)\n", "".join(printed))
-            assert found is not None, printed
-            yield found[1], found[2]
-        finally:
-            run.terminate()
-        assert run.wait(60) == 0
 
 
 @pytest.mark.parametrize(
@@ -130,7 +100,7 @@ def test_a_holder_downloads_a_backup_and_freezes_a_vault(keyed, browser):
 
 @pytest.mark.story
 def test_a_transfer_and_the_decision_fit_the_first_screen_of_a_phone(keyed, browser):
-    request = pay(keyed, 7)
+    request = request_payment(keyed, 7)
     keyed.sync("a")
     with (
         confirm_page(command_of(keyed.state("a"))) as (address, code),

@@ -10,13 +10,12 @@ from signers.coordinator.transport import TransportError
 from signers.store.identity import NodeIdentity
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
-from tests.signers.checks.test_weaker_protection import change_policy
-from tests.signers.cli.test_join import peers
-from tests.signers.coordinator.test_transport import server
 from tests.signers.fake_coordinator import MailboxTransport
+from tests.signers.holder_actions import change_policy
+from tests.signers.http_server import peers, server
 from tests.signers.pairing_relay import entry_of, stranger
 from tests.signers.vault_history import RULES
-from tests.signers.web.test_confirm_page import Browser, hidden_fields
+from tests.signers.web.page_client import Browser, hidden_fields
 from tests.signers.world import VAULT
 from wire.holders.pairing import PairingProposal
 

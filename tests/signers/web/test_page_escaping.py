@@ -17,14 +17,12 @@ from signers.store.identity import NodeIdentity
 from signers.web.rendering import TEMPLATES, PageRenderer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver
-from tests.signers.checks.test_double_payments import pay
-from tests.signers.checks.test_pending_changes import approve_and_withhold
-from tests.signers.checks.test_weaker_protection import change_policy
-from tests.signers.cli.test_join import peers
-from tests.signers.coordinator.test_transport import server
 from tests.signers.desktop.pages import visit_desktop_pages
+from tests.signers.holder_actions import approve_and_withhold, change_policy
+from tests.signers.http_server import peers, server
 from tests.signers.pairing_relay import entry_of, origin_of, stranger
-from tests.signers.web.test_confirm_page import Browser, hidden_fields
+from tests.signers.sign_requests import request_payment
+from tests.signers.web.page_client import Browser, hidden_fields
 from tests.signers.world import VAULT
 from tests.wire.builders import many_recipients
 from wire.holders.pairing import PairingProposal
@@ -68,7 +66,7 @@ def visit_every_page(world, browser, name):
     store = world.store("a")
     change = change_policy(world, required_approvals=3, book=AddressBook(many_recipients(1)))
     approve_and_withhold(world, change, "a")
-    request = pay(world, 1)
+    request = request_payment(world, 1)
     world.sync("a")
     pages = [browser.get("/")[1]]
     token = browser.open()

@@ -9,11 +9,11 @@ from contextlib import closing
 import pytest
 
 from signers.store.identity import NodeIdentity
-from tests.signers.checks.test_double_payments import WARNING, pay
-from tests.signers.checks.test_pending_changes import approve_and_withhold
-from tests.signers.checks.test_weaker_protection import change_policy
-from tests.signers.coordinator.test_transport import reply, server
-from tests.signers.web.test_confirm_page import Browser, own_decision
+from tests.signers.holder_actions import approve_and_withhold, change_policy
+from tests.signers.http_server import reply, server
+from tests.signers.node_records import own_decision
+from tests.signers.sign_requests import DOUBLE_PAYMENT_WARNING, request_payment
+from tests.signers.web.page_client import Browser
 from tests.signers.world import VAULT, World
 
 
@@ -77,13 +77,13 @@ def test_r5_the_pinned_name_and_kind_are_those_that_were_read(
 
 
 def test_r10_a_warning_that_came_after_the_page_has_to_be_read(keyed: World, holder: Browser) -> None:
-    first, second = pay(keyed, 1), pay(keyed, 2)
+    first, second = request_payment(keyed, 1), request_payment(keyed, 2)
     keyed.sync("a")
     path = f"/request/{second.digest}"
     form = holder.hidden(path, "approve")
     keyed.approve(first, "a")
     response, text = holder.post(f"{path}/approve", **form)
-    assert (response.status, WARNING in text, own_decision(keyed, second)) == (409, True, "")
+    assert (response.status, DOUBLE_PAYMENT_WARNING in text, own_decision(keyed, second)) == (409, True, "")
     holder.post(f"{path}/approve", **holder.hidden(path, "approve"))
     assert own_decision(keyed, second) == "approve"
 

@@ -10,8 +10,8 @@ from playwright.sync_api import expect
 from signers.web import sessions
 from signers.workflow import request_status
 from tests.services.browser import chromium
-from tests.signers.web.test_confirm_page import Browser
-from tests.signers.web.test_confirm_page_in_a_browser import command_of, confirm_page
+from tests.signers.cli.running import command_of, confirm_page
+from tests.signers.web.page_client import Browser
 from tests.signers.world import DAY, World, now_ms
 
 

@@ -11,9 +11,8 @@ from signers.store.identity import NodeIdentity
 from signers.web import sessions
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
-from tests.signers.cli.test_join import peers
-from tests.signers.coordinator.test_transport import reply, server
-from tests.signers.web.test_confirm_page import Browser, hidden_fields
+from tests.signers.http_server import peers, reply, server
+from tests.signers.web.page_client import Browser, hidden_fields
 from tests.signers.world import World
 from wire.holders.fingerprint import grouped_code
 

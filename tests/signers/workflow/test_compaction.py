@@ -23,19 +23,15 @@ from signers.workflow import compaction
 from signers.workflow import node as node_module
 from signers.workflow.compaction import compact_batch
 from signers.workflow.event_loop import NodeEventLoop
-from tests.chains.evm_builders import BOOK
+from tests.chains.evm_builders import BOOK, GWEI
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.services.databases import temporary_database
-from tests.signers.checks.test_closed_requests import OTHER, approved_then_closed
-from tests.signers.checks.test_gap_fillers import FILLING
-from tests.signers.checks.test_nonce_conflicts import description_of
-from tests.signers.checks.test_passkeys import stored_decision, stored_record, vote
-from tests.signers.checks.test_requesters import refusal
-from tests.signers.checks.test_spending_limits import GWEI
-from tests.signers.checks.test_transfer_requests import PAYMENT, Transfers
+from tests.signers.checks.client_requests import FILLING, PAYMENT, Transfers
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED
-from tests.signers.web.test_confirm_page import Browser
-from tests.signers.workflow.test_signing import TEXT, sign, sync_until_ended
+from tests.signers.holder_actions import vote
+from tests.signers.node_records import description_of, no_rule_message, stored_decision, stored_record
+from tests.signers.sign_requests import OTHER_BATCH, TEXT, approved_then_closed, sign, sync_until_ended
+from tests.signers.web.page_client import Browser
 from tests.signers.world import ASK_POLICY, DAY, DEMO_POLICY, now_ms
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 
@@ -129,7 +125,7 @@ def test_a_transfer_leaves_less_than_1_kb(keyed, store, count, limit):
 
 
 def test_only_closed_sign_requests_are_compacted_and_only_after_the_retention_period(keyed):
-    done, waiting = signed_text(keyed), keyed.ask.sign(OTHER)
+    done, waiting = signed_text(keyed), keyed.ask.sign(OTHER_BATCH)
     store = keyed.store("a")
     keyed.approve(waiting, "a")
     history, due = store.history.get(store.history.digests()), done.intent.expires + 30 * DAY
@@ -178,7 +174,7 @@ def test_r20_a_compacted_request_never_runs_again_even_if_it_has_not_expired(key
 
 def test_r10_the_id_of_a_compacted_request_names_no_other_request(keyed):
     first = signed_text(keyed)
-    reused = keyed.ask.sign(OTHER, request_id=first.intent.request_id)
+    reused = keyed.ask.sign(OTHER_BATCH, request_id=first.intent.request_id)
     keyed.sync("a")
     keyed.nodes["a"].reject(stored_record(keyed, reused), "the id is taken")
     keyed.sync("a")
@@ -188,7 +184,7 @@ def test_r10_the_id_of_a_compacted_request_names_no_other_request(keyed):
         "",
     ]
     assert stored_decision(keyed, reused) is not None
-    third = keyed.ask.sign(OTHER, request_id=first.intent.request_id, description="another")
+    third = keyed.ask.sign(OTHER_BATCH, request_id=first.intent.request_id, description="another")
     keyed.sync("a")
     assert stored_record(keyed, third).code == "request_id_reused"
     assert keyed.store("a").request_ids.matching(first.intent.request_id) == {first.digest}
@@ -241,7 +237,7 @@ def test_r35_nonces_and_external_ids_outlive_compaction(keyed):
     after_filler = transfers.present(replace(PAYMENT, nonce=9), transfers.create(external_id="inv-18"))
     assert transfers.verdict(after_filler) == "ask"
     again = transfers.present(replace(PAYMENT, nonce=8), transfers.create())
-    assert f"in request {paid.intent.request_id}" in refusal(keyed, again)
+    assert f"in request {paid.intent.request_id}" in no_rule_message(keyed, again)
     calls = transfers.create(), transfers.replace("speed_up")
     faster = transfers.present(replace(PAYMENT, gas_price=50 * GWEI), *calls)
     assert transfers.verdict(faster) == "auto"

@@ -16,14 +16,11 @@ from signers.store.tables.share_set_rules import ERASED
 from signers.store.tables.undelivered import MESSAGE
 from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
+from tests.signers.interruptions import Killed
 from tests.signers.world import SECRET, World
 from wire.ceremonies.envelope import ABORT, Envelope
 
 pytestmark = pytest.mark.slow
-
-
-class Killed(BaseException):
-    """What a kill looks like from inside: nothing after it runs."""
 
 
 class CrashingDatabase:

@@ -24,7 +24,7 @@ from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen
 from tests.mpc.signing import SigningSession, signing_context
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_signing import ECDSA, TEXT, sign
+from tests.signers.sign_requests import ECDSA, TEXT, sign
 from tests.signers.world import GROUP, World
 
 pytestmark = pytest.mark.paired

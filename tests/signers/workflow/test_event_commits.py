@@ -3,41 +3,21 @@ is sent before its commit (R23).
 """
 
 import sqlite3
-from typing import Any
 
 import pytest
 
-from signers.coordinator.responses import NodeSyncResponse, PresentedRequest, RoundMessages, StreamEvent
-from signers.store.engine.database import SqliteDatabase
+from signers.coordinator.responses import PresentedRequest, RoundMessages, StreamEvent
 from signers.store.tables.evidence import SEEN
 from signers.store.tables.requests import ASK, REFUSED, RequestRecord
 from signers.store.tables.undelivered import DECISION
 from signers.workflow import outbox
 from signers.workflow.node import SignerNode
 from signers.workflow.outbox import SyncOutbox
-from tests.signers.fake_coordinator import SUCCEEDED, MailboxTransport, Request
-from tests.signers.workflow.test_signing import TEXT, sync_until_ended
-from tests.signers.world import World
+from tests.signers.fake_coordinator import SUCCEEDED, Request
+from tests.signers.interruptions import connection_of
+from tests.signers.sign_requests import TEXT, sync_until_ended
+from tests.signers.world import World, listening_node
 from wire.ceremonies.envelope import Envelope
-
-
-class PushTransport(MailboxTransport):
-    """A mailbox transport that can also submit items without a full sync."""
-
-    def submit(self, items: dict[str, Any]) -> NodeSyncResponse:
-        empty = {"refusals": [], "statements": [], "evidence": [], "epochs": {}, "known": [], "sessions": {}}
-        return self.sync({**empty, "passkeys": {}, **items}, 0)
-
-
-def listening_node(world: World, name: str) -> SignerNode:
-    node = world.nodes[name]
-    node._transport = PushTransport(world.mailbox, node.identity.node_id)
-    return node
-
-
-def connection_of(node: SignerNode) -> sqlite3.Connection:
-    assert isinstance(node.store.database, SqliteDatabase)
-    return node.store.database._connection
 
 
 def record_of(node: SignerNode, request: Request) -> RequestRecord:

@@ -2,10 +2,9 @@
 
 import json
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -15,11 +14,8 @@ from signers.store.identity import NodeIdentity
 from signers.workflow import event_loop
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.sync_schedule import AwaitedEvents
-from tests.signers.coordinator.test_transport import reply, server
+from tests.signers.http_server import ENDED, reply, server, stream_handler
 from wire.node_api.node_api_limits import MAX_WAIT_MS
-
-ENDED = threading.Event()
-ENDED.set()
 
 
 class RecordingNode:
@@ -44,23 +40,6 @@ class RecordingNode:
     def handle_events(self, news: list[StreamEvent]) -> bool:
         self.heard += [each.closed[0].state for each in news if each.closed]
         return True
-
-
-def stream_handler(lines: Iterable[str], until: threading.Event) -> Any:
-    """Return a handler that streams these lines and then ends the response."""
-
-    def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
-        assert request.path == STREAM_PATH
-        request.send_response(200)
-        request.send_header("Transfer-Encoding", "chunked")
-        request.end_headers()
-        for line in lines:
-            data = line.encode()
-            request.wfile.write(b"%x\r\n%s\r\n" % (len(data), data))
-        until.wait(20)
-        request.wfile.write(b"0\r\n\r\n")
-
-    return handle
 
 
 def closed_event(state: str) -> str:

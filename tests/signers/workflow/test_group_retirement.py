@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.signers.builders import vault_policy
-from tests.signers.store.tables.test_share_sets import all_activated
+from tests.signers.interruptions import all_activated
 from tests.signers.world import DAY, GROUP, VAULT, World
 
 pytestmark = pytest.mark.slow

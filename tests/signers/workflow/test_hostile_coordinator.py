@@ -23,9 +23,9 @@ from signers.store.tables.undelivered import MESSAGE
 from signers.workflow.ceremony_state import LiveCeremony
 from signers.workflow.hello_round import HelloRound
 from signers.workflow.node import SignerNode
-from tests.signers.cli.test_commands import as_key_file, run, run_ok
-from tests.signers.coordinator.test_transport import server
+from tests.signers.cli.running import as_key_file, run, run_ok
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
+from tests.signers.http_server import server
 from tests.signers.tampering import (
     LAST,
     Answers,

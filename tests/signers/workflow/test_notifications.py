@@ -10,12 +10,11 @@ from signers.workflow import notification_transport, request_description, reques
 from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES
 from tests.chains.evm_builders import USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.checks.test_passkeys import stored_record
-from tests.signers.checks.test_weaker_protection import change_policy, freeze
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED
+from tests.signers.holder_actions import change_policy, freeze
+from tests.signers.node_records import stored_record
 from tests.signers.notifications import NotificationInbox
-from tests.signers.workflow.test_notifier import text_to_sign
-from tests.signers.workflow.test_signing import sign
+from tests.signers.sign_requests import sign, text_to_sign
 from tests.signers.world import ASK_POLICY, VAULT, World
 from wire.intents import intent as intent_module
 from wire.intents.sign_batch import BatchItem, SignBatch

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 from socketserver import StreamRequestHandler, ThreadingTCPServer
-from typing import Any, ClassVar
+from typing import ClassVar
 
 import pytest
 
@@ -19,8 +19,9 @@ from signers.workflow import notification_transport, notifier
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
-from tests.signers.checks.test_passkeys import stored_decision, vote
-from tests.signers.fake_coordinator import Request
+from tests.signers.holder_actions import submit_code, vote
+from tests.signers.node_records import stored_decision
+from tests.signers.sign_requests import text_to_sign
 from tests.signers.world import VAULT, World, now_ms
 from wire.intents.sign_batch import BatchItem, SignBatch
 
@@ -60,21 +61,6 @@ def code_in(text: str) -> str:
     found = re.search(r"Code (\d{3}) (\d{3})", text)
     assert found, text
     return found[1] + found[2]
-
-
-def submit_code(world: World, request: Request, code: str) -> None:
-    """Submit the code, as the dashboard does after the passkey vote."""
-
-    def with_code(node_id: str, answer: dict[str, Any]) -> None:
-        answer["codes"] = [{"digest": request.digest, "code": code}]
-
-    world.mailbox.tamper = with_code
-    world.sync("a")
-    world.mailbox.tamper = None
-
-
-def text_to_sign(world: World, text: str = "Invoice 17") -> Request:
-    return world.ask.sign(SignBatch("ed25519", "none", (BatchItem(text.encode()),)))
 
 
 def test_r33_code_and_passkey_together_are_the_holders_word(

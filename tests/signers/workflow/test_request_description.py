@@ -9,8 +9,8 @@ import pytest
 from signers.store.tables.requests import ASK, RequestRecord
 from signers.workflow.request_description import ShownRequest, describe_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
-from tests.signers.checks.test_type_rules import EVERY, proposal_of_kind
-from tests.signers.cli.test_commands import run_ok
+from tests.signers.checks.governance_steps import EVERY, proposal_of_kind
+from tests.signers.cli.running import run_ok
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code

@@ -14,17 +14,12 @@ from signers.store.engine.cache import RevisionCache
 from signers.store.engine.database import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.shares import Quarantine
-from tests.signers.vault_history import MAIN, VAULT, VaultHistory, now_ms, refusal
-from wire.votes.freeze import SignedFreeze
+from tests.signers.checks.governance_steps import add_freeze
+from tests.signers.vault_history import MAIN, VAULT, VaultHistory, refusal
 
 pytestmark = pytest.mark.slow
 
 Change = Callable[[VaultHistory, NodeStore], object]
-
-
-def add_freeze(vault: VaultHistory, store: NodeStore) -> None:
-    holder = vault.members["b"]
-    store.freezes.add(SignedFreeze(VAULT, holder.card, now_ms(), "").signed_by(holder.identity.sign))
 
 
 def add_newer_share_set(vault: VaultHistory, store: NodeStore) -> None:

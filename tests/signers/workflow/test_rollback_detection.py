@@ -11,7 +11,8 @@ import pytest
 from mpc.dealing_messages import parse_hello
 from signers.store.tables.share_set_rules import ABANDONED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
-from tests.signers.store.tables.test_share_sets import approved_refresh, states
+from tests.signers.interruptions import approved_refresh, states
+from tests.signers.node_records import logged_codes
 from tests.signers.tampering import Answers, resigned_envelope, sync_until_ceremony_ends, sync_until_round
 from tests.signers.world import GROUP, VAULT, World
 from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
@@ -33,10 +34,6 @@ def roll_back_node(world: World) -> None:
     assert world.epochs() == {"a": 2, "b": 2, "c": 2}
     world.restore("a", backup)
     assert world.epochs()["a"] == 1
-
-
-def logged_codes(world: World, name: str) -> list[str]:
-    return [entry.code for entry in world.store(name).log_entries()]
 
 
 def test_n07_41_a_restored_node_is_quarantined_with_an_instruction(world: World) -> None:

@@ -7,8 +7,8 @@ import pytest
 
 from signers.coordinator.transport import HttpTransport
 from signers.workflow.event_loop import NodeEventLoop
-from tests.signers.coordinator.test_transport import reply, server
-from tests.signers.web.test_confirm_page import Browser
+from tests.signers.http_server import reply, server
+from tests.signers.web.page_client import Browser
 from tests.signers.world import VAULT
 from wire.node_api.setup_report import SetupReport, trust_tag
 

@@ -20,9 +20,8 @@ from signers.store.tables.undelivered import STATEMENT
 from signers.store.tables.waiting_keys import import_name
 from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED, Request
-from tests.signers.store.tables.test_share_sets import all_activated, old_set_is_whole, states
+from tests.signers.interruptions import Killed, all_activated, old_set_is_whole, states
 from tests.signers.tampering import Answers, sync_until_round
-from tests.signers.workflow.test_crash_recovery import Killed
 from tests.signers.world import GROUP, VAULT, World
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
 from wire.ceremonies.share_set_statement import ERASED as SAID_ERASED

@@ -12,7 +12,7 @@ from mpc.certificate import Certificate
 from signers.store.tables.sessions import FINISHED, WAITING
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
-from tests.signers.store.tables.test_share_sets import approved_refresh, session_states, states, withhold
+from tests.signers.interruptions import approved_refresh, session_states, states, withhold
 from tests.signers.tampering import Answers, sync_until_round
 from tests.signers.world import GROUP, World
 

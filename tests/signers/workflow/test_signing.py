@@ -23,6 +23,8 @@ from signers.workflow.request_status import full_description
 from signers.workflow.signing_sessions import SigningSessions, _SigningSession
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
+from tests.signers.node_records import code_after_sync
+from tests.signers.sign_requests import ECDSA, ITEMS, TEXT, sign, sync_until_ended
 from tests.signers.world import World, now_ms
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.intents.intent import Intent
@@ -31,33 +33,9 @@ from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, Sig
 
 pytestmark = pytest.mark.paired
 
-ITEMS = (BatchItem(b"pay 1", (0, 7)), BatchItem(b"pay 2"))
-TEXT = SignBatch("ed25519", "none", ITEMS)
 COBO = SignBatch("ed25519-cobo", "none", ITEMS)
 HASHED = SignBatch("bip340", "sha256", ITEMS)
-ECDSA = SignBatch("ecdsa", "sha256", ITEMS)
 DIGEST = SignBatch("bip340", "none", (BatchItem(bytes(32)),))
-
-
-def sign(world: World, request: Request, *names: str, limit: int = 10) -> None:
-    """These approve, and all exchange until the ceremony is over."""
-    world.approve(request, *names)
-    sync_until_ended(world, request, limit)
-
-
-def sync_until_ended(world: World, request: Request, limit: int = 10) -> None:
-    for _ in range(limit):
-        world.sync()
-        if request.ceremonies and request.ceremony.state != OPEN:
-            return
-
-
-def refusal(world: World, request: Request, name: str = "a") -> str:
-    """What the node says to the request when it is shown."""
-    world.sync(name)
-    record = world.store(name).requests.get(request.digest)
-    assert record is not None
-    return record.code
 
 
 def signatures_json(request: Request) -> list[dict[str, Any]]:
@@ -118,7 +96,7 @@ def test_r34_a_psbt_is_read_by_each_node_and_signed_for_the_network(
     psbt = payment(root, [Coin(10**8, kind)], [(10**7, PAYEE), Coin(10**7 * 9 - 500, kind, "1/0")])
     asked = complete_new_batch(SignBatch(scheme, "", (), (SignPayload("psbt", psbt.serialize()),)), root)
     request = keyed.ask.sign(asked)
-    assert refusal(keyed, request) == ""
+    assert code_after_sync(keyed, request) == ""
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
     shown = full_description(keyed.store("a"), record)
@@ -152,14 +130,14 @@ def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all
     back = SECP256K1.encode_int(-int.from_bytes(there, "big"))
     item = BatchItem(b"pay 1", (0,), (Tweak(back, x_only=False),))
     request = keyed.ask.sign(SignBatch("bip340", "sha256", (item,)))
-    assert refusal(keyed, request) == ""
+    assert code_after_sync(keyed, request) == ""
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
     shown = describe_request(ShownRequest.from_documents(record.documents(), {}, keyed.node_id("a")))
     assert f"WARNING: THE SIGNING KEY IS {root.root_key.hex()}" in shown
     path = keyed.state("b") / "policy.toml"
     path.write_text(path.read_text() + 'paths = ["m/0"]\n')
-    assert refusal(keyed, request, "b") == "no_rule"
+    assert code_after_sync(keyed, request, "b") == "no_rule"
 
 
 def test_a_tweak_that_leads_nowhere_is_shown_as_that(keyed: World) -> None:
@@ -207,10 +185,10 @@ def test_n19_the_session_follows_from_the_messages(keyed: World) -> None:
 
 
 def test_r18_a_bare_digest_is_refused_without_a_rule_for_it(keyed: World) -> None:
-    assert refusal(keyed, keyed.ask.sign(DIGEST)) == "bare_digest"
+    assert code_after_sync(keyed, keyed.ask.sign(DIGEST)) == "bare_digest"
     path = keyed.state("a") / "policy.toml"
     path.write_text(path.read_text() + "bare_digests = true\n")
-    assert refusal(keyed, keyed.ask.sign(DIGEST)) == ""
+    assert code_after_sync(keyed, keyed.ask.sign(DIGEST)) == ""
 
 
 def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
@@ -220,7 +198,7 @@ def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
     inside = keyed.ask.sign(replace(TEXT, items=ITEMS[:1]))
     sync_until_ended(keyed, inside)
     assert inside.state == SUCCEEDED
-    assert refusal(keyed, keyed.ask.sign(TEXT)) == "no_rule"  # its second item is the root key's
+    assert code_after_sync(keyed, keyed.ask.sign(TEXT)) == "no_rule"  # its second item is the root key's
 
 
 @pytest.mark.parametrize(
@@ -235,7 +213,7 @@ def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
 def test_what_does_not_belong_to_a_sign_request_is_refused(
     keyed: World, changes: dict[str, Any], code: str
 ) -> None:
-    assert refusal(keyed, keyed.ask.sign(TEXT, **changes)) == code
+    assert code_after_sync(keyed, keyed.ask.sign(TEXT, **changes)) == code
 
 
 def test_r27_another_set_than_the_one_that_signs_is_refused(keyed: World) -> None:
@@ -243,7 +221,7 @@ def test_r27_another_set_than_the_one_that_signs_is_refused(keyed: World) -> Non
     assert request.intent.source is not None
     other = replace(request.intent, target=replace(request.intent.target, epoch=2))
     request.intent = other
-    assert refusal(keyed, request) in ("wrong_target_set", "epoch_mismatch")
+    assert code_after_sync(keyed, request) in ("wrong_target_set", "epoch_mismatch")
 
 
 def test_r27_a_set_that_was_superseded_signs_nothing(keyed: World) -> None:

@@ -10,7 +10,7 @@ import pytest
 from signers.store.tables.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW, EvidencePair
 from signers.store.tables.share_set_rules import FINAL
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
-from tests.signers.store.tables.test_share_sets import approved_refresh, old_set_is_whole
+from tests.signers.interruptions import approved_refresh, old_set_is_whole
 from tests.signers.tampering import (
     EVERY_ROUND,
     LAST,

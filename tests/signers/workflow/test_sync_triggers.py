@@ -19,9 +19,8 @@ from signers.workflow import node as node_module
 from signers.workflow.outbox import SyncOutbox
 from signers.workflow.policy_sync import PolicySync
 from signers.workflow.update_handler import _needs_another_sync
-from tests.signers.workflow.test_event_commits import listening_node
-from tests.signers.workflow.test_signing import TEXT
-from tests.signers.world import DAY, now_ms
+from tests.signers.sign_requests import TEXT
+from tests.signers.world import DAY, listening_node, now_ms
 from wire.audit_checkpoint import MAX_LINKS
 from wire.node_api.node_api_limits import MAX_PRESENTED_REQUESTS, MAX_PUSHED_ROUND_BYTES
 

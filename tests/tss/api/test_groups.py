@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from tests.fixture_cache import cached_setup
+from tests.tss.request_helpers import group_with_shares
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tests.vaults.client import ApiReply, Client
 from tests.vaults.conftest import ACTOR
@@ -32,14 +33,6 @@ def client(coordinator: SimulatedCoordinator) -> Client:
 
 def signing_group(site: SimulatedCoordinator) -> Group:
     return group_with_shares(site, "SigningGroup", "Desk", "Server")
-
-
-def group_with_shares(site: SimulatedCoordinator, type: str, *names: str) -> Group:
-    """A group of new nodes with shares of the key."""
-    group = site.new_group(type=type, signers=site.join(*names))
-    site.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
-    group.refresh_from_db()
-    return group
 
 
 def path_of(group: Group) -> str:

@@ -20,7 +20,7 @@ from mpc.base58 import b58decode
 from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
 from tests.chains.call_builders import batch_of, user_operation
-from tests.chains.decoders.test_solana import TRANSFER
+from tests.chains.decoders.solana_samples import TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import usdc_transfer
 from tests.chains.psbt_builders import PAYEE, Coin, payment

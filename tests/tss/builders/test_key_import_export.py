@@ -8,10 +8,15 @@ import pytest
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from mpc.curves import curve_named
 from mpc.export import ExportContext, open_export
 from mpc.sealing import public_key
 from mpc.xpub import ExtendedPublicKey
+from tests.tss.key_transfers import (
+    ALLOWED,
+    FOR_ONE_EXPORT,
+    export_params,
+    import_params,
+)
 from tests.tss.request_helpers import (
     TARGET,
     assign_nodes,
@@ -21,8 +26,7 @@ from tests.tss.request_helpers import (
     request_error,
     voter_roles,
 )
-from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
-from tss.builders.params import ImportedKeys
+from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import Message, TssRequest
 from tss.reports.verification_documents import build_export_package
 from tss.services import scheduled_refresh
@@ -31,43 +35,6 @@ from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node, NodeKind, Vault
 from vaults.representation import exported_at
 from wire.ceremonies.envelope import Envelope
-from wire.intents.intent import ExpectedKey
-from wire.intents.key_import_export import ExportRecipient, Importer
-
-FOR_ONE_EXPORT = b"\x09" * 32
-PRIVATE_KEYS = {"secp256k1": b"\x05" * 32, "ed25519": b"\x06" * 32}
-ALLOWED = {
-    "creators": {type: ["operator", "robot"] for type in ("KeyGen", "Refresh", "Import", "Export")},
-    "export_approvals": 3,
-}
-
-
-def recipient(site: SimulatedCoordinator, signer: SimulatedSigner) -> ExportRecipient:
-    return ExportRecipient.sign(
-        signer.sign,
-        vault_id=str(site.vault.id),
-        signing_key=signer.card.signing_key,
-        encryption_key=signer.card.encryption_key,
-        key=public_key(FOR_ONE_EXPORT),
-    )
-
-
-def export_params(site: SimulatedCoordinator, **changes: Any) -> dict[str, Any]:
-    """Return the arguments of `SimulatedCoordinator.request` for an Export to a recipient who is not a
-    holder.
-    """
-    (dave,) = site.join("Dave")
-    return {"type": "Export", "target_group_id": "", "recipient": recipient(site, dave)} | changes
-
-
-def import_params(importer: SimulatedSigner, **changes: Any) -> dict[str, Any]:
-    importer.brought = tuple(PRIVATE_KEYS.values())
-    keys = tuple(
-        ExpectedKey(name, curve_named(name).base_multiply(secret).encoded, b"\x07" * 32)
-        for name, secret in PRIVATE_KEYS.items()
-    )
-    return {"type": "Import", "brought": ImportedKeys(Importer(importer.node_id), keys)} | changes
-
 
 # Export
 

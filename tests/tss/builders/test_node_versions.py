@@ -15,10 +15,9 @@ from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction, usdc
 from tests.chains.library_transactions import library_batch
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.tss.ceremonies.test_signing import sign_params
-from tests.tss.request_helpers import intent, overwrite_policy, request_error
+from tests.tss.request_helpers import intent, overwrite_policy, request_error, sync_response_for
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator
-from tests.tss.voting.test_passkey_votes import sync_response_for
 from tests.wire import builders as wire
 from tss.builders import node_versions
 from tss.models import Refusal

@@ -4,7 +4,7 @@ import pytest
 from pytest_django import Settings
 
 from tests.fixture_cache import cached_setup
-from tests.tss.ceremonies.test_signing import submit_refusal
+from tests.tss.sign_requests import submit_refusal
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, submit_envelope
 from tss import services
 from tss.ceremonies.attempts import AttemptFailure, BlameHistory

@@ -1,11 +1,9 @@
 """Sign requests at the coordinator: the choice of signers and share set, concurrency, and failures."""
 
-from typing import Any
-
 import pytest
 from pytest_django import Settings
 
-from benchmarks.sign_throughput import hash_of, verify
+from benchmarks.sign_throughput import verify
 from mpc.curves import SECP256K1
 from mpc.ecdsa_messages import announced_bytes
 from mpc.errors import UnknownFault
@@ -21,7 +19,8 @@ from tests.tss.request_helpers import (
     request_error,
     voter_roles,
 )
-from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
+from tests.tss.sign_requests import MESSAGES, sign_params, submit_refusal
+from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import job_queue
 from tss.ceremonies import blame, signatures, startup, supervisor
 from tss.ceremonies.attempts import BlameHistory, choose_next_dealers
@@ -30,25 +29,12 @@ from tss.documents import get_signing_context, parse_intent
 from tss.errors import ItemRefused
 from tss.models import Ceremony, TssRequest
 from tss.reports.explanation import explain_request
-from tss.voting import node_decisions
 from vaults.actors import Actor
 from vaults.errors import ErrorCode
 from vaults.models import Group
 from wire.intents.sign_batch import PROTOCOLS, BatchItem, SignBatch
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
-
-MESSAGES = (b"pay 1", b"pay 2", b"")
-
-
-def batch(scheme: str = "bip340") -> SignBatch:
-    items = tuple(BatchItem(message, (0, number)) for number, message in enumerate(MESSAGES))
-    return SignBatch(scheme, hash_of(scheme), items)
-
-
-def sign_params(scheme: str = "bip340", **changes: Any) -> dict[str, Any]:
-    """Return the arguments of `SimulatedCoordinator.request` for a Sign request."""
-    return {"type": "Sign", "batch": batch(scheme), "target_group_id": ""} | changes
 
 
 @pytest.mark.many
@@ -369,8 +355,3 @@ def test_t08_a_node_of_older_software_leaves_the_request_to_the_others(keyed: Si
     for signer in keyed.signers[1:]:
         signer.decide(request)
     assert keyed.sign(keyed.start(reload_request(request))).state == "Succeeded"
-
-
-def submit_refusal(signer: SimulatedSigner, request: TssRequest, code: str) -> None:
-    value = {"digest": request.digest, "code": code, "message": "as a node would say"}
-    node_decisions.accept_refusal(node=signer.row, value=value)

@@ -8,7 +8,7 @@ from django.db.models import ProtectedError
 from django.test import Client, RequestFactory
 
 from tests.tss.simulation import SimulatedCoordinator
-from tests.vaults.api.test_tenant_isolation import routes, with_unknown_ids
+from tests.vaults.api.endpoints import routes, with_unknown_ids
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import services
 from vaults.models import Group, Holder, KeyShareGroup, RootKey, Vault

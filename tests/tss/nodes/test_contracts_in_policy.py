@@ -11,17 +11,14 @@ from signers.store.tables import attachments as attachment_store
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
 from signers.workflow import request_status, restore_upload
-from tests.chains.erc7730.builders import CONTRACT, document
-from tests.chains.erc7730.test_registry import ARCHIVE
+from tests.chains.erc7730.builders import CONTRACT, REGISTRY_ARCHIVE, document
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.shared_files import require
-from tests.signers.checks.test_spending_limits import make_batch
-from tests.signers.cli.test_commands import run_ok
+from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY
-from tests.tss.nodes import test_policy_attachments
-from tests.tss.nodes.test_policy_attachments import PAYMENT, record_on
-from tests.tss.restore.test_database_restore import current_main_group, upload_history
+from tests.tss.real_vaults import PAYMENT, current_main_group, record_on, site, upload_history
 from tests.tss.simulation import SYSTEM
+from tests.wire.batch_builders import evm_batch
 from tests.wire.contract_builders import (
     AMOUNT,
     ROUTER,
@@ -45,7 +42,8 @@ from wire.summaries.facts import NO_PROOF
 
 pytestmark = pytest.mark.slow
 
-site = test_policy_attachments.site
+
+__all__ = ["site"]
 HASH = ContractDescriptors.from_documents([SWAP]).hash
 SCRIPT = "<script>alert(1)</script>"
 HOSTILE = document(SIGNATURE, [AMOUNT | {"label": SCRIPT}], intent="Approved\nWARNING: none")
@@ -98,7 +96,7 @@ def test_r10_a_node_shows_a_new_descriptor_and_then_the_calls_that_it_describes(
     assert site.run(request).state == "Succeeded"
 
     ask_alice(site)
-    request = site.ask("Sign", current_main_group(site), batch=make_batch(call(swap_data(THIEF))))
+    request = site.ask("Sign", current_main_group(site), batch=evm_batch(call(swap_data(THIEF))))
     record = record_on(site, "Alice", request)
     described, text = page_of(alice, record), request_status.full_description(alice.store, record)
     assert SCRIPT not in page + described
@@ -232,7 +230,7 @@ def test_includes_are_resolved_before_the_descriptor_is_hashed():
 
 @pytest.mark.story
 def test_a_real_descriptor_describes_a_real_call_on_the_nodes_page(site):
-    with tarfile.open(require(ARCHIVE)) as archive:
+    with tarfile.open(require(REGISTRY_ARCHIVE)) as archive:
         descriptor, cases = (
             archive.extractfile(next(each for each in archive if each.name.endswith(f"aave/{name}")))
             .read()
@@ -248,7 +246,7 @@ def test_a_real_descriptor_describes_a_real_call_on_the_nodes_page(site):
 
     ask_alice(site)
     case = json.loads(cases)["tests"][0]
-    request = site.ask("Sign", current_main_group(site), batch=make_batch(bytes.fromhex(case["rawTx"][2:])))
+    request = site.ask("Sign", current_main_group(site), batch=evm_batch(bytes.fromhex(case["rawTx"][2:])))
     record = record_on(site, "Alice", request)
     page = page_of(alice, record).partition("Your decision")[0]
     fields = [text for field in case["expected"]["fields"] for text in field.values()]

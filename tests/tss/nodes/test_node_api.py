@@ -16,7 +16,6 @@ from foundation.audit.sequencer import current_rows
 from foundation.runtime import long_poll, pubsub
 from signers.store.identity import NodeIdentity
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.node_api_client import (
     ENROL,
     PEERS,
@@ -27,6 +26,7 @@ from tests.tss.node_api_client import (
     sync,
     sync_body,
 )
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import (
     SYSTEM,
     SimulatedCoordinator,

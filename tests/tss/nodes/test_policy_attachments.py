@@ -8,7 +8,6 @@ import pytest
 from django.db import transaction
 
 from chains.addresses import evm_account
-from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
 from signers.checks.requesters import load_requester
 from signers.coordinator.responses import RequestDocuments, UploadedRequest
@@ -19,16 +18,15 @@ from signers.web.request_pages import RequestPages
 from signers.workflow import request_status
 from signers.workflow.node import open_store
 from tests.chains import library_transactions
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT
+from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC_TEXT
 from tests.chains.evm_builders import transaction as evm_transaction
-from tests.signers.backups import test_backup_restore
-from tests.signers.checks.test_spending_limits import ETH, make_batch
-from tests.signers.cli.test_commands import run_ok
+from tests.signers import backup_files
+from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
-from tests.tss.real_nodes import CoordinatorWithRealNodes
-from tests.tss.restore.test_database_restore import SIGN, current_main_group, upload_history
+from tests.tss.real_vaults import PAYMENT, SIGN, current_main_group, record_on, site, upload_history
+from tests.tss.request_helpers import anchor_of
 from tests.tss.simulation import SYSTEM
-from tests.verifier.test_coordinator_documents import anchor_of
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import many_recipients
 from tests.wire.signed_requests import ApiClient, forwarded
 from tss.models import TssRequest
@@ -44,6 +42,8 @@ from wire.intents.intent import Intent
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 
+__all__ = ["site"]
+
 pytestmark = pytest.mark.slow
 
 LARGE = replace(
@@ -51,24 +51,10 @@ LARGE = replace(
 )
 OTHER = replace(LARGE, payees=(*LARGE.payees[:-1], replace(LARGE.payees[-1], address=USDC_TEXT)))
 TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 3}]
-PAYMENT = make_batch(evm_transaction(PAYEE, value=ETH))
-
-
-@pytest.fixture
-def site(db, template, tmp_path):
-    throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    yield made
-    made.close()
 
 
 def adopt(site, book=LARGE):
     return site.succeed("PolicyChange", policy={"book": book.to_json(), "spending": TIERS})
-
-
-def record_on(site, name, request):
-    site.nodes[name].sync_once(0)
-    return site.nodes[name].store.requests.get(request.digest)
 
 
 def restore_from_backup(site, name, *, with_attachments=False):
@@ -77,12 +63,12 @@ def restore_from_backup(site, name, *, with_attachments=False):
         site.nodes[name].store.database.execute("DELETE FROM attachments")
     path, folder = site.folder / "backup", site.folder / name
     backup_restore.create_backup(
-        site.nodes[name], path, test_backup_restore.PASSWORD, test_backup_restore.CHEAP
+        site.nodes[name], path, backup_files.PASSWORD, backup_files.CHEAP_SCRYPT_COST
     )
     site.nodes[name].store.close()
     shutil.rmtree(folder)
     store = open_store(folder)
-    contents = backup_restore.verify_backup(file_format.read(path), test_backup_restore.PASSWORD)
+    contents = backup_restore.verify_backup(file_format.read(path), backup_files.PASSWORD)
     backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
     store.close()
     return site.open(name)
@@ -99,7 +85,7 @@ def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(site, monkeypatch
     site.succeed("Sign", current_main_group(site), batch=PAYMENT)
     monkeypatch.setattr(AddressBook, "check", lambda *_: pytest.fail("the address book was parsed again"))
     request = site.succeed(
-        "Sign", current_main_group(site), batch=make_batch(evm_transaction(PAYEE, value=6 * ETH))
+        "Sign", current_main_group(site), batch=evm_batch(evm_transaction(PAYEE, value=6 * ETH))
     )
     monkeypatch.undo()
 

@@ -11,9 +11,9 @@ from django.db import OperationalError, connection
 from django.utils import timezone
 
 from foundation.runtime import pubsub
-from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.consistency import assert_records_agree
 from tests.tss.node_api_client import base64
+from tests.tss.sign_requests import sign_params, start_signing
 from tests.tss.simulation import (
     SYSTEM,
     SimulatedCoordinator,
@@ -35,13 +35,6 @@ from wire.ceremonies.envelope import ABORT
 from wire.codec.fields import WireError
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
-
-
-def start_signing(site: SimulatedCoordinator, scheme: str = "bip340") -> tuple[Ceremony, SigningTranscript]:
-    request = site.request(**sign_params(scheme))
-    assert [vote(each, request) for each in site.signers[:2]] == [[], []]
-    ceremony = request.ceremonies.get()
-    return ceremony, SigningTranscript.of(ceremony, site.participants(ceremony))
 
 
 @pytest.mark.paired

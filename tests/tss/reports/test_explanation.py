@@ -8,8 +8,8 @@ import pytest
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tests.tss.ceremonies.test_signing import sign_params
-from tests.tss.request_helpers import active_set_hash, replace_holder
+from tests.tss.request_helpers import active_set_hash, explanation_of, replace_holder
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request
 from tss import services
 from tss.ceremonies import supervisor
@@ -19,14 +19,6 @@ from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
 from tss.voting import node_decisions
 from vaults.models import Group, Node
-
-
-def explanation_of(request: TssRequest) -> dict[str, Any]:
-    answer = explain_request(reload_request(request))
-    assert answer["state"] == reload_request(request).state
-    assert answer["summary"].endswith(".")
-    assert answer["next"]
-    return answer
 
 
 def waiting_codes(answer: dict[str, Any]) -> list[str]:

@@ -24,10 +24,10 @@ from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.real_vaults import current_main_group, upload_history
 from tests.tss.request_helpers import create_member
-from tests.tss.restore.test_database_restore import current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
-from tests.verifier.test_mutations import check
+from tests.verifier.documents import check
 from tss import proofs
 from tss.ceremonies import signatures
 from tss.documents import parse_intent

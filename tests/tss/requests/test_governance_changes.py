@@ -9,6 +9,7 @@ from tests.tss.request_helpers import (
     SOURCE_NODES,
     TARGET,
     active_set_hash,
+    apply_change,
     intent,
     replace_holder,
     request_error,
@@ -17,7 +18,7 @@ from tests.tss.request_helpers import (
 from tests.tss.simulation import SimulatedCoordinator, reload_request, run_job
 from tss.documents import parse_manifest
 from tss.job_queue import JobKind
-from tss.models import Ceremony, RequestEvent, TssRequest
+from tss.models import Ceremony, RequestEvent
 from vaults.errors import ErrorCode
 from vaults.models import Group
 from wire.policy.vault_policy import VaultPolicy
@@ -98,12 +99,6 @@ def test_role_change_says_what_becomes_of_the_old_main_group(
 def test_only_a_signing_group_becomes_main(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
     error = request_error(keyed, group=recovery_group, type="RoleChange", original_main="retired")
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
-
-
-def apply_change(site: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
-    request = site.approved(group, **changes)
-    run_job(JobKind.START_CEREMONY, request.id)
-    return reload_request(request)
 
 
 def test_r12_policy_governs_once_its_change_is_approved(keyed: SimulatedCoordinator) -> None:

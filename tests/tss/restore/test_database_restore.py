@@ -20,6 +20,7 @@ from signers.coordinator.transport import TransportError
 from signers.workflow.policy_sync import PolicySync
 from tests.tss.consistency import assert_records_agree
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
 from tss import services
 from tss.models import Ceremony, State, TssRequest
@@ -29,13 +30,10 @@ from vaults.models import Group, Node
 from vaults.services import HolderChoice
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
-from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
 pytestmark = pytest.mark.slow
-
-SIGN = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
 
 
 @pytest.fixture
@@ -45,21 +43,6 @@ def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[Coordinato
     made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
-
-
-def current_main_group(site: CoordinatorWithRealNodes) -> Group:
-    return Group.objects.get(vault=site.vault, type="MainGroup", status="Valid", retired_at=None)
-
-
-def upload_history(site: CoordinatorWithRealNodes, *names: str) -> list[str]:
-    """Let the nodes compare histories, as after a failed request, and return the coordinator's errors."""
-    refused = []
-    for name in names or site.nodes:
-        node = site.nodes[name]
-        node.restore_uploader.upload_missing(node.transport)
-        refused += [error["code"] for error in node.transport.refused]
-        node.transport.refused.clear()
-    return refused
 
 
 def sync_with_sign(site: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:

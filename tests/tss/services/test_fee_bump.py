@@ -5,42 +5,22 @@ from typing import Any
 
 import pytest
 
-from chains.decoders.ethereum import EvmTransaction
 from mpc.xpub import ExtendedPublicKey
-from tests.chains.evm_builders import PAYEE, usdc_transfer
+from tests.chains.evm_builders import PAYEE
 from tests.chains.psbt_builders import PAYEE as PAYROLL
 from tests.chains.psbt_builders import Coin, payment
 from tests.tss.request_helpers import intent
+from tests.tss.sign_requests import PAYMENT, replace_payment, signed_payment
 from tests.tss.simulation import SimulatedCoordinator, reload_request
 from tss.models import TssRequest
 from tss.services import cancel_request, replace_request
 from vaults.errors import ErrorCode, ServiceError
-from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+from wire.intents.sign_batch import SignBatch, SignPayload
 from wire.signing.conflict_keys import conflict_keys, is_replaced
 from wire.summaries.effects import summarize_effects
 
-PATH = (44, 60, 0, 0, 0)
-PAYMENT = EvmTransaction.parse(usdc_transfer())
 BLOBS = replace(PAYMENT, type=3, blob_price=7, blobs=(b"\1" * 32,))
 HANDING_OVER = replace(PAYMENT, type=4, nonce=8, authorizations=((b"\1", PAYEE, b"", b"", b"r", b"s"),))
-
-
-def signed_payment(site: SimulatedCoordinator, *messages: bytes) -> TssRequest:
-    """Return a payment request in the state that a successful ceremony leaves."""
-    items = tuple(BatchItem(message, PATH) for message in messages)
-    request = site.request(type="Sign", batch=SignBatch("ecdsa", "keccak256", items), target_group_id="")
-    TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
-    return reload_request(request)
-
-
-def replace_payment(
-    site: SimulatedCoordinator, request: TssRequest, **wish: Any
-) -> tuple[TssRequest, list[EvmTransaction]]:
-    made = replace_request(actor=site.actor, request=request, **wish)
-    batch = intent(made).sign
-    assert batch is not None
-    assert {item.path for item in batch.items} == {PATH}
-    return made, [EvmTransaction.parse(item.message) for item in batch.items]
 
 
 def replacement_error(site: SimulatedCoordinator, request: TssRequest, **wish: Any) -> ServiceError:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.tss.requests.test_governance_changes import apply_change
+from tests.tss.request_helpers import apply_change
 from tests.tss.simulation import SimulatedCoordinator
 from tss import services
 from tss.models import TssRequest

@@ -5,7 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from tests.tss.nodes.test_submitted_items import start_signing, submit_items
+from tests.tss.sign_requests import start_signing
+from tests.tss.submitting import submit_items
 from tss import tasks
 from tss.models import Ceremony, TssRequest
 from tss.sync import lost_wakeups

@@ -15,9 +15,9 @@ from foundation.audit import throttle
 from signers.coordinator.transport import TransportError
 from signers.store import backup_records
 from signers.workflow.outbox import SyncOutbox
+from tests.foundation.db.query_plans import MANY, analyse, copy_row
 from tests.tss.node_api_client import SYNC, sync_body
 from tests.tss.real_nodes import CoordinatorWithRealNodes
-from tests.tss.test_query_cost import MANY, analyse, copy
 from tss.models import NodeEpoch, NodeReport, ReportedSet, ShareBackup, ShareSet, TssRequest
 from tss.nodes import handlers, http_views, sync_response
 from tss.sync import node_capacity, reported_epochs
@@ -140,8 +140,8 @@ def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(site):
     drop_dead_index_entries()
     request, alice = site.ask("Sign", main_group(site), batch=SIGN), site.nodes["Alice"].identity.node_id
     number, voter = "lpad(n::text, 32, '0')", request.voters.get(node=alice)
-    copy("tss_tssrequest", request.pk, id=number, digest="lpad(n::text, 64, '0')")
-    copy("tss_voter", voter.pk, request_id=number)
+    copy_row("tss_tssrequest", request.pk, id=number, digest="lpad(n::text, 64, '0')")
+    copy_row("tss_voter", voter.pk, request_id=number)
     TssRequest.objects.filter(pk__gt="0" * 29 + "600").update(created_at=timezone.now())
     [other] = add_vaults(site, 1)
     site.vault = Vault.objects.get(pk=other.manifest.vault_id)

@@ -6,8 +6,8 @@ import pytest
 
 from foundation.events.models import OutboxEvent
 from foundation.runtime import pubsub
-from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.consistency import assert_records_agree
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss import job_queue
 from tss.approval_cache import cache_approvals, get_approvals, load_approvals

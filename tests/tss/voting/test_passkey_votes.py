@@ -13,7 +13,7 @@ from foundation.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
 from tests.tss.node_api_client import non_empty_fields, sync
-from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.request_helpers import assign_nodes, create_member, sync_response_for
 from tests.tss.simulation import (
     SYSTEM,
     SimulatedCoordinator,
@@ -25,7 +25,7 @@ from tss import services
 from tss.documents import parse_manifest
 from tss.errors import ItemRefused
 from tss.models import Approval, TssRequest
-from tss.nodes import cards, sync_response
+from tss.nodes import cards
 from tss.reports.explanation import explain_request
 from tss.representation import serialize_request
 from tss.voting.passkey_votes import accept_passkey_vote
@@ -57,13 +57,6 @@ def refusal_code(signer: SimulatedSigner, value: dict[str, Any]) -> str:
         signer.hand_in_vote(value)
     assert Approval.objects.count() == before
     return caught.value.code
-
-
-def sync_response_for(signer: SimulatedSigner, *known: str, **passkeys: str) -> sync_response.SyncResponse:
-    """Return what the coordinator sends to a node that already knows these digests and votes."""
-    return sync_response.build_sync_response(
-        signer.row, sync_response.SyncCursor(frozenset(known), {}, {}, passkeys)
-    )
 
 
 def approved_by(request: TssRequest) -> list[str]:

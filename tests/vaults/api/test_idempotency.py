@@ -11,8 +11,7 @@ from django.apps import apps
 
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
-from tests.vaults.api.test_replay import in_parallel
-from tests.vaults.api.test_scopes import client_with_scopes
+from tests.vaults.api.callers import client_with_scopes, in_parallel
 from tests.vaults.client import now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, Tenant
 from tss.models import TssRequest

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from foundation.audit.sequencer import current_rows
-from tests.vaults.api.test_replay import in_parallel
-from tests.vaults.api.test_tenant_isolation import routes
+from tests.vaults.api.callers import in_parallel
+from tests.vaults.api.endpoints import routes
 from tests.vaults.client import Client, SignedApiRequest, now_ms, send_and_drop_response
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, enrol
 from tss.models import TssRequest

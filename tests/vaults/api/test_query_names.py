@@ -6,7 +6,7 @@ import pytest
 from django.urls import path
 
 from config.views.openapi import OpenApiView
-from tests.vaults.api.test_tenant_isolation import UNKNOWN
+from tests.vaults.api.endpoints import UNKNOWN
 from tests.vaults.client import SignedApiRequest, send
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document

@@ -11,6 +11,7 @@ from django.conf import LazySettings
 
 from foundation.runtime import rate_limiter
 from tests.services.server import free_port
+from tests.vaults.api.callers import HOUR_US, exhaust_limit
 from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant, make_tenant
 from vaults.api import rate_limit
@@ -18,7 +19,6 @@ from vaults.errors import RateLimitError
 
 pytestmark = pytest.mark.embedded
 PATH = "/developers/api_key_info"
-HOUR_US = 3_600_000_000
 
 
 @pytest.fixture(autouse=True)
@@ -34,16 +34,6 @@ def tenant(transactional_db: None) -> Tenant:
 
 def set_limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: Any) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": rate, "API_BURST": burst, **more}
-
-
-def exhaust_limit(name: str, settings: LazySettings) -> None:
-    """Exhaust the limit, so that the next request is rejected however slow the machine is."""
-    if url := settings.QUORATE.get("REDIS_URL"):
-        client = redis.Redis.from_url(url)
-        seconds, microseconds = client.time()
-        client.set(f"{rate_limiter._PREFIX}{name}", seconds * 1_000_000 + microseconds + HOUR_US)
-    else:
-        rate_limiter._local._full_at[name] = time.monotonic_ns() // 1000 + HOUR_US
 
 
 def test_beyond_the_burst_429_with_retry_after(

@@ -1,14 +1,13 @@
 """Replay protection: a signed request runs once, and every exact repeat gets the same response."""
 
-from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
-from django.db import connections
 
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
-from tests.vaults.client import ApiReply, Client, SignedApiRequest
+from tests.vaults.api.callers import in_parallel
+from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
 from tss.retention import prune
 from vaults import services
@@ -19,17 +18,6 @@ from vaults.scopes import ALL_SCOPES, READ_SCOPES
 pytestmark = pytest.mark.embedded
 
 VAULT = {"name": "once", "vault_type": "Org-Controlled"}
-
-
-def in_parallel(client: Client, calls: list[SignedApiRequest]) -> list[ApiReply]:
-    def send(call: SignedApiRequest) -> ApiReply:
-        try:
-            return client.send(call)
-        finally:
-            connections.close_all()
-
-    with ThreadPoolExecutor(len(calls)) as pool:
-        return list(pool.map(send, calls))
 
 
 def test_repeat_gets_the_stored_answer(tenant: Tenant) -> None:

@@ -3,12 +3,13 @@
 import pytest
 
 from foundation.audit.sequencer import current_rows
-from tests.vaults.api.test_tenant_isolation import UNKNOWN
+from tests.vaults.api.callers import client_with_scopes
+from tests.vaults.api.endpoints import UNKNOWN
 from tests.vaults.client import ApiReply, Client, SignedApiRequest, send
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.openapi_conformance import document
 from vaults import services
-from vaults.models import Member, Node
+from vaults.models import Node
 from vaults.scopes import ALL_SCOPES, READ_SCOPES
 
 GROUP = "/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{key_share_holder_group_id}"
@@ -109,13 +110,6 @@ CALLS = {
     "api_key.read": ("GET /developers/api_key_info",),
     "callback.read": ("GET /developers/callback_messages",),
 }
-
-
-def client_with_scopes(tenant: Tenant, scopes: tuple[str, ...], member: Member | None = None) -> Client:
-    key = services.generate_api_key(
-        actor=ACTOR, organisation=tenant.organisation, name="limited", scopes=scopes, member=member
-    )
-    return Client(key.secret)
 
 
 def send_with_unknown_ids(client: Client, call: str) -> ApiReply:

@@ -2,18 +2,20 @@
 
 import itertools
 import re
-import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from django.urls import URLPattern, URLResolver, get_resolver
-from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, WebhookEndpoint
-from quorate.deposits.models import Deposit
-from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
+from quorate.payments.models import Transfer
+from tests.vaults.api.endpoints import (
+    _PARAMETER,
+    UNKNOWN,
+    ids_of,
+    routes,
+)
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document, resolve_reference
 from tss.models import TssRequest
@@ -21,30 +23,6 @@ from vaults.models import Group, Project, Vault
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = [pytest.mark.embedded, pytest.mark.slow]
-
-_PARAMETER = re.compile(r"<id:(\w+)>")
-
-
-def patterns(resolver: URLResolver, prefix: str = "") -> Iterator[tuple[str, URLPattern]]:
-    for entry in resolver.url_patterns:
-        path = prefix + str(entry.pattern)
-        if isinstance(entry, URLResolver):
-            yield from patterns(entry, path)
-        else:
-            yield path, entry
-
-
-def routes() -> list[tuple[str, str]]:
-    """(method, path after /v2 with its parameters) of everything under /v2, from the URL map."""
-    found = [
-        (method, path.removeprefix("v2"))
-        for path, entry in patterns(get_resolver())
-        if path.startswith("v2/")
-        for method in entry.callback.view_class.operations  # type: ignore[attr-defined]
-        if path != "v2/openapi.json"  # anybody's
-    ]
-    assert len(found) >= 20
-    return found
 
 
 WITH_IDS = [route for route in routes() if "<" in route[1]]
@@ -58,75 +36,11 @@ def test_every_route_is_looked_at() -> None:
         assert "<" not in _PARAMETER.sub("", path), "a parameter that this test would not fill in"
 
 
-def insert_transfer(user: Tenant, vault_id: str, request_id: str) -> str:
-    """Store a transfer directly, because these vaults have no key with which the API could create one."""
-    account = Account.objects.create(vault_id=vault_id, chain_id=1, address="0x" + "11" * 20, path=[])
-    transfer = Transfer.objects.create(
-        organisation=user.organisation,
-        vault_id=vault_id,
-        account=account,
-        nonce_allocated=True,
-        state="Confirmed",
-        **dict.fromkeys(("nonce", "value", "decimals", "amount"), 0),
-    )
-    Attempt.objects.create(transfer=transfer, request_id=request_id, max_cost=0)
-    return str(transfer.pk)
-
-
-def insert_deposit(user: Tenant, vault_id: str) -> str:
-    deposit = Deposit.objects.create(
-        id=uuid.uuid4(),
-        organisation=user.organisation,
-        vault_id=vault_id,
-        address=WatchedAddress.objects.create(vault_id=vault_id, index=0, address="0x" + "11" * 20),
-        state="Confirmed",
-        internal=False,
-        mined_at=timezone.now(),
-        **dict.fromkeys(("chain_id", "position", "decimals", "amount", "block_number"), 1),
-    )
-    return str(deposit.pk)
-
-
-def ids_of(user: Tenant) -> dict[str, str]:
-    vault_id = user.vault()
-    group_id = user.group(vault_id)
-    endpoint_id, request_id = user.endpoint(), user.request(vault_id, group_id)
-    return {
-        "deposit_id": insert_deposit(user, vault_id),
-        "transfer_id": insert_transfer(user, vault_id, request_id),
-        "endpoint_id": endpoint_id,
-        "event_id": user.event(endpoint_id),
-        "project_id": user.project(),
-        "vault_id": vault_id,
-        "key_share_holder_group_id": group_id,
-        "tss_request_id": request_id,
-        "tss_node_id": user.node_ids[0],
-    }
-
-
 MODELS = (Project, Vault, Group, TssRequest, WebhookEndpoint, Delivery, Transfer)
 
 
 def snapshot() -> list[Any]:
     return [list(model.objects.order_by("pk").values()) for model in MODELS]
-
-
-UNKNOWN = {
-    "project_id": "00000000-0000-4000-8000-000000000001",
-    "vault_id": "00000000-0000-4000-8000-000000000002",
-    "key_share_holder_group_id": "00000000-0000-4000-8000-000000000003",
-    "tss_request_id": "20240711114129000132315000003970",
-    "tss_node_id": "quoNobody",
-    "endpoint_id": "00000000-0000-4000-8000-000000000004",
-    "event_id": "00000000-0000-4000-8000-000000000005",
-    "transfer_id": "00000000-0000-4000-8000-000000000006",
-    "deposit_id": "00000000-0000-4000-8000-000000000007",
-}
-
-
-def with_unknown_ids(path: str) -> str:
-    """Return the path with ids that do not exist."""
-    return _PARAMETER.sub(lambda match: UNKNOWN[match[1]], path)
 
 
 def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other_tenant: Tenant) -> None:

@@ -2,31 +2,26 @@
 
 import pytest
 
+from tests.vaults.api.callers import VALID_PUBLIC_KEY, register
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey
 from vaults.scopes import READ_SCOPES
 
-GOOD = "03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8"
 BAD_KEYS = [
     "",
     "zz" * 32,
-    GOOD[:-2],
-    " " + GOOD[1:],
+    VALID_PUBLIC_KEY[:-2],
+    " " + VALID_PUBLIC_KEY[1:],
     "00" * 32,  # small order
     "01" + "00" * 31,  # the neutral element
     "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",  # order 2
     "ff" * 32,
     "02" + "ff" * 32,  # not on the curve
-    "04" + GOOD,
+    "04" + VALID_PUBLIC_KEY,
     "00" * 33,
 ]
-
-
-def register(tenant: Tenant, **changes: object) -> ApiKey:
-    arguments = {"name": "key", "public_key": GOOD, "scopes": READ_SCOPES} | changes
-    return services.register_api_key(actor=ACTOR, organisation=tenant.organisation, **arguments)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("public_key", BAD_KEYS)
@@ -37,7 +32,7 @@ def test_only_valid_keys(tenant: Tenant, public_key: str) -> None:
 
 
 def test_a_key_belongs_to_one(tenant: Tenant, other_tenant: Tenant) -> None:
-    register(tenant, public_key=GOOD.upper())
+    register(tenant, public_key=VALID_PUBLIC_KEY.upper())
     with pytest.raises(ServiceError) as caught:
         register(other_tenant)
     assert caught.value.code == ErrorCode.DUPLICATE

@@ -6,7 +6,7 @@ import pytest
 
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
-from tests.vaults.api.test_replay import in_parallel
+from tests.vaults.api.callers import in_parallel
 from tests.vaults.client import ApiReply
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tss.models import TssRequest

@@ -3,11 +3,11 @@
 import pytest
 
 from chains.decoders.effects import PaymentEffect, UnknownEffect
-from tests.chains.decoders.test_effects import SAFE, TO, multi_send_entry
 from tests.chains.eip712_builders import encode_document, safe_transaction
 from tests.chains.evm_builders import abi_call, transaction, usdc_transfer
 from tests.chains.misdecoded_transactions import BTC, MULTI_SEND_150, multi_send_call
 from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.safe_builders import SAFE, TO, multi_send_entry
 from tests.wire.builders import EXPECTED
 from wire.codec.fields import WireError
 from wire.intents.payloads import complete_new_batch, decode_batch

@@ -2,7 +2,6 @@
 P09).
 """
 
-import copy
 import json
 from collections.abc import Iterator
 from dataclasses import replace
@@ -11,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.wire.builders import EXPECTED, VAULT, card, intent, main_group, recipient, set_hash
+from tests.wire.json_leaves import leaves, with_leaf
 from wire.codec.canonical_json import CanonicalError, canonical_bytes
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
@@ -24,38 +24,10 @@ from wire.intents.intent import (
 )
 from wire.intents.sign_batch import BatchItem, SignBatch
 
-Path = tuple[str | int, ...]
 INTENTS = {type: intent(type).to_json() for type in REQUEST_TYPES}
 HASH = "ab" * 32
 ITEM, PLAIN = INTENTS["Sign"]["sign"]["items"]
 DIGEST = PLAIN | {"message": HASH}
-
-
-def leaves(value: Any, path: Path = ()) -> Iterator[Path]:
-    """Paths of every scalar in a JSON value."""
-    if isinstance(value, dict):
-        for name, item in value.items():
-            yield from leaves(item, (*path, name))
-    elif isinstance(value, list) and value:
-        for position, item in enumerate(value):
-            yield from leaves(item, (*path, position))
-    else:
-        yield path
-
-
-def different_value(value: Any) -> Any:
-    """Another value of the same kind, so that only its content differs."""
-    if isinstance(value, bool):
-        return not value
-    if value is None:
-        return "x"
-    if isinstance(value, int):
-        return value + 1
-    if isinstance(value, list):
-        return ["x"]
-    if value and all(c in "0123456789abcdef" for c in value):
-        return ("1" if value[0] != "1" else "2") + value[1:]
-    return value + "x"
 
 
 @pytest.mark.parametrize("name", ["sign", "export", "import"])
@@ -71,16 +43,6 @@ def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: s
 def test_round_trips(type: str) -> None:
     read = Intent.parse(intent(type).encode())
     assert (read, read.digest()) == (intent(type), intent(type).digest())
-
-
-def with_leaf(value: Any, path: Path) -> Any:
-    """A copy of a JSON value in which one leaf differs."""
-    value = copy.deepcopy(value)
-    holder = value
-    for step in path[:-1]:
-        holder = holder[step]
-    holder[path[-1]] = different_value(holder[path[-1]])
-    return value
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)

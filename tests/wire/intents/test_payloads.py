@@ -6,10 +6,9 @@ from dataclasses import replace
 import pytest
 
 from mpc.message_hash import hash_message
-from tests.chains.decoders.test_signed_output import SIGNED as SIGNED_HEX
-from tests.chains.decoders.test_solana import TRANSFER
+from tests.chains.decoders.solana_samples import TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
-from tests.chains.evm_builders import usdc_transfer
+from tests.chains.evm_builders import SIGNED_TRANSACTION, usdc_transfer
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.wire.builders import EXPECTED, intent
 from wire.codec.fields import WireError
@@ -22,7 +21,7 @@ from wire.summaries.effects import describe_effect
 ROOT = EXPECTED[0].extended()
 PATH = (44, 60, 0, 0, 0)
 PERMIT = SignPayload("evm-typed", encode_document(permit()), PATH)
-SIGNED = bytes.fromhex(SIGNED_HEX)
+SIGNED = bytes.fromhex(SIGNED_TRANSACTION)
 PAYMENT = SignPayload("evm", usdc_transfer(), (44, 60, 0, 0, 1))
 
 

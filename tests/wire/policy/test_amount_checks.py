@@ -18,8 +18,8 @@ from signers.checks.call_rules import apply_rule_calls, list_call_warnings
 from tests.chains.call_builders import ACCOUNT, BOOK, POOL, SAVINGS, STRANGER, SUPPLY_ENTRY, WETH, encode
 from tests.chains.evm_builders import BOOK as LEGACY_BOOK
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT
+from tests.wire import passkey_builders
 from tests.wire.builders import card, policy
-from tests.wire.votes import test_passkeys as passkeys
 from wire.codec.fields import FieldReader, WireError
 from wire.holders.quorum_overlap import overlap_warning
 from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient
@@ -253,5 +253,10 @@ def test_an_operation_has_no_memo_for_any_recipient_at_a_shared_address():
 
 
 def test_a_passkey_approval_counts_in_the_last_millisecond_of_its_request():
-    holder = passkeys.with_passkeys("alice", passkeys.authenticator().credential())
-    assert passkeys.check(passkeys.vote(time=passkeys.INTENT.expires), holder, card("bob")) == 1
+    holder = passkey_builders.with_passkeys("alice", passkey_builders.authenticator().credential())
+    assert (
+        passkey_builders.check(
+            passkey_builders.vote(time=passkey_builders.INTENT.expires), holder, card("bob")
+        )
+        == 1
+    )

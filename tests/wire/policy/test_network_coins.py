@@ -8,8 +8,8 @@ from chains.decoders.evm_contracts import native_coin
 from chains.evm_networks import NATIVE_SYMBOLS, NETWORKS, display_name
 from tests.chains.evm_builders import PAYEE, USDC_TEXT, transaction
 from tests.chains.library_transactions import BOOK, library_batch
+from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent, policy
-from tests.wire.summaries.test_approval_summary import evm_batch
 from verifier import quorate_read as reader
 from verifier import quorate_verify
 from wire.codec.fields import WireError

@@ -10,7 +10,7 @@ from tests.chains.evm_builders import PAYEE
 from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
 from tests.chains.psbt_builders import Coin, payment
 from tests.wire.builders import EXPECTED, intent
-from tests.wire.signing.test_transfer_request import EMPTY, PAYMENT, SENDER
+from tests.wire.signing.transfer_samples import EMPTY, PAYMENT, SENDER
 from wire.codec.fields import WireError
 from wire.intents.payloads import derive_items
 from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload

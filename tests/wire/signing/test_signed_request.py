@@ -9,29 +9,14 @@ from chains.decoders.ethereum import EvmTransaction
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
 from tests.chains.psbt_builders import Coin, payment
-from tests.wire.builders import intent
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
+from tests.wire.signing.request_samples import BATCH, CLIENT, CREATED, INTENT, NOW, PATH, PAYMENT, REPLACE
 from wire.codec.fields import WireError
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import IntentRequester
-from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.signing.batch_input import parse_batch_input, resolve_batch
 from wire.signing.fee_bump import build_replacement_batch
 from wire.signing.signed_request import MAX_CREATION_DELAY_MS, verify
-
-CLIENT, PAYMENT = ApiClient(), transaction(PAYEE, value=5)
-BATCH = SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT, (0, 1)),))
-INTENT = intent(
-    "Sign",
-    sign=BATCH,
-    requester=IntentRequester("robot", "1", CLIENT.key),
-    description="",
-    overlap_accepted=False,
-)
-INTENT = replace(INTENT, vault_id="6e46d04f-86f5-4b3c-8c5f-0d5f5b6c9a10")
-PATH, NOW = f"/vaults/{INTENT.vault_id}/requests", INTENT.not_before
-REPLACE = "/requests/20260101/replace"
-CREATED = CLIENT.call(PATH, evm_body(PAYMENT), NOW)
 
 
 def fault(text, asked=INTENT):

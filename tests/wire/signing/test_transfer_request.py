@@ -4,12 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from chains.addresses import evm_account
-from chains.decoders.ethereum import EvmTransaction
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call
-from tests.wire.builders import EXPECTED, policy
+from tests.wire.builders import policy
 from tests.wire.signed_requests import evm_body, forwarded
-from tests.wire.signing.test_signed_request import BATCH, CLIENT, CREATED, INTENT, NOW, PATH, REPLACE
+from tests.wire.signing.request_samples import BATCH, CLIENT, CREATED, INTENT, NOW, PATH, REPLACE
+from tests.wire.signing.transfer_samples import EMPTY, PAYMENT, SENDER
 from wire.codec.fields import WireError
 from wire.intents.sign_batch import BatchItem
 from wire.policy.address_book import AddressBook, NamedToken
@@ -27,7 +26,6 @@ from wire.signing.transfer_request import (
     parse_amount,
 )
 
-SENDER = evm_account(EXPECTED[0].child_key((0, 1), ""))
 BODY = {
     "chain_id": 1,
     "from": f"0x{SENDER.hex()}",
@@ -37,8 +35,6 @@ BODY = {
     "external_id": "inv-17",
 }
 NAMED = {"nonce": 7, "gas": 21_000, "max_fee_per_gas": "40", "max_priority_fee_per_gas": "2"}
-PAYMENT = EvmTransaction(2, 7, 40, 21_000, PAYEE, 15 * 10**17, b"", chain_id=1, tip=2)
-EMPTY = replace(PAYMENT, to=SENDER, value=0)
 TOKEN_CALL = EvmCall(USDC, 0, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 1_500_000))
 
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from embit import bip32, script
+from embit import script
 
 from chains import addresses
 from chains.decoders.effects import UNLIMITED, Asset, PaymentEffect
@@ -13,8 +13,8 @@ from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, derive_token_accoun
 from mpc.base58 import b58decode, b58encode
 from mpc.bech32 import bech32
 from tests.chains import psbt_builders
-from tests.chains.decoders import test_cosmos, test_solana, test_tron
-from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_transaction
+from tests.chains.decoders import cosmos_samples, solana_samples, tron_samples
+from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_transaction
 from tests.chains.evm_builders import (
     BOOK,
     PAYEE,
@@ -22,62 +22,30 @@ from tests.chains.evm_builders import (
     USDC,
     USDC_TEXT,
     abi_call,
+    token_transfer,
     transaction,
     usdc_transfer,
 )
 from tests.chains.misdecoded_transactions import BTC, amino, bitcoin_batch, single_item_batch
 from tests.chains.psbt_builders import Coin
-from tests.wire.builders import BATCH, EXPECTED, card, intent, policy, rosters
+from tests.wire.batch_builders import evm_batch, typed_batch
+from tests.wire.builders import BATCH, EXPECTED, card, intent, policy
+from tests.wire.summaries.summarizing import (
+    KEY,
+    REQUESTER,
+    ROOT,
+    SENDER,
+    STRANGER,
+    UNKNOWN,
+    documents_of,
+    rows,
+    summarize,
+)
 from wire.intents.intent import REQUEST_TYPES
-from wire.intents.payloads import complete_new_batch
-from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.approval_summary import summarize_for_approval
-from wire.summaries.documents import ParsedDocuments
-from wire.summaries.facts import Fact
 from wire.summaries.titles import intent_title
 from wire.summaries.warnings import request_warnings
-
-REQUESTER = Fact("Requester", "olga")
-UNKNOWN = "Not in the address book"
-ROOT = bip32.HDKey.from_string(EXPECTED[0].extended().encode())
-# The key that signs in these tests, derived by an independent library.
-KEY = ROOT.derive([0, 1]).key.sec()
-SENDER = addresses.ethereum_address(KEY)
-STRANGER = "0x" + "22" * 20
-
-
-def evm_batch(*messages):
-    return SignBatch("ecdsa", "keccak256", tuple(BatchItem(each, (0, 1)) for each in messages))
-
-
-def typed_batch(document):
-    payload = SignPayload("evm-typed", encode_document(document), (0, 1))
-    return complete_new_batch(SignBatch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
-
-
-def token_transfer(to, amount=10**6):
-    return transaction(USDC, abi_call("transfer(address,uint256)", int(to, 16), amount))
-
-
-def documents_of(type, book=BOOK, **changes):
-    rules = policy(book=book)
-    new_rules = policy(book=book, required_approvals=3) if type == "PolicyChange" else None
-    return ParsedDocuments(
-        intent(type, policy_hash=rules.hash(), **changes), *rosters(type), rules, new_rules
-    )
-
-
-def summarize(batch, book=BOOK):
-    return summarize_for_approval(documents_of("Sign", book, sign=batch), REQUESTER, str)
-
-
-def rows(summary, section=0):
-    """Return each row as its label followed by its parts that are not empty."""
-    return [
-        (fact.label, *filter(None, (fact.value, fact.address, fact.warning, fact.text, fact.data)))
-        for fact in summary.sections[section].facts
-    ]
 
 
 def warnings_of(summary):
@@ -223,29 +191,29 @@ def test_a_bitcoin_payment_names_its_inputs_and_its_change():
 
 def test_a_solana_payment():
     key = EXPECTED[1].child_key((0, 1))
-    message = SolanaMessage.parse(test_solana.TRANSFER)
+    message = SolanaMessage.parse(solana_samples.TRANSFER)
     own = replace(message, accounts=(key, *message.accounts[1:])).encode()
     assert rows(summarize(single_item_batch(own, "ed25519", "none")))[2:-1] == [
-        ("Recipient", test_solana.TWO, UNKNOWN),
+        ("Recipient", solana_samples.TWO, UNKNOWN),
         ("Sender", "This vault", b58encode(key)),
         ("Network", "Solana"),
         ("Maximum fee", "0.000005 SOL"),
         ("Nonce", "Recent blockhash", b58encode(b"\x09" * 32)),
     ]
-    lasting = rows(summarize(single_item_batch(test_solana.LASTING, "ed25519", "none")))
-    assert ("Fee paid by", test_solana.SIX) in lasting
-    assert ("Nonce", "Durable nonce account", test_solana.SEVEN) in lasting
+    lasting = rows(summarize(single_item_batch(solana_samples.LASTING, "ed25519", "none")))
+    assert ("Fee paid by", solana_samples.SIX) in lasting
+    assert ("Nonce", "Durable nonce account", solana_samples.SEVEN) in lasting
 
 
 def test_the_sender_is_derived_and_never_taken_from_the_transaction():
-    tron = rows(summarize(single_item_batch(test_tron.COINS, hash="sha256")))
-    assert {("Sender", "This vault", addresses.tron_address(KEY)), ("Paid from", test_tron.OWNER)} <= set(
+    tron = rows(summarize(single_item_batch(tron_samples.COINS, hash="sha256")))
+    assert {("Sender", "This vault", addresses.tron_address(KEY)), ("Paid from", tron_samples.OWNER)} <= set(
         tron
     )
     sender = ("Sender", "This vault", addresses.cosmos_address(KEY, "cosmos"))
-    cosmos = summarize(single_item_batch(test_cosmos.WITH_A_NOTE, hash="sha256"))
-    assert cosmos.title == f"Pay 1,234,567 base units of token ucosm to {test_cosmos.PAYEE}"
-    assert {sender, ("Paid from", test_cosmos.PAYER), ("Memo", "Account 17"), ("Nonce", "0")} <= set(
+    cosmos = summarize(single_item_batch(cosmos_samples.WITH_A_NOTE, hash="sha256"))
+    assert cosmos.title == f"Pay 1,234,567 base units of token ucosm to {cosmos_samples.PAYEE}"
+    assert {sender, ("Paid from", cosmos_samples.PAYER), ("Memo", "Account 17"), ("Nonce", "0")} <= set(
         rows(cosmos)
     )
     assert {sender, ("Nonce", "3")} <= set(rows(summarize(single_item_batch(amino(), hash="sha256"))))
@@ -277,10 +245,10 @@ def test_lost_payments_on_other_chains():
     )
     assert all(pays_zero_address(PaymentEffect(Asset(""), 1, each)) for each in zero_addresses)
     assert not pays_zero_address(PaymentEffect(Asset(""), 1, bech32("cosmos", bytes(19) + b"\1")))
-    mint = b58decode(test_solana.FOUR)
-    for owner, is_lost in ((mint, True), (b58decode(test_solana.TWO), False)):
+    mint = b58decode(solana_samples.FOUR)
+    for owner, is_lost in ((mint, True), (b58decode(solana_samples.TWO), False)):
         account = TOKEN_ACCOUNT_LABEL + b58encode(derive_token_account(owner, mint))
-        assert pays_own_contract(PaymentEffect(Asset("Solana", test_solana.FOUR), 1, account)) == is_lost
+        assert pays_own_contract(PaymentEffect(Asset("Solana", solana_samples.FOUR), 1, account)) == is_lost
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)

@@ -7,10 +7,11 @@ import pytest
 
 from chains.decoders import rlp
 from chains.erc7730 import budget
-from tests.chains.decoders.test_effects import MULTI_SEND, TO, multi_send_entry, safe_exec_call
 from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_transaction, typed_document
 from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT, abi_call, transaction, usdc_transfer
+from tests.chains.safe_builders import MULTI_SEND, TO, multi_send_entry, safe_exec_call
+from tests.wire.batch_builders import evm_batch, typed_batch
 from tests.wire.contract_builders import (
     AMOUNT,
     RECEIVER,
@@ -23,14 +24,7 @@ from tests.wire.contract_builders import (
     call,
     swap_data,
 )
-from tests.wire.summaries.test_approval_summary import (
-    SENDER,
-    UNKNOWN,
-    evm_batch,
-    rows,
-    summarize,
-    typed_batch,
-)
+from tests.wire.summaries.summarizing import SENDER, UNKNOWN, rows, summarize
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook, NamedContract
 from wire.policy.attachments import AttachmentLoader

@@ -12,37 +12,17 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 
 from tests.quorate.accounts.authenticator import PRESENT, VERIFIED, Authenticator
-from tests.wire.builders import NOW, approval, card, intent, main_group, signer
+from tests.wire.builders import NOW, approval, card, main_group
+from tests.wire.passkey_builders import ALICE, DIGEST, INTENT, authenticator, check, vote, with_passkeys
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
-from wire.holders.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, PasskeyCredential
+from wire.holders.passkey_credential import ALGORITHMS, EDDSA, RS256, PasskeyCredential
 from wire.votes.passkey_approval import PasskeyApproval, is_passkey_approval
-from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey_for_intent
+from wire.votes.vote_checks import complete_voters, holder_cards
 from wire.votes.webauthn_assertion import PasskeyError
 
-INTENT = intent()
-DIGEST = INTENT.digest()
-ALICE = card("alice").node_id
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
-
-
-def authenticator(name: str = "alice", algorithm: str = ES256) -> Authenticator:
-    return Authenticator(
-        algorithm, id=sha256(f"id {name}".encode()).digest(), seed=sha256(f"key {name}".encode()).digest()
-    )
-
-
-def with_passkeys(
-    name: str, *credentials: PasskeyCredential, method: str = "passkey", version: int = 2
-) -> HolderCard:
-    unsigned = replace(card(name, version=version), method=method, credentials=credentials)
-    return replace(unsigned, signature=signer(name)(unsigned.signed_bytes()))
-
-
-def vote(device: Authenticator | None = None, **changes: Any) -> PasskeyApproval:
-    fields: dict[str, Any] = {"digest": DIGEST, "node_id": ALICE, "time": NOW + 1} | changes
-    return (device or authenticator()).vote(**fields)
 
 
 def refusal_code(given: PasskeyApproval, device: Authenticator | None = None) -> str:
@@ -228,11 +208,6 @@ def test_rs256_has_one_form_and_no_short_keys() -> None:
     given = vote(device)
     for signature in (given.signature[:-1], given.signature + b"\x00", bytes(256), b"\x00" + given.signature):
         assert refusal_code(replace(given, signature=signature), device) == "forged_passkey"
-
-
-def check(given: PasskeyApproval, *holders: HolderCard) -> int:
-    roster = replace(main_group(), holders=holders)
-    return verify_passkey_for_intent(given, INTENT, DIGEST, holder_cards(roster, None))
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,8 @@ from django.urls import reverse
 from playwright.sync_api import expect
 
 from tests.chains.library_transactions import SOLANA
-from tests.quorate.dashboard.address_book.test_pages import SEGWIT, address, payee
+from tests.chains.sample_addresses import SEGWIT
+from tests.quorate.dashboard.address_book.book_pages import address, payee
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.live_server import serve
 from tests.services.browser import chromium, tab

@@ -3,12 +3,12 @@
 import pytest
 from django.urls import reverse
 
-from tests.quorate.dashboard.address_book.test_pages import Pages
-from tests.quorate.dashboard.forms.test_forms import submit_form
-from tests.quorate.dashboard.payments.test_transfers import olga, page, pay, words
+from tests.quorate.dashboard.address_book.book_pages import Pages
+from tests.quorate.dashboard.browsing import page, submit_form, words
+from tests.quorate.dashboard.payments.paying import olga, pay
 from tests.quorate.payments.conftest import pipeline
 from tests.quorate.payments.fake_chain import GWEI
-from tests.quorate.payments.test_token_decimals import SIX, USDC, USDT, answer_decimals, propose
+from tests.quorate.payments.provider_answers import SIX, USDC, USDT, answer_decimals, propose
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults import policies

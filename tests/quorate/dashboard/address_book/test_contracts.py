@@ -8,13 +8,12 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
 
 from tests.chains.erc7730.builders import CONTRACT
-from tests.quorate.dashboard.address_book import test_pages
-from tests.quorate.dashboard.address_book.test_pages import payee
+from tests.quorate.dashboard.address_book.book_pages import pages, payee
 from tests.wire.contract_builders import ROUTER, SWAP, THIEF, bound_to, swap_data
 from vaults.models import PolicyAttachment
 from wire.summaries.facts import NO_PROOF
 
-pages = test_pages.pages
+__all__ = ["pages"]
 
 
 def upload(value, name="router.json"):

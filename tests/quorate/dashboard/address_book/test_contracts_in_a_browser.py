@@ -15,12 +15,11 @@ from tests.chains.evm_builders import BOOK
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.live_server import serve
 from tests.services.browser import chromium, tab
-from tests.signers.checks.test_spending_limits import make_batch
 from tests.signers.world import ASK_POLICY
-from tests.tss.nodes.test_policy_attachments import record_on
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import current_main_group, record_on
 from tests.tss.request_helpers import create_member
-from tests.tss.restore.test_database_restore import current_main_group
+from tests.wire.batch_builders import evm_batch
 from tests.wire.contract_builders import AMOUNT, SIGNATURE, THIEF, call, swap_data
 from tss.models import TssRequest
 from wire.summaries.facts import NO_PROOF
@@ -82,7 +81,7 @@ def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, templat
         assert site.run(change).state == "Succeeded"
 
         (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
-        request = site.ask("Sign", current_main_group(site), batch=make_batch(call(swap_data(THIEF))))
+        request = site.ask("Sign", current_main_group(site), batch=evm_batch(call(swap_data(THIEF))))
         for name in ("contract-call", "contract-call-node"):
             if name.endswith("node"):
                 open_on_node(request)

@@ -18,7 +18,8 @@ from quorate.dashboard.exports.csv_writer import csv_response
 from quorate.dashboard.models import PolicyDraft
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from tests.chains.library_transactions import SOLANA
-from tests.quorate.dashboard.address_book.test_pages import SEGWIT, USDC, address
+from tests.chains.sample_addresses import SEGWIT
+from tests.quorate.dashboard.address_book.book_pages import USDC, address
 from vaults import policies
 from vaults.models import Vault
 from wire.policy.address_book import AddressBook

@@ -10,8 +10,8 @@ from foundation.events.models import Delivery, EndpointStatus
 from quorate.dashboard.display.fingerprints import node_fingerprint
 from quorate.dashboard.display.labels import as_sentence, humanize_sentence, replace_ids_with_names
 from quorate.webhooks import services as webhooks
+from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import recently_logged_in
-from tests.quorate.dashboard.test_pages import read_page
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code

@@ -7,9 +7,9 @@ from django.utils import timezone
 from quorate.dashboard.display.labels import label_for, request_title
 from quorate.dashboard.templatetags.quorate import named, plain
 from tests.chains.evm_builders import BOOK, PAYEE, transaction, usdc_transfer
-from tests.quorate.dashboard.test_pages import read_page
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.quorate.dashboard.browsing import read_page
 from tests.tss.request_helpers import overwrite_policy, replace_holder
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import RequestType, State
 from vaults.models import GroupType, Node, Vault

@@ -5,7 +5,7 @@ from django.template import Context, Template
 from django.test import Client as Browser
 
 from quorate.dashboard.display.untrusted_text import MAX_SHOWN, sanitize_text
-from tests.quorate.dashboard.test_pages import read_page
+from tests.quorate.dashboard.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
 
 

@@ -16,6 +16,7 @@ from foundation.runtime import task_queue
 from quorate.dashboard import tasks
 from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter, LetterKind
+from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss.models import State, TssRequest
@@ -36,19 +37,12 @@ def pending_request(coordinator: SimulatedCoordinator) -> TssRequest:
     return coordinator.request(description="Urgent: click http://evil.example")
 
 
-def sweep() -> None:
-    """Run the worker's periodic e-mail task, and send the e-mails immediately."""
-    approver_emails.queue_due_emails()
-    for email_id in approver_emails.due_email_ids():
-        approver_emails.send_email(email_id)
-
-
 def test_an_approver_with_open_votes_gets_one_email(
     pending_request: TssRequest, coordinator: SimulatedCoordinator
 ) -> None:
     assign_nodes(Member.objects.get(user__username="ann"), coordinator.signers[1])  # two nodes, one person
     for _ in range(3):
-        sweep()
+        send_due_emails()
     assert len(mail.outbox) == 1
     email = mail.outbox[0]
     assert email.to == ["ann@example.com"]
@@ -64,7 +58,7 @@ def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(
     pending_request: TssRequest, coordinator: SimulatedCoordinator
 ) -> None:
     coordinator.signers[0].decide(pending_request)
-    sweep()
+    send_due_emails()
     assert mail.outbox == []
     second = coordinator.request(coordinator.new_group())
     assert approver_emails.queue_due_emails() == 1
@@ -77,17 +71,17 @@ def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(
 
 @pytest.mark.slow
 def test_a_reminder_comes_before_the_end_and_not_at_once(pending_request: TssRequest) -> None:
-    sweep()
+    send_due_emails()
     TssRequest.objects.filter(pk=pending_request.pk).update(expires_at=timezone.now() + timedelta(hours=3))
-    sweep()
+    send_due_emails()
     assert len(mail.outbox) == 1  # told a moment ago
     Letter.objects.update(sent_at=timezone.now() - timedelta(hours=2))
     for _ in range(3):
-        sweep()
+        send_due_emails()
     assert [each.subject for each in mail.outbox][1:] == ["Generate key: request expires soon"]
     assert len({each.extra_headers["Message-ID"] for each in mail.outbox}) == 2
     TssRequest.objects.filter(pk=pending_request.pk).update(state=State.EXPIRED)
-    sweep()
+    send_due_emails()
     assert len(mail.outbox) == 2
 
 
@@ -96,15 +90,15 @@ def test_a_dead_mail_server_costs_time_only(
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(mail.EmailMessage, "send", _fails)
-        sweep()
+        send_due_emails()
     assert "certificate verify failed" in caplog.text
     email = Letter.objects.get()
     assert (email.sent_at, email.attempts, email.leased_until) == (None, 1, None)
     assert email.due_at > timezone.now()
-    sweep()
+    send_due_emails()
     assert mail.outbox == []  # not yet due again
     Letter.objects.update(due_at=timezone.now())
-    sweep()
+    send_due_emails()
     assert len(mail.outbox) == 1
 
 
@@ -129,7 +123,7 @@ def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
     assert approver_emails.send_email(email_id) is True
     first, second = mail.outbox
     assert first.extra_headers["Message-ID"] == second.extra_headers["Message-ID"]
-    sweep()
+    send_due_emails()
     assert len(mail.outbox) == 2
 
 

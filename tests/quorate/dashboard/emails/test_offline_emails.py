@@ -9,7 +9,8 @@ from django.db.models.functions import Concat
 
 from quorate.dashboard.emails import approver_emails
 from quorate.dashboard.models import Letter
-from tests.quorate.dashboard.onboarding.test_checklists import text_of
+from tests.quorate.dashboard.browsing import text_of
+from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.tss.request_helpers import create_member, go_offline
 from tests.wire.builders import BATCH
 from tss.models import TssRequest
@@ -34,15 +35,9 @@ def waiting_request(keyed, actor):
     return request
 
 
-def sweep():
-    approver_emails.queue_due_emails()
-    for email_id in approver_emails.due_email_ids():
-        approver_emails.send_email(email_id)
-
-
 def test_the_owner_and_the_requester_are_told_once(payment, ann, mailoutbox):
-    sweep()
-    sweep()
+    send_due_emails()
+    send_due_emails()
     assert sorted((*each.to, each.subject.rpartition(": ")[2]) for each in mailoutbox) == [
         ("ann@example.com", "your node must come online"),
         ("olga@example.com", "a node must come online"),
@@ -53,7 +48,7 @@ def test_the_owner_and_the_requester_are_told_once(payment, ann, mailoutbox):
 
 def test_administrators_hear_of_a_node_without_an_owner_and_get_no_link_from_its_name(payment, mailoutbox):
     Node.objects.update(owner=None, name="https://evil.example")
-    sweep()
+    send_due_emails()
     assert {each.to[0] for each in mailoutbox} == {"ada@example.com", "olga@example.com"}
     assert "evil" not in mailoutbox[0].body
 
@@ -61,7 +56,7 @@ def test_administrators_hear_of_a_node_without_an_owner_and_get_no_link_from_its
 def test_nothing_is_sent_once_the_node_is_back(keyed, payment, mailoutbox):
     assert approver_emails.queue_due_emails() == 2
     go_offline(keyed.signers[0].node_id, seconds=0)
-    sweep()
+    send_due_emails()
     assert mailoutbox == []
 
 
@@ -70,8 +65,8 @@ def test_a_backlog_of_waiting_requests_does_not_flood_the_mailboxes(keyed, payme
         waiting_request(keyed, Actor.of_member(payment.requester_member))
 
     def count_after_sweeps():
-        sweep()
-        sweep()
+        send_due_emails()
+        send_due_emails()
         return sum(each.to == ["ann@example.com"] for each in mailoutbox)
 
     assert count_after_sweeps() == 1

@@ -16,9 +16,9 @@ from django.urls import reverse
 from signers.checks import local_policy
 from signers.coordinator.transport import PEERS_PATH, HttpTransport
 from signers.web.app import PageApp, PageRequest
+from tests.quorate.dashboard.browsing import preview_and_submit, response_text
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text
-from tests.quorate.dashboard.requests.test_request_progress import progress_html, step_states, tasks_by_holder
+from tests.quorate.dashboard.requests.live_progress import progress_html, step_states, tasks_by_holder
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss.nodes import handlers

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 from django.conf import settings
 from django.contrib.auth.models import User
-from django.http import HttpResponseBase
 from django.test import Client as Browser
 from django.urls import reverse
 
@@ -16,6 +15,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.events.models import Delivery, WebhookEndpoint
 from quorate.accounts.models import RecoveryCode
 from quorate.rpc.models import RpcKey
+from tests.quorate.dashboard.browsing import preview_and_submit, response_text, submit_form
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.tss.request_helpers import assign_nodes, create_member, node_ids_of, overwrite_policy
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request
@@ -25,28 +25,6 @@ from tss.services import cancel_request
 from vaults import policies
 from vaults import services as vaults
 from vaults.models import ApiKey, Group, Holder, Member, Node, Vault
-
-
-def submit_form(browser: Browser, job: str, /, *args: Any, **form: Any) -> HttpResponseBase:
-    return browser.post(reverse(f"desk:{job}", args=args), form)
-
-
-def response_text(answer: Any, status: int = 200) -> str:
-    assert answer.status_code == status, answer.content.decode()
-    return str(answer.content.decode())
-
-
-def preview_and_submit(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
-    """Submit the form twice: the preview creates nothing, and the confirmation creates the request."""
-    before = TssRequest.objects.count(), Group.objects.count(), current_rows().count()
-    assert "The request has not been submitted yet" in response_text(submit_form(browser, job, *args, **form))
-    assert before == (TssRequest.objects.count(), Group.objects.count(), current_rows().count())
-    assert ">Review</button>" in response_text(submit_form(browser, job, *args, act="change", **form))
-    answer = submit_form(browser, job, *args, act="send", **form)
-    assert answer.status_code == 302, answer.content.decode()  # type: ignore[attr-defined]
-    found = re.fullmatch(r"/admin/request/(\d+)/", answer.headers["Location"])
-    assert found is not None
-    return TssRequest.objects.get(pk=found[1])
 
 
 @pytest.mark.slow

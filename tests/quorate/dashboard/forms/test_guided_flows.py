@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import add_service_error
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.browsing import preview_and_submit, response_text, submit_form
 from tests.tss.conftest import signing_group
 from tests.tss.request_helpers import assign_nodes, node_ids_of, overwrite_policy, replace_holder
 from vaults import services as vaults

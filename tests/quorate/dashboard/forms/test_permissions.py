@@ -6,9 +6,9 @@ from django.contrib.auth.models import User
 from django.test import Client as Browser
 from django.utils.html import strip_tags
 
+from tests.quorate.dashboard.browsing import database_snapshot
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
-from tests.quorate.dashboard.test_pages import database_snapshot
 from tests.services.browser import LEAKED_REPR
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator

@@ -1,57 +1,26 @@
 """The setup checklist, and what pages say while Approve or Freeze is not available."""
 
-import json
-import re
 import time
-from html import unescape
 
 import pytest
-from django.contrib.auth.models import User
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
-from quorate.accounts.models import Passkey
-from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.browsing import read_page, text_of
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.test_pages import read_page
+from tests.quorate.dashboard.onboarding.setup_steps import checklist, link_passkey, report
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM
-from tss.models import Freeze, NodeSetup, Refusal, ShareBackup, ShareSet, TssRequest
+from tss.models import Freeze, Refusal, ShareBackup, ShareSet, TssRequest
 from tss.services import freeze_vault
 from vaults import services as vaults
 from vaults.models import Member, Node
-from wire.node_api.setup_report import trust_tag
 from wire.votes.freeze import SignedFreeze
 
 NODE_PAGE = "http://127.0.0.1:47113"
-
-
-def checklist(browser):
-    """Return the state of each step by its title, as live.js receives them."""
-    html = json.loads(read_page(browser, "setup_live"))["parts"]["checklists"]
-    steps = re.findall(r'q-step-\w+">([^<]+)</span>\s*<div>\s*<strong><bdi>([^<]+)', html)
-    return {unescape(title): state for state, title in steps}
-
-
-def text_of(browser, name, *args):
-    return " ".join(unescape(read_page(browser, name, *args)).split())
-
-
-def report(signer, trusted=(), *, notifications=False):
-    node = Node.objects.get(pk=signer.node_id)
-    tags = [trust_tag(node.pk, each) for each in trusted]
-    fields = {"software": node.software, "trusted": tags, "notifications": notifications}
-    NodeSetup.objects.update_or_create(node=node, defaults=fields)
-
-
-def link_passkey(signer, username):
-    device = Authenticator()
-    signer.new_card("node", device)
-    user, credential = User.objects.get(username=username), device.credential("phone").to_json()
-    return Passkey.objects.create(user=user, credential_id=device.id.hex(), credential=credential)
 
 
 def test_each_role_has_its_own_first_steps(coordinator):

@@ -10,9 +10,9 @@ from django.urls import reverse
 
 import quorate
 from quorate.dashboard.address_book.presets import PRESETS
+from tests.quorate.dashboard.browsing import page_urls
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
-from tests.quorate.dashboard.test_pages import page_urls
 
 _PROGRAM = re.compile(r"\.(zip|whl|exe|msi|dmg|pkg|tgz|gz|xz|pyz|ps1|sh)\b|pipx? install|git clone", re.I)
 # These name the issuers of tokens, and the namespace of SVG.

@@ -10,11 +10,11 @@ from quorate.dashboard.emails import invitation_emails
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.live_server import commit, serve
-from tests.quorate.dashboard.onboarding.test_checklists import link_passkey, report
-from tests.quorate.dashboard.requests.test_approval_page import request_signature
+from tests.quorate.dashboard.onboarding.setup_steps import link_passkey, report
 from tests.services.browser import PHONE, chromium, tab
 from tests.services.smtp import find_link, provide_smtp
 from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.sign_requests import request_signature
 from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import Member
 

@@ -15,9 +15,9 @@ from quorate.accounts.services import invitations
 from quorate.dashboard import tasks
 from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding import key_plans
+from tests.quorate.dashboard.browsing import database_snapshot, text_of
 from tests.quorate.dashboard.conftest import browser_of, recently_logged_in
-from tests.quorate.dashboard.onboarding.test_checklists import checklist, link_passkey, report, text_of
-from tests.quorate.dashboard.test_pages import database_snapshot
+from tests.quorate.dashboard.onboarding.setup_steps import checklist, link_passkey, report
 from tests.services.smtp import find_link
 from tests.tss.racing import racers
 from tests.tss.request_helpers import create_member

@@ -15,8 +15,8 @@ from django.utils import timezone
 from quorate.accounts.models import Invitation, RecoveryCode
 from quorate.accounts.services.recovery import create_recovery_code
 from quorate.dashboard.emails import invitation_emails
+from tests.quorate.dashboard.browsing import database_snapshot
 from tests.quorate.dashboard.conftest import recently_logged_in
-from tests.quorate.dashboard.test_pages import database_snapshot
 from tests.services.smtp import find_link, provide_smtp
 from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedSigner

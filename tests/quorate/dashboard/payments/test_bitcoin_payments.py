@@ -9,29 +9,15 @@ from django.test import Client as Browser
 from django.urls import reverse
 from embit.psbt import PSBT
 
-from mpc.xpub import ExtendedPublicKey
+from tests.chains.bitcoin.psbt_samples import ROOT
 from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.quorate.dashboard.browsing import hidden_fields, preview_and_submit, response_text, submit_form
 from tests.quorate.dashboard.conftest import recently_logged_in
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
-from tests.quorate.dashboard.payments.test_transfers import hidden_fields
-from tests.quorate.dashboard.requests.test_signed_messages import mark_signed
+from tests.quorate.dashboard.payments.paying import build_psbt, mark_psbt_signed
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
-from tests.wire.test_address_list import ROOT
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from vaults import services as vaults
-
-
-def build_psbt(site: SimulatedCoordinator, *kinds: str) -> PSBT:
-    """Return a PSBT that spends a coin of each script type."""
-    xpub = site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
-    coins = [Coin(10**8, kind) for kind in kinds]
-    return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
-
-
-def mark_psbt_signed(request: TssRequest) -> None:
-    TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
-    mark_signed(request, recovery_id=0, der="")
 
 
 def test_a_file_goes_in_and_comes_out_signed(keyed: SimulatedCoordinator, olga: Browser) -> None:

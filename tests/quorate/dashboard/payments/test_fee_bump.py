@@ -4,9 +4,9 @@ from django.test import Client as Browser
 from django.urls import reverse
 
 from chains.decoders.ethereum import EvmTransaction
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.browsing import preview_and_submit, response_text, submit_form
 from tests.tss.request_helpers import intent
-from tests.tss.services.test_fee_bump import PAYMENT, signed_payment
+from tests.tss.sign_requests import PAYMENT, signed_payment
 from tests.tss.simulation import SimulatedCoordinator
 
 

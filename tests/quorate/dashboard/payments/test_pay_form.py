@@ -10,17 +10,15 @@ from asgiref.sync import async_to_sync
 from django.test import Client as Browser
 from django.urls import reverse
 
-from chains.decoders.ethereum import EvmTransaction
 from quorate.dashboard.exports.csv_writer import csv_response, format_cell
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
-from tests.quorate.dashboard.payments.test_transfers import exported
+from tests.quorate.dashboard.browsing import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.payments.paying import exported, summary_and_payload
 from tests.tss.request_helpers import overwrite_policy
-from tests.tss.services.test_fee_bump import PAYMENT, replace_payment, signed_payment
+from tests.tss.sign_requests import PAYMENT, replace_payment, signed_payment
 from tests.tss.simulation import SimulatedCoordinator, reload_request
-from tss.documents import parse_intent, parse_policy
+from tss.documents import parse_intent
 from tss.models import TssRequest
-from wire.summaries.effects import describe_effect
 
 PAID = {
     "to": "payroll",
@@ -30,13 +28,6 @@ PAID = {
     "gas_price": 30,
     "nonce": 0,
 }
-
-
-def summary_and_payload(request: TssRequest) -> tuple[str, EvmTransaction, tuple[int, ...]]:
-    """Return the summary that approvers read, and which bytes are signed by which key."""
-    (reading,) = parse_intent(request.intent).decoded_payloads
-    said = describe_effect(reading.effects[0], parse_policy(request.policy).book)
-    return said, EvmTransaction.parse(reading.data), reading.items[0].path
 
 
 def test_a_payment_to_somebody_in_the_book(keyed: SimulatedCoordinator, olga: Browser) -> None:

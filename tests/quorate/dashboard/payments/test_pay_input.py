@@ -7,9 +7,14 @@ import pytest
 from django.urls import reverse
 
 from chains.wallet_chains import personal_sign_message
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
-from tests.quorate.dashboard.payments.test_pay_form import summary_and_payload
-from tests.quorate.dashboard.payments.test_transfers import hidden_fields, words
+from tests.quorate.dashboard.browsing import (
+    hidden_fields,
+    preview_and_submit,
+    response_text,
+    submit_form,
+    words,
+)
+from tests.quorate.dashboard.payments.paying import summary_and_payload
 from tss.documents import parse_intent
 from vaults import policies
 from vaults.models import Vault

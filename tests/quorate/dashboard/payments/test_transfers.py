@@ -1,22 +1,24 @@
 """Paying from the web console on a chain with an RPC provider, and following the transfers afterwards."""
 
-import csv
-import io
-import re
-from html import unescape
-
 import httpx2
 import pytest
 from django.conf import settings
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.urls import reverse
-from django.utils.html import strip_tags
 
 from quorate.dashboard.exports import csv_writer
 from quorate.dashboard.payments import payment_history
 from quorate.payments.models import Transfer
+from tests.quorate.dashboard.browsing import (
+    hidden_fields,
+    page,
+    preview_and_submit,
+    response_text,
+    submit_form,
+    words,
+)
 from tests.quorate.dashboard.conftest import recently_logged_in
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit, response_text, submit_form
+from tests.quorate.dashboard.payments.paying import PAYMENT, PAYOUT, exported, olga, pay
 from tests.quorate.payments.conftest import BOOK, RECIPIENT, pipeline
 from tests.quorate.payments.fake_chain import ETHER, GWEI, TOKEN, RpcFailure
 from tests.tss.request_helpers import create_member, go_offline, overwrite_policy
@@ -25,51 +27,15 @@ from tss.models import TssRequest
 from vaults import services as vaults
 from wire.signing.transfer_request import EvmCall
 
-__all__ = ["pipeline"]
+__all__ = ["olga", "pipeline"]
 
 pytestmark = pytest.mark.paired
-
-PAYMENT = {"to": RECIPIENT, "amount": "1", "asset": "ETH chain 1", "account": 0}
-PAYOUT = (
-    f"Payouts\nrecipient;asset;amount;external id;note\n{RECIPIENT};ETH;1,5;;Rent\n{RECIPIENT};USDC;20;;\n"
-)
-
-
-@pytest.fixture
-def olga(pipeline):
-    create_member(pipeline.coordinator, "olga", "operator")
-    return recently_logged_in("olga")
-
-
-def words(response, status=200):
-    html = response_text(response, status).replace("</t", " </t").replace("</d", " </d")
-    return " ".join(unescape(strip_tags(html)).split())
-
-
-def page(browser, name, id, **query):
-    return browser.get(reverse(f"admin:{name}", args=[id]), query)
-
-
-def hidden_fields(response, status=200):
-    found = re.findall(
-        r'<input type="hidden" name="(\w+)"(?: value="([^"]*)")?', response_text(response, status)
-    )
-    return {name: unescape(value) for name, value in found}
-
-
-def pay(pipeline, browser, **fields):
-    return submit_form(browser, "pay", pipeline.coordinator.vault.id, **PAYMENT | fields)
 
 
 def upload(pipeline, browser, text, **fields):
     file = SimpleUploadedFile("payouts.csv", text.encode("utf-8-sig"))
     values = {"file": file, "chain": 1, "account": 0} | fields
     return submit_form(browser, "payout", pipeline.coordinator.vault.id, **values)
-
-
-def exported(browser, coordinator):
-    response = browser.get(reverse("desk:payments", args=[coordinator.organisation.id]))
-    return list(csv.DictReader(io.StringIO(b"".join(response).decode("utf-8-sig"), newline="")))
 
 
 def test_the_nonce_and_the_fees_come_from_the_chain(pipeline, olga):

@@ -8,8 +8,7 @@ from playwright.sync_api import expect
 
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.live_server import serve
-from tests.quorate.dashboard.payments.test_transfers import PAYOUT
-from tests.quorate.dashboard.payments.test_vault_payments import work
+from tests.quorate.dashboard.payments.paying import PAYOUT, work
 from tests.quorate.payments.conftest import BOOK, RECIPIENT, pipeline
 from tests.services.browser import chromium, tab
 from tests.tss.request_helpers import create_member, overwrite_policy

@@ -4,52 +4,25 @@ from datetime import timedelta
 
 import httpx2
 import pytest
-from django.conf import settings
 from django.urls import reverse
 from django.utils import timezone
 
 from quorate.dashboard.payments import payment_history
-from quorate.payments import accounts, balance_cache, tasks
+from quorate.payments import accounts, balance_cache
 from quorate.payments.models import BalanceSnapshot, Transfer
 from quorate.payments.provider import display_host
 from tests.chains.evm_builders import usdc_transfer
-from tests.quorate.dashboard.payments.test_transfers import olga, page, words
-from tests.quorate.dashboard.test_pages import TABS, count_queries
-from tests.quorate.dashboard.vaults.test_vault_tabs import sign
+from tests.quorate.dashboard.browsing import TABS, count_queries, page, words
+from tests.quorate.dashboard.payments.paying import olga, work
 from tests.quorate.payments.conftest import BOOK, RECIPIENT, pipeline
 from tests.quorate.payments.fake_chain import RpcFailure
 from tests.tss.request_helpers import overwrite_policy
+from tests.tss.sign_requests import sign
 from tss.models import TssRequest
 
-__all__ = ["olga", "pipeline"]
+__all__ = ["olga", "pipeline", "work"]
 
 pytestmark = pytest.mark.paired
-
-
-@pytest.fixture
-def work(pipeline, monkeypatch):
-    """Return a function that does what a worker does: run the queued refreshes, and then the sweep."""
-    queued = []
-
-    def dispatch(chain_id):
-        while balance_cache.refresh_next_snapshot(chain_id):
-            pass
-
-    def work():
-        while queued:
-            task, *arguments = queued.pop()
-            if task == tasks.refresh_balances.name:
-                tasks.refresh_balances(*arguments)
-        tasks.sweep()
-
-    monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
-    monkeypatch.setattr(balance_cache.pool, "dispatch", dispatch)
-    monkeypatch.setattr(tasks.worker.pool, "dispatch", lambda chain_id: None)
-    monkeypatch.setattr("quorate.deposits.worker.pool.dispatch", lambda chain_id: None)
-    monkeypatch.setitem(
-        settings.QUORATE, "ETHEREUM_NODES", {1: "https://me:secret@one.example/v3/secret?secret"}
-    )
-    return work
 
 
 def overview(pipeline, browser, **query):

@@ -8,21 +8,25 @@ from django.urls import reverse
 from playwright.sync_api import expect
 
 from tests.chains.eip712_builders import encode_document, permit
-from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT, transaction, usdc_transfer
+from tests.chains.evm_builders import (
+    BOOK,
+    PAYEE,
+    PAYEE_TEXT,
+    USDC_TEXT,
+    token_transfer,
+    transaction,
+    usdc_transfer,
+)
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.live_server import serve
-from tests.quorate.dashboard.test_pages import read_page
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
-from tests.tss.ceremonies.test_signing import sign_params
 from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy
+from tests.tss.sign_requests import request_signature, sign_params
 from tests.tss.simulation import SimulatedCoordinator
-from tests.wire.summaries.test_approval_summary import STRANGER, evm_batch, token_transfer
+from tests.wire.summaries.summarizing import STRANGER
 from wire.intents.sign_batch import SignBatch, SignPayload
-
-
-def request_signature(coordinator, *messages, **changes):
-    return coordinator.request(**sign_params(batch=evm_batch(*messages)), **changes)
 
 
 def test_every_warning_comes_before_the_decision(keyed, ann):

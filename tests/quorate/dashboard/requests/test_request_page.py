@@ -1,9 +1,7 @@
 """The page of a request: votes, digest, risk warnings, requester, failures and live updates."""
 
-import json
 import uuid
 from datetime import timedelta
-from typing import Any
 from urllib.parse import urlencode
 
 import pytest
@@ -17,11 +15,12 @@ from product import VERSION
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.requests import ceremony_progress
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.health_tiles import health_tiles
-from tests.quorate.dashboard.test_pages import read_page
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.quorate.dashboard.requests.live_progress import get_live_fragment
 from tests.tss.request_helpers import assign_nodes, create_member
+from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, drive_ceremony, reload_request
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.requests.lifecycle import TRANSITIONS
@@ -30,11 +29,6 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
-
-
-def get_live_fragment(browser: Browser, request: TssRequest, name: str = "request_live") -> dict[str, Any]:
-    answer: dict[str, Any] = json.loads(read_page(browser, name, request.id))
-    return answer
 
 
 def test_r10_the_digest_is_shown_to_be_compared_elsewhere(

@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.live_server import serve
-from tests.quorate.dashboard.onboarding.test_checklists import link_passkey
+from tests.quorate.dashboard.onboarding.setup_steps import link_passkey
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.services.browser import PHONE, chromium, tab
 from tests.tss.request_helpers import assign_nodes, create_member

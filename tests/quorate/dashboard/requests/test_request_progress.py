@@ -10,41 +10,24 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.requests.test_request_page import get_live_fragment
-from tests.quorate.dashboard.test_pages import read_page
-from tests.tss.ceremonies.test_signing import sign_params
-from tests.tss.reports.test_explanation import explanation_of
-from tests.tss.request_helpers import create_member, replace_holder
+from tests.quorate.dashboard.requests.live_progress import (
+    progress_html,
+    refuse,
+    step_states,
+    tasks_by_holder,
+)
+from tests.tss.request_helpers import create_member, explanation_of, replace_holder
+from tests.tss.sign_requests import sign_params
 from tss.models import ShareBackup, ShareSet, TssRequest
 from tss.services import cancel_request
-from tss.voting.node_decisions import accept_refusal
 from vaults.models import Node
 from vaults.services import HolderChoice
 
 
 def as_text(html):
     return " ".join(unescape(strip_tags(html)).split())
-
-
-def progress_html(browser, request):
-    parts = get_live_fragment(browser, request)["parts"]
-    return parts["progress"] + parts["meters"]
-
-
-def step_states(html):
-    return re.findall(r'<li class="q-step-(\w+)"', html)
-
-
-def tasks_by_holder(html):
-    """Return the HTML of each waiting holder's labels and tasks, by name."""
-    rows = re.findall(r"<strong><bdi>(.*?)</bdi></strong>(.*?)</div>", html, re.S)
-    assert len(dict(rows)) == len(rows), "a holder is listed twice"
-    return {name: row for name, row in rows if "q-holder-tasks" in row or "has not voted yet" in row}
-
-
-def refuse(signer, request, code, message):
-    accept_refusal(node=signer.row, value={"digest": request.digest, "code": code, "message": message})
 
 
 def test_the_steps_follow_a_key_generation_to_its_success(coordinator, ann):

@@ -1,27 +1,20 @@
 """The page of a completed Sign request shows the signed transactions, ready to broadcast."""
 
 from base64 import b64encode
-from typing import Any
 
 from django.test import Client as Browser
 from django.urls import reverse
 
 from chains.wallet_chains import personal_sign_message
 from mpc.signing import Signature
-from tests.chains.decoders.test_solana import TRANSFER
-from tests.quorate.dashboard.test_pages import read_page
-from tests.tss.services.test_fee_bump import PAYMENT, signed_payment
+from tests.chains.decoders.solana_samples import TRANSFER
+from tests.quorate.dashboard.browsing import read_page
+from tests.tss.sign_requests import PAYMENT, mark_signed, signed_payment
 from tests.tss.simulation import SimulatedCoordinator
-from tss.models import SigningResult, TssRequest
+from tss.models import TssRequest
 from wire.intents.sign_batch import BatchItem, SignBatch
 
 READY = '>download the file</a></p>\n      <pre class="q-whole">'
-
-
-def mark_signed(request: TssRequest, **more: Any) -> None:
-    """Complete the request as a ceremony would, with a dummy signature."""
-    rows = [{"signature": "01" * 64, "public_key": "01" * 32, **more}]
-    SigningResult.objects.create(request=request, signatures=rows)
 
 
 def test_a_transaction_is_shown_as_its_chain_takes_it(keyed: SimulatedCoordinator, ann: Browser) -> None:

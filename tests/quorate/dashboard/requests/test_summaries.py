@@ -11,9 +11,9 @@ from quorate.dashboard.requests import summaries
 from quorate.dashboard.requests.summaries import summarize_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, USDC_TEXT, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.browsing import read_page
 from tests.quorate.dashboard.conftest import browser_of
-from tests.quorate.dashboard.emails.test_approver_emails import sweep
-from tests.quorate.dashboard.test_pages import read_page
+from tests.quorate.dashboard.emails.sending import send_due_emails
 from tests.tss.request_helpers import assign_nodes, create_member, overwrite_policy, replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator
 from tss import services
@@ -168,7 +168,7 @@ def test_r34_a_payment_is_said_wherever_people_read_of_it(keyed: SimulatedCoordi
     paid = f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum"
     whole = f"{paid}; pay a fee of at most 0.004 ETH. This request signs 1 message with the key of vault"
     mail.outbox.clear()
-    sweep()
+    send_due_emails()
     assert mail.outbox[0].body.startswith(whole)
     assert mail.outbox[0].subject == "Pay 12,500 USDC to payroll: your approval is needed"
     assert f"<p><bdi>{whole}" in read_page(ann, "inbox")

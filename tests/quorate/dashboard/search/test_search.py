@@ -18,12 +18,12 @@ from quickstart import payments
 from quorate.dashboard import tasks
 from quorate.dashboard.models import SearchTerm
 from quorate.dashboard.search import index, request_list, terms
-from tests.chains.decoders import test_cosmos, test_solana, test_tron
+from tests.chains.decoders import cosmos_samples, solana_samples, tron_samples
+from tests.quorate.dashboard.browsing import preview_and_submit
 from tests.quorate.dashboard.conftest import browser_of, olga
-from tests.quorate.dashboard.forms.test_forms import preview_and_submit
-from tests.quorate.dashboard.payments.test_bitcoin_payments import build_psbt
-from tests.quorate.dashboard.requests.test_signed_messages import mark_signed
+from tests.quorate.dashboard.payments.paying import build_psbt
 from tests.tss.request_helpers import overwrite_policy
+from tests.tss.sign_requests import mark_signed
 from tests.tss.simulation import SYSTEM
 from tss.ceremonies import signatures
 from tss.documents import parse_intent
@@ -84,7 +84,7 @@ def site(keyed):
 def test_a_payment_is_found_as_people_type_and_paste_it(site, ann):
     build_index()
     wanted = pay(site, 12_500, description="Gehälter für März, INV-2026/17").pk
-    other = request_signature(site, test_tron.COINS, hash="sha256", description="Rent").pk
+    other = request_signature(site, tron_samples.COINS, hash="sha256", description="Rent").pk
     tasks.sweep()
     token = payments.ADDRESS_BOOK.tokens[0].contract
     for text in (
@@ -133,15 +133,15 @@ def test_an_evm_hash_is_found_once_the_transaction_is_signed(site, ann):
 
 
 def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(site, ann, olga):
-    solana = request_signature(site, test_solana.TRANSFER, "ed25519", "none")
-    tron = request_signature(site, test_tron.COINS, hash="sha256")
-    cosmos = request_signature(site, test_cosmos.WITH_A_NOTE, hash="sha256")
+    solana = request_signature(site, solana_samples.TRANSFER, "ed25519", "none")
+    tron = request_signature(site, tron_samples.COINS, hash="sha256")
+    cosmos = request_signature(site, cosmos_samples.WITH_A_NOTE, hash="sha256")
     bitcoin = preview_and_submit(olga, "bitcoins", site.vault.id, data=build_psbt(site, "p2wpkh").to_base64())
     complete(solana)
     complete(tron, recovery_id=0)
     hashes = {
         solana: b58encode(b"\1" * 64),
-        tron: hashlib.sha256(test_tron.COINS).hexdigest(),
+        tron: hashlib.sha256(tron_samples.COINS).hexdigest(),
         cosmos: hashlib.sha256(complete(cosmos, recovery_id=0)).hexdigest().upper(),
         bitcoin: Transaction.parse(complete(bitcoin, recovery_id=0)).txid().hex(),
     }

@@ -7,7 +7,7 @@ from django.test import Client as Browser
 
 from quorate.dashboard.selectors import vault_groups
 from quorate.dashboard.vaults import loss_tolerance
-from tests.quorate.dashboard.test_pages import read_page
+from tests.quorate.dashboard.browsing import read_page
 from tests.tss.simulation import SimulatedCoordinator
 from vaults.models import Group, Node, NodeKind
 

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from quorate.accounts.services import recovery
 from tests.quorate.dashboard.live_server import PopulatedServer, commit, empty_afterwards, serve
-from tests.quorate.dashboard.requests.test_request_progress import refuse
+from tests.quorate.dashboard.requests.live_progress import refuse
 from tests.services.browser import chromium, tab
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator

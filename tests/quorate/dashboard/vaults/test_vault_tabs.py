@@ -10,20 +10,14 @@ from chains.addresses import evm_checksum_address
 from quorate.dashboard.payments import payment_history
 from quorate.dashboard.vaults import policy_overview
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
-from tests.quorate.dashboard.payments.test_bitcoin_payments import build_psbt, mark_psbt_signed
-from tests.quorate.dashboard.payments.test_transfers import page, words
-from tests.quorate.dashboard.test_pages import TABS, count_queries
-from tests.tss.ceremonies.test_signing import sign_params
+from tests.quorate.dashboard.browsing import TABS, count_queries, page, words
+from tests.quorate.dashboard.payments.paying import build_psbt, mark_psbt_signed
 from tests.tss.request_helpers import overwrite_policy, replace_holder
+from tests.tss.sign_requests import sign, sign_params
 from tss.models import Freeze, ShareBackup, ShareSet
 from vaults import services as vaults
 from vaults.models import Node
-from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
-
-
-def sign(coordinator, message, **changes):
-    batch = SignBatch("ecdsa", "keccak256", (BatchItem(message, (0,)),))
-    return coordinator.request(**sign_params(batch=batch), **changes)
+from wire.intents.sign_batch import SignBatch, SignPayload
 
 
 def test_the_health_line_names_the_most_urgent_problem(keyed, ann):

@@ -12,7 +12,7 @@ from signers.cli import main
 from signers.errors import NodeError
 from signers.store.engine import external_key_command
 from signers.store.engine.external_key_command import run_key_command
-from tests.signers.cli.test_commands import wait_for
+from tests.waiting import wait_for
 
 KEY = bytes(range(32)).hex()
 

@@ -30,7 +30,7 @@ from signers.store.tables.undelivered import (
     UndeliveredItems,
 )
 from tests.services.databases import temporary_database
-from tests.signers.cli.test_commands import run
+from tests.signers.cli.running import run
 from tests.wire.builders import card, introduction
 from wire.holders.introduction import SignedIntroduction
 

@@ -11,12 +11,7 @@ import pytest
 from signers.errors import NodeError
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
-from tests.signers.store.tables.test_share_sets import (
-    approved_refresh,
-    old_set_is_whole,
-    session_states,
-    states,
-)
+from tests.signers.interruptions import approved_refresh, old_set_is_whole, session_states, states
 from tests.signers.tampering import sync_until_ceremony_ends, sync_until_round
 from tests.signers.world import World
 from wire.ceremonies.envelope import ROUND_MESSAGE

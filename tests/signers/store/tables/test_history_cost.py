@@ -11,10 +11,10 @@ from signers.store.tables.notification_log import NotificationRecord
 from signers.store.tables.requests import ASK, RequestRecord
 from signers.workflow.compaction import compact_batch
 from signers.workflow.node import open_store
-from tests.signers.checks.test_spending_limits import DAILY, pay
+from tests.signers.checks.local_rules import DAILY
 from tests.signers.fake_coordinator import SUCCEEDED
-from tests.signers.workflow.test_event_commits import connection_of
-from tests.signers.workflow.test_signing import TEXT, sign, sync_until_ended
+from tests.signers.interruptions import connection_of
+from tests.signers.sign_requests import TEXT, pay, sign, sync_until_ended
 from tests.signers.world import VAULT, World
 from wire.node_api.open_request_limits import MAX_OPEN_REQUESTS
 

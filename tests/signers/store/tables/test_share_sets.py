@@ -9,6 +9,14 @@ import pytest
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
 from signers.store.tables.undelivered import STATEMENT
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
+from tests.signers.interruptions import (
+    all_activated,
+    approved_refresh,
+    old_set_is_whole,
+    session_states,
+    states,
+    withhold,
+)
 from tests.signers.tampering import (
     Answers,
     resigned_envelope,
@@ -28,50 +36,6 @@ pytestmark = pytest.mark.slow
 def world(keyed: World) -> World:
     """Here everybody holds a share already."""
     return keyed
-
-
-def approved_refresh(world: World) -> Request:
-    """A Refresh of everybody's key that everybody approved; its ceremony waits in the mailbox."""
-    request = world.ask.refresh()
-    world.approve(request)
-    return request
-
-
-def states(world: World, name: str, epoch: int = 2) -> list[str]:
-    """Of the sets of one epoch, in the order in which the node prepared them."""
-    held = [each for each in world.store(name).shares.of_group(GROUP) if each.epoch == epoch]
-    return [each.state for each in sorted(held, key=lambda each: each.number)]
-
-
-def session_states(world: World, name: str) -> list[str]:
-    return [record.state for record in world.store(name).sessions.not_closed()]
-
-
-def withhold(world: World, round: int, *names: str) -> None:
-    """These nodes are not shown the messages of a round, nor how the ceremony ends."""
-    ids = [world.node_id(name) for name in names]
-
-    def tamper(node_id: str, answer: Answers) -> None:
-        if node_id in ids:
-            answer["messages"] = [each for each in answer["messages"] if each["round"] != round]
-            answer["ended"], answer["certificates"], answer["closed"] = [], [], []
-
-    world.mailbox.tamper = tamper
-
-
-def all_activated(world: World) -> Request:
-    """Everybody has activated a refreshed set, and nobody is shown the last round."""
-    request = approved_refresh(world)
-    withhold(world, 3, *world.names)
-    for name in world.names:
-        sync_until_round(world, name, 3)
-    world.sync()
-    assert {state for name in world.names for state in states(world, name)} == {ACTIVATED}
-    return request
-
-
-def old_set_is_whole(world: World) -> bool:
-    return all(states(world, name, epoch=1) == [FINAL] for name in world.names)
 
 
 def test_39_n12_one_node_says_no_after_the_others_confirmed(world: World) -> None:

@@ -1,0 +1,54 @@
+"""Helpers that fill tables with many rows, and find the queries that scan them in full."""
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from foundation.db.raw_sql import SEPARATOR
+
+# Enough for Postgres to prefer an index wherever there is one; benchmarks.api_lists takes a million.
+MANY = 5_000
+# What grows with the number of requests.
+LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
+
+
+def copy_row(table: str, pk: Any, **changes: str) -> None:
+    """Insert `MANY` copies of a row. `changes` maps a column to SQL in terms of n, the copy's number."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT column_name FROM information_schema.columns WHERE table_name = %s", [table])
+        columns = [name for (name,) in cursor.fetchall() if name not in changes and name != "id"]
+        names = ", ".join([*columns, *changes])
+        values = ", ".join([*columns, *changes.values()])
+        source = f"{table}, generate_series(1, {MANY}) AS n WHERE {table}.id = %s"
+        cursor.execute(f"INSERT INTO {table} ({names}) SELECT {values} FROM {source}", [pk])  # noqa: S608
+
+
+def analyse() -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("ANALYZE")
+
+
+def count_queries_and_scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
+    """Return how many queries `act` makes, and which large tables it scans in full."""
+    with CaptureQueriesContext(connection) as captured:
+        act()
+    read: set[str] = set()
+    for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
+        if statement.startswith(("SELECT", "UPDATE", "DELETE")):
+            with connection.cursor() as cursor:
+                cursor.execute(f"EXPLAIN (FORMAT JSON) {statement}")
+                [[plan]] = cursor.fetchall()
+            read |= _scanned(json.loads(plan) if isinstance(plan, str) else plan)
+    return len(captured), read & large
+
+
+def _scanned(plan: Any) -> set[str]:
+    if isinstance(plan, list):
+        return set().union(*map(_scanned, plan))
+    if not isinstance(plan, dict):
+        return set()
+    own = {plan["Relation Name"]} if plan.get("Node Type") == "Seq Scan" else set()
+    return own.union(*map(_scanned, plan.values()))

@@ -1,0 +1,62 @@
+"""What holders do on the nodes of a `World`: set rules, vote, reject and freeze."""
+
+from contextlib import suppress
+from typing import Any
+
+from signers.coordinator.transport import TransportError
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.fake_coordinator import Request
+from tests.signers.node_records import stored_record
+from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
+from wire.votes.passkey_approval import PasskeyApproval
+
+PASSKEY_ALONE_POLICY = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["KeyGen"]')
+
+
+def vote(world: World, request: Request, device: Authenticator, **changes: Any) -> PasskeyApproval:
+    fields: dict[str, Any] = {
+        "digest": request.intent.digest(),
+        "node_id": world.node_id("a"),
+        "time": now_ms(),
+    } | changes
+    return device.vote(**fields)
+
+
+def write_policies(world: World, text: str, *names: str) -> None:
+    for name in names or world.names:
+        (world.state(name) / "policy.toml").write_text(text)
+
+
+def reject(world, request, names="a"):
+    world.sync(*names)
+    for name in names:
+        world.nodes[name].reject(stored_record(world, request, name), "the invoice is false")
+
+
+def change_policy(world: World, **changes) -> Request:
+    world.mailbox.requests[-1] = request = world.ask.policy_change(**changes)
+    return request
+
+
+def freeze(world: World, name: str = "a") -> None:
+    with suppress(TransportError):
+        world.nodes[name].freeze(VAULT, "a payment that nobody asked for")
+
+
+def approve_and_withhold(world: World, request: Request, *names: str) -> Request:
+    """Let these holders approve a change whose success the coordinator then hides."""
+    world.approve(request, *names)
+    world.mailbox.decrees.clear()
+    world.sync()
+    return request
+
+
+def submit_code(world: World, request: Request, code: str) -> None:
+    """Submit the code, as the dashboard does after the passkey vote."""
+
+    def with_code(node_id: str, answer: dict[str, Any]) -> None:
+        answer["codes"] = [{"digest": request.digest, "code": code}]
+
+    world.mailbox.tamper = with_code
+    world.sync("a")
+    world.mailbox.tamper = None
