@@ -53,6 +53,8 @@ nav:
       - operators/failures.md
       - operators/upgrading.md
       - operators/rolling-upgrades.md
+      - operators/upgrading-older-releases.md
+      - operators/rollback.md
       - operators/troubleshooting.md
   - Using the web console:
       - console/setup.md
