@@ -1,4 +1,4 @@
-"""bin/screenshots: the pictures of the web console in the README and the manual, taken from a running demo."""
+"""bin/screenshots: the pictures of the web console for the README and the manual, from a running demo."""
 
 import json
 import os
@@ -21,7 +21,7 @@ from tests.services.browser import chromium, save_screenshot, tab
 PICTURES = ROOT / "docs" / "pictures"
 _VIEWPORT = {"width": 1100, "height": 760}
 # The manual's column is 700 pixels wide, so the text of a wider picture would be too small.
-_MANUAL_VIEWPORT = {"width": 860, "height": 760}
+_MANUAL_VIEWPORT = {"width": 860, "height": 850}
 
 
 def main():
@@ -63,13 +63,15 @@ def _save_console_pages(at, vault_id):
 
     at.open(f"/admin/vault/{vault_id}/")
     expect(page.get_by_role("region", name="Balances").locator(".q-amount").first).to_be_visible()
-    _save(page, "vault")
+    _save(page, "vault", height=600)
 
     at.open(f"/admin/desk/vault/{vault_id}/book/")
     _save(page, "address-book")
 
     at.open(f"/admin/desk/vault/{vault_id}/pay/")
     page.get_by_label("Recipient").fill("supplier")
+    asset = page.get_by_label("Asset")
+    asset.select_option(asset.locator("option[value*='31337']").first.get_attribute("value"))
     page.get_by_label("Amount").fill("0.75")
     page.get_by_label("Note for approvers").fill("Invoice 2041")
     _save(page, "pay")
@@ -77,12 +79,19 @@ def _save_console_pages(at, vault_id):
     at.open(f"/admin/vault/{vault_id}/transfers/")
     _save(page, "transactions")
 
+    at.open(f"/admin/desk/vault/{vault_id}/refresh/")
+    page.get_by_role("button", name="Review").click()
+    page.get_by_role("button", name="Submit request").click()
+    progress = page.get_by_role("region", name="Progress")
+    expect(progress).to_contain_text("2 of 3 approvals")
+    progress.screenshot(path=PICTURES / "console-key-change.png", animations="disabled")
 
-def _save(page, name):
-    """Save the page without the site's header, up to the height of one screen."""
+
+def _save(page, name, height=850):
+    """Save the page without the site's header, cut off at `height` pixels."""
     box = page.locator("#content").bounding_box()
     box["y"] += page.evaluate("window.scrollY")
-    box["height"] = min(box["height"], _MANUAL_VIEWPORT["height"])
+    box["height"] = min(box["height"], height)
     save_screenshot(page, PICTURES / f"console-{name}.png", clip=box)
 
 
