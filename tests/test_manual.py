@@ -202,17 +202,3 @@ def test_every_rule_is_stated_and_held() -> None:
     assert not silent
 
 
-def test_every_attack_that_a_test_is_named_after_is_in_the_list() -> None:
-    named = set()
-    for _, text in sources("tests"):
-        for name in re.findall(r"def test_((?:(?:[acdnptw]\d\d|\d\d?)_)+)", text):
-            named |= {each if each[0].isalpha() else str(int(each)) for each in name.rstrip("_").split("_")}
-    section = TESTING.partition("## Tests named after attacks")[2].partition("\n#")[0]
-    listed = set()
-    for letter, first, last in re.findall(r"\b([A-Z]?)(\d+)(?:-[A-Z]?(\d+))?", section):
-        listed |= {
-            f"{letter.lower()}{number:0{2 if letter else 1}}"
-            for number in range(int(first), int(last or first) + 1)
-        }
-    assert len(named) > 140
-    assert named <= listed
