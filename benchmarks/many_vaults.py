@@ -36,8 +36,8 @@ import psycopg
 from benchmarks.checkouts import Checkout, describe, in_turns, running
 from benchmarks.vault_seeding import seed_vaults
 from signers.store import backup_records
-from signers.store.engine.database import DATABASE_FILE, open_database
 from signers.store.engine.encryption import read_key_file
+from signers.store.engine.opening import DATABASE_FILE, open_database
 from signers.store.engine.rows import upsert
 from signers.workflow.node import SignerNode, open_store
 

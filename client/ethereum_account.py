@@ -4,7 +4,7 @@ web3.py signs only with subclasses of `LocalAccount`, so the adapter is such a s
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn, Protocol, Unpack
 
 from eth_account import Account
 from eth_account.datastructures import SignedMessage, SignedTransaction
@@ -15,10 +15,8 @@ from hexbytes import HexBytes
 
 from .errors import NotVerified, QuorateError
 from .ethereum_transaction import signed, v_of
-from .responses import Address
-
-if TYPE_CHECKING:
-    from .blocking import Vault
+from .payloads import SignParams
+from .responses import Address, RequestData
 
 _PERSONAL = b"E"
 # The fields that an EIP-712 domain may have, in their required order.
@@ -31,13 +29,17 @@ _DOMAIN = {
 }
 
 
+class _Vault(Protocol):
+    def signed(self, *, timeout: float, **wanted: Unpack[SignParams]) -> RequestData: ...
+
+
 class VaultAccount(LocalAccount):  # type: ignore[misc]  # untyped if eth-account is not installed
     """An Ethereum account that requests each signature from a vault and waits for it.
 
     The signing methods raise the same exceptions as `Request.wait`.
     """
 
-    def __init__(self, vault: "Vault", address: Address, timeout: float) -> None:
+    def __init__(self, vault: _Vault, address: Address, timeout: float) -> None:
         self._vault, self._path, self._timeout = vault, address.path, timeout
         self._address = address.address
 

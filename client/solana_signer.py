@@ -1,7 +1,7 @@
 """A Solana signer for a vault's address, with the signing methods of solders' `Keypair`."""
 
 import warnings
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from solders.message import to_bytes_versioned
 from solders.pubkey import Pubkey
@@ -9,13 +9,21 @@ from solders.signature import Signature
 from solders.transaction import VersionedTransaction
 
 from .errors import NotVerified, StillWaiting
-from .responses import Address
-
-if TYPE_CHECKING:
-    from .blocking import Vault
+from .responses import Address, RequestData
 
 # This is longer than the holders' rules take to approve automatically.
 _AUTO_APPROVAL_S = 5.0
+
+
+class _Request(Protocol):
+    @property
+    def notes(self) -> tuple[str, ...]: ...
+
+    def wait(self, timeout: float) -> RequestData: ...
+
+
+class _Vault(Protocol):
+    def sign(self, *, solana: bytes, path: str) -> _Request: ...
 
 
 class SolanaSigner:
@@ -25,7 +33,7 @@ class SolanaSigner:
     signer warns that a recent blockhash expires in the meantime.
     """
 
-    def __init__(self, vault: "Vault", address: Address, timeout: float) -> None:
+    def __init__(self, vault: _Vault, address: Address, timeout: float) -> None:
         self._vault, self._path, self._timeout = vault, address.path, timeout
         self._key = Pubkey.from_string(address.address)
 

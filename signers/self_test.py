@@ -20,8 +20,8 @@ from signers.errors import NodeError
 from signers.input_files import read_private_file
 from signers.platforms import desktop, files
 from signers.platforms.program import hold_lock
-from signers.store.engine.database import open_database
 from signers.store.engine.encryption import write_new_private_file
+from signers.store.engine.opening import open_database
 
 _PEER = {1: 2, 2: 1}
 

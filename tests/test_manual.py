@@ -200,5 +200,3 @@ def test_every_rule_is_stated_and_held() -> None:
         if not re.search(rf"\b{each[0]}\b|_{each[0]}_", (ROOT / each[1]).read_text(), re.I)
     ]
     assert not silent
-
-

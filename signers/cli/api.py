@@ -10,7 +10,7 @@ from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
 from signers.input_files import decode_text, read_file
-from signers.store.engine.database import open_database
+from signers.store.engine.opening import open_database
 from signers.vertex_api.server import serve
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import API_FILE, load_settings

@@ -18,7 +18,7 @@ from signers.cli.join import join_coordinator, parse_invitation
 from signers.errors import NodeError
 from signers.platforms import program
 from signers.store.engine import encryption
-from signers.store.engine.database import DATABASE_FILE
+from signers.store.engine.opening import DATABASE_FILE
 from signers.workflow.node import SignerNode
 
 

@@ -14,8 +14,8 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.platforms import desktop, processes
 from signers.store.engine import encryption, external_key_command
-from signers.store.engine.database import DATABASE_FILE
 from signers.store.engine.encryption import KEY_FILE, UnlockSecret
+from signers.store.engine.opening import DATABASE_FILE
 from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode, open_store
 

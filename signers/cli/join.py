@@ -16,7 +16,7 @@ from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, sanitize
 from signers.platforms import files
 from signers.store.engine import encryption
-from signers.store.engine.database import DATABASE_FILE
+from signers.store.engine.opening import DATABASE_FILE
 from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore
 from signers.web.access_code import persistent_access_code

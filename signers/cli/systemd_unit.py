@@ -16,7 +16,7 @@ from signers.input_files import decode_text, read_file
 from signers.outbound_http import NETWORK_VARIABLES
 from signers.platforms.systemd_units import GENERATED_HEADER, NodeUnits, parse_state_folder
 from signers.store.engine import encryption
-from signers.store.engine.database import DATABASE_FILE, ensure_private_folder
+from signers.store.engine.opening import DATABASE_FILE, ensure_private_folder
 
 _SYSTEM_UNIT_FOLDER = Path("/etc/systemd/system")
 

@@ -16,8 +16,9 @@ from signers.errors import NodeError
 from signers.input_files import decode_text, read_private_file
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.engine.database import PerThreadDatabase, open_database
+from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import write_private_text
+from signers.store.engine.opening import open_database
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from signers.wallets.signer import WalletSigner
 from signers.workflow.node import create_node

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from signers.backups import rotation
 from signers.backups.automatic import AutomaticBackups
 from signers.errors import NodeError
-from signers.store.engine.database import ensure_private_folder
+from signers.store.engine.opening import ensure_private_folder
 from signers.threads import start_thread
 from signers.workflow.node import SignerNode
 

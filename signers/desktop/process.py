@@ -19,7 +19,7 @@ from signers.desktop.node_page import AppControls, DesktopPage
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError
 from signers.platforms.program import hold_lock
-from signers.store.engine.database import ensure_private_folder
+from signers.store.engine.opening import ensure_private_folder
 from signers.threads import start_thread
 from signers.web.app import PageRequest, screen_request
 from signers.web.rendering import PageRenderer, PageResponse

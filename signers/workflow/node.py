@@ -16,8 +16,9 @@ from signers.coordinator.transport import (
     check_url,
 )
 from signers.errors import NodeError, sanitize
-from signers.store.engine.database import LockTakenOver, open_database
+from signers.store.engine.database import LockTakenOver
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables import cards

@@ -2,7 +2,7 @@
 
 import sqlite3
 
-from signers.store.engine.database import SqliteDatabase
+from signers.store.engine.sqlite import SqliteDatabase
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL
 from signers.workflow.node import SignerNode
 from tests.signers.fake_coordinator import Request

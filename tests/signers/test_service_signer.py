@@ -22,7 +22,8 @@ from signers.backups import backup_restore, file_format
 from signers.cli import main
 from signers.errors import NodeError
 from signers.store.engine import encryption
-from signers.store.engine.database import LockTakenOver, open_database
+from signers.store.engine.database import LockTakenOver
+from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.workflow.node import SignerNode, create_node
 from tests.services import provide_pgbouncer

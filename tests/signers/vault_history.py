@@ -23,8 +23,8 @@ from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
 from signers.errors import RefusalError
-from signers.store.engine.database import open_database
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
+from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
 from signers.store.tables.held_keys import expected_keys

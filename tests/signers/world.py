@@ -11,8 +11,8 @@ from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
 from signers.coordinator.responses import NodeSyncResponse
-from signers.store.engine.database import open_database
 from signers.store.engine.encryption import KdfCost, UnlockSecret
+from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import REFUSED

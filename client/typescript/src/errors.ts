@@ -1,8 +1,6 @@
 /** The client's errors. Each one carries a hint about what to do next. */
 
-import type { TssRequest } from "./requests.js";
 import type * as api from "./schema.js";
-import type { Transfer } from "./transfers.js";
 
 const RETRY_IS_SAFE = "It is safe to retry with the same external_id or idempotency key.";
 const HINTS: Record<number, string> = {
@@ -41,40 +39,5 @@ export class ApiError extends QuorateError {
   constructor(readonly status: number, readonly body: Omit<api.Error, "error_id"> & { error_id?: string }) {
     super(`${status} ${body.error_code}: ${body.error_message}`, HINTS[body.error_code]);
     this.code = body.error_code;
-  }
-}
-
-/** The wait timed out while the request is still in progress. */
-export class StillWaiting extends QuorateError {
-  constructor(readonly request: TssRequest, explanation: api.Explanation) {
-    const summary = [explanation.summary, ...(request.data.notes ?? [])].join(" ");
-    super(`${summary} Approvers can review it at ${request.data.url}`, "It is safe to wait again.");
-  }
-}
-
-/** The request ended without success. `request.data.state` says how. */
-export class Ended extends QuorateError {
-  constructor(readonly request: TssRequest, explanation: api.Explanation) {
-    super(explanation.summary, explanation.next);
-  }
-}
-
-/** The wait timed out, and the transfer may still be paid. */
-export class TransferPending extends QuorateError {
-  constructor(readonly transfer: Transfer) {
-    super(
-      `Transfer ${transfer.id} is not final yet (${transfer.data.state}). ${transfer.reason}`,
-      "Wait again. Do not send it with a new external_id, because it may still be paid.",
-    );
-  }
-}
-
-/** The transfer ended as Reverted, Replaced or Cancelled. */
-export class TransferNotPaid extends QuorateError {
-  constructor(readonly transfer: Transfer) {
-    super(
-      `Transfer ${transfer.id} was not paid (${transfer.data.state}). ${transfer.reason}`,
-      "If the payment is still due, send it with a new external_id.",
-    );
   }
 }

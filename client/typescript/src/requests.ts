@@ -1,7 +1,7 @@
 /** TSS requests, such as Sign, KeyGen and Refresh. */
 
 import { type Connection, HOUR_MS, poll, type SendOptions } from "./connection.js";
-import { Ended, StillWaiting } from "./errors.js";
+import { QuorateError } from "./errors.js";
 import type * as api from "./schema.js";
 import { sha256 } from "./signing.js";
 import { pathId } from "./validation.js";
@@ -77,4 +77,19 @@ export async function createRequest(
   const replaces_hash = sha256(`/v2${path}|${JSON.stringify(body)}`).toString("hex");
   const data = await connection.send<api.TSSRequest>("POST", path, { ...options, body });
   return new TssRequest(connection, data, { external_id: body.external_id, replaces_hash });
+}
+
+/** The wait timed out while the request is still in progress. */
+export class StillWaiting extends QuorateError {
+  constructor(readonly request: TssRequest, explanation: api.Explanation) {
+    const summary = [explanation.summary, ...(request.data.notes ?? [])].join(" ");
+    super(`${summary} Approvers can review it at ${request.data.url}`, "It is safe to wait again.");
+  }
+}
+
+/** The request ended without success. `request.data.state` says how. */
+export class Ended extends QuorateError {
+  constructor(readonly request: TssRequest, explanation: api.Explanation) {
+    super(explanation.summary, explanation.next);
+  }
 }

@@ -1,7 +1,7 @@
 /** Transfers on EVM chains (docs/api/transfers.md). */
 
 import { type Connection, HOUR_MS, poll } from "./connection.js";
-import { TransferNotPaid, TransferPending } from "./errors.js";
+import { QuorateError } from "./errors.js";
 import type * as api from "./schema.js";
 import { pathId } from "./validation.js";
 
@@ -62,4 +62,24 @@ export async function getTransfer(
 ): Promise<Transfer> {
   const data = await connection.send<api.Transfer>("GET", `/transfers/${pathId(id)}`, { waitSeconds });
   return new Transfer(connection, data, externalId);
+}
+
+/** The wait timed out, and the transfer may still be paid. */
+export class TransferPending extends QuorateError {
+  constructor(readonly transfer: Transfer) {
+    super(
+      `Transfer ${transfer.id} is not final yet (${transfer.data.state}). ${transfer.reason}`,
+      "Wait again. Do not send it with a new external_id, because it may still be paid.",
+    );
+  }
+}
+
+/** The transfer ended as Reverted, Replaced or Cancelled. */
+export class TransferNotPaid extends QuorateError {
+  constructor(readonly transfer: Transfer) {
+    super(
+      `Transfer ${transfer.id} was not paid (${transfer.data.state}). ${transfer.reason}`,
+      "If the payment is still due, send it with a new external_id.",
+    );
+  }
 }

@@ -20,8 +20,9 @@ from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.engine.database import PerThreadDatabase, open_database
+from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import DataKey
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from tests.live.stack import poll_interval

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.store.engine.database import open_database
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import STEPS, migrate
 from signers.store.tables.request_ids import RequestIdBindings
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED

@@ -14,8 +14,8 @@ from signers.platforms import processes
 from signers.platforms.program import hold_lock, own_command
 from signers.platforms.system_tools import run_tool
 from signers.store.engine import external_key_command
-from signers.store.engine.database import ensure_private_folder
 from signers.store.engine.encryption import write_new_private_file
+from signers.store.engine.opening import ensure_private_folder
 from signers.store.tables.ban_file import BanFile
 from tests.signers.platforms.helpers import set_mode
 

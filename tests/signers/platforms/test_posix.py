@@ -14,8 +14,8 @@ import pytest
 from signers.errors import NodeError
 from signers.platforms import linux_desktop, macos_desktop, program
 from signers.platforms.systemd_units import parse_state_folder
-from signers.store.engine.database import open_database
 from signers.store.engine.encryption import write_new_private_file
+from signers.store.engine.opening import open_database
 from signers.store.tables.ban_file import BanFile
 from tests.services.systemd import check_units
 

@@ -7,7 +7,7 @@ import pytest
 
 from signers import self_test
 from signers.platforms import files
-from signers.store.engine import database
+from signers.store.engine import sqlite
 from tests.signers.platforms.helpers import signer
 
 SIGN = self_test._sign_with_new_key
@@ -28,7 +28,7 @@ def test_all_checks_pass_and_leave_nothing_behind(keychain, tmp_path):
         ("locks", files, "try_lock", lambda _: False, "cannot be locked"),
         ("permissions", files, "is_private", lambda path: "-wal" not in path.name, "node.sqlite3-wal"),
         ("durability", files, "sync", Mock(side_effect=OSError(5, "Disk failed")), "Disk failed"),
-        ("durability", database, "_PRAGMAS", database._PRAGMAS[1:], "fullfsync"),
+        ("durability", sqlite, "_PRAGMAS", sqlite._PRAGMAS[1:], "fullfsync"),
         ("key store", None, "load", lambda _: b"other", "another key"),
         ("signature", self_test, "_sign_with_new_key", lambda _: SIGN(b"x" * 32), "InvalidSignature"),
     ],

@@ -13,8 +13,9 @@ from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import RoomKey, RoomKeyStore
 from signers.rooms.relay_client import HttpRelay, Relay
-from signers.store.engine.database import NodeDatabase, PerThreadDatabase, open_database
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase
 from signers.store.engine.encryption import DataKey
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 
 T = TypeVar("T")

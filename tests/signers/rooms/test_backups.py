@@ -14,8 +14,9 @@ from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
 from signers.store import backup_records
-from signers.store.engine.database import PerThreadDatabase, open_database
+from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import KdfCost, UnlockSecret, parse_password
+from signers.store.engine.opening import open_database
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests.signers.builders import now_ms
 from tests.signers.rooms.holders import ED25519, Holder, key_gen, root_key, sign

@@ -17,8 +17,8 @@ import urllib3
 from quickstart.nodes import DemoNode
 from quickstart.processes import ProcessSupervisor
 from signers.rooms.relay_client import HttpRelay
-from signers.store.engine.database import open_database
 from signers.store.engine.encryption import UnlockSecret
+from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.vertex_api.service import VertexService
 from signers.vertex_api.settings import VertexSettings

@@ -12,8 +12,9 @@ import pytest
 from mpc.signing import Tweak
 from signers.errors import NodeError
 from signers.rooms.key_store import BOUND, READY, RUNNING
-from signers.store.engine.database import NodeDatabase, open_database
+from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import DataKey, UnlockSecret
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.store.store import NodeStore
 from signers.vertex_api.app import VertexApp

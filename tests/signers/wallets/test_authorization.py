@@ -13,8 +13,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from signers.errors import NodeError, RefusalError
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
-from signers.store.engine.database import NodeDatabase, PerThreadDatabase, open_database
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase
 from signers.store.engine.encryption import DataKey
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.wallets.authorization import authorize_ceremony
 from signers.wallets.device import DeviceParams, WalletDevice

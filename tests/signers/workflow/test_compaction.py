@@ -12,8 +12,9 @@ from mpc.certificate import Certificate
 from signers.checks.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
-from signers.store.engine.database import SqliteDatabase, open_database
+from signers.store.engine.opening import open_database
 from signers.store.engine.rows import insert
+from signers.store.engine.sqlite import SqliteDatabase
 from signers.store.store import NodeStore
 from signers.store.tables.approved_payments import RECENT_MS
 from signers.store.tables.requests import ASK, RequestRecord

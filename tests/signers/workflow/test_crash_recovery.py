@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from signers.store.engine.database import SqliteDatabase, open_database
+from signers.store.engine.opening import open_database
+from signers.store.engine.sqlite import SqliteDatabase
 from signers.store.store import NodeStore
 from signers.store.tables.share_set_rules import ERASED
 from signers.store.tables.undelivered import MESSAGE

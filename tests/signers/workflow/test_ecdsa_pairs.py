@@ -14,7 +14,7 @@ from mpc.errors import ProtocolAbort
 from mpc.pairs import Pairs
 from mpc.signing import SIGN_ECDSA, SIGN_ED25519, SigningItem
 from signers.errors import NodeError
-from signers.store.engine.database import open_database
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.store.tables.ban_file import BanFile
 from signers.store.tables.bans import Bans

@@ -11,7 +11,7 @@ import pytest
 
 from signers.checks import CheckedRequest
 from signers.store.engine.cache import RevisionCache
-from signers.store.engine.database import open_database
+from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.shares import Quarantine
 from tests.signers.checks.governance_steps import add_freeze

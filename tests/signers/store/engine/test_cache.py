@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from signers.store.engine.cache import RevisionCache
-from signers.store.engine.database import NodeDatabase, PerThreadDatabase, open_database
+from signers.store.engine.database import NodeDatabase, PerThreadDatabase
+from signers.store.engine.opening import open_database
 
 
 @pytest.fixture

@@ -13,7 +13,8 @@ import pytest
 
 from chains.decoders.effects import Asset
 from signers.errors import NodeError
-from signers.store.engine.database import NodeDatabase, open_database
+from signers.store.engine.database import NodeDatabase
+from signers.store.engine.opening import open_database
 from signers.store.engine.schema import STEPS, SchemaStep, migrate
 from signers.store.tables.introductions import IntroductionStore
 from signers.store.tables.signed_requests import ExternalIdBinding, SignedRequestRecord, SignedRequestStore
