@@ -15,9 +15,8 @@ from wire.software_version import parse_version
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "benchmarks" / "README.md", *sorted(DOCS.rglob("*.md"))]
-PROTOCOL, SECURITY, TESTING = (
-    (DOCS / f"{name}.md").read_text()
-    for name in ("reference/protocol", "reference/security", "development/testing")
+PROTOCOL, SECURITY = (
+    (DOCS / f"{name}.md").read_text() for name in ("reference/protocol", "reference/security")
 )
 PRODUCT = ("chains", "foundation", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, coordinator and relay, and the modules that raise them.
