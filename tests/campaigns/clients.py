@@ -31,7 +31,7 @@ from tests.live.sdk_runner import (
     root_keys,
     run,
 )
-from tests.live.stack import poll_interval
+from tests.waiting import poll_interval
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "not run"
 _PATIENCE_S = 300

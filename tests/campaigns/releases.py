@@ -10,7 +10,6 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -25,6 +24,7 @@ from product import VERSION
 from quickstart.processes import ROOT, ProcessSupervisor
 from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
+from tests.waiting import wait_for
 from wire.software_version import parse_version
 
 RELEASES = {
@@ -389,13 +389,7 @@ class Installation:
         return {each["curve"]: each["root_pubkey"] for each in vault["root_pubkeys"]}
 
     def wait_for(self, what: str, probe: Any) -> Any:
-        deadline = time.monotonic() + _PATIENCE_S
-        while time.monotonic() < deadline:
-            if value := probe():
-                return value
-            time.sleep(0.2)
-        logs = "\n".join(f"--- {each.name}\n{each.log_tail()}" for each in self.processes.children.values())
-        raise AssertionError(f"waited {_PATIENCE_S} s for {what}\n{logs}")
+        return wait_for(probe, what, _PATIENCE_S, logs_of=self.processes)
 
 
 @contextmanager

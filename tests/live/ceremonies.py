@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from benchmarks.sign_throughput import hash_of, verify
 from mpc.xpub import ExtendedPublicKey, parse_path
 from tests.live.stack import Stack
@@ -82,3 +84,11 @@ def wait_for_epoch(stack: Stack, group_id: str, names: list[str], epoch: int) ->
         lambda: all(stack.stored_epoch(name, group_id) == epoch for name in names),
         f"{', '.join(names)} to hold epoch {epoch}",
     )
+
+
+@pytest.fixture(autouse=True)
+def _restore_node_rules(stack):
+    """Restore the rules that the other tests of this stack expect."""
+    yield
+    for name in MEMBERS:
+        stack.nodes[name].write_policy("ask")

@@ -26,6 +26,7 @@ from quickstart.site_setup import NODES
 from tests.live.recording_proxy import RecordingProxy
 from tests.services import PgBouncer, provide_postgres, provide_redis
 from tests.services.clocks import Clock
+from tests.waiting import wait_for
 
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 RESPONSE_KEY_SEED = "5a" * 32
@@ -322,14 +323,7 @@ class Stack:
         redis.Redis.from_url(self.redis_url).flushdb()
 
     def wait_for(self, probe: Callable[[], Any], what: str, seconds: float = _PATIENCE_S) -> Any:
-        began = time.monotonic()
-        while (waited := time.monotonic() - began) < seconds:
-            value = probe()
-            if value:
-                return value
-            time.sleep(poll_interval(waited))
-        logs = "\n".join(f"--- {c.name}\n{c.log_tail()}" for c in self.processes.children.values())
-        raise AssertionError(f"waited {seconds} s for {what}\n{logs}")
+        return wait_for(probe, what, seconds, logs_of=self.processes)
 
     def _response_key(self) -> str | None:
         try:
@@ -350,13 +344,6 @@ def running_stack(folder: Path, **options: Any) -> Iterator[Stack]:
         yield stack
     finally:
         stack.stop()
-
-
-def poll_interval(waited: float) -> float:
-    """Return the seconds until the next poll. The interval grows, because constant polling slows a busy
-    machine.
-    """
-    return max(0.05, waited / 10)
 
 
 def with_path(url: str, path: str) -> str:

@@ -10,13 +10,21 @@ from dataclasses import replace
 from mpc.certificate import is_signed
 from mpc.curves import ED25519, Point, curve_named
 from mpc.dealing_checks import deal_commitment, open_shares, sealing_context
-from mpc.dealing_messages import CurveDeal, Deal, parse_deal, parse_hello, session_key_for
+from mpc.dealing_messages import (
+    Complaint,
+    CurveDeal,
+    Deal,
+    parse_deal,
+    parse_hello,
+    parse_prepared,
+    session_key_for,
+)
 from mpc.dealing_secrets import Coefficients, draw_coefficients, session_key
 from mpc.polynomial import commit
 from mpc.pop import prove
 from mpc.sealing import seal
 from mpc.session import SessionContext
-from tests.mpc.ceremony import Ceremony, signing_key
+from tests.mpc.ceremony import Ceremony, Tamper, signing_key
 
 SALT = ENTROPY = bytes(32)
 
@@ -129,3 +137,13 @@ def another_signature(index: int, message: bytes) -> bytes:
     signature = commitment + response
     assert is_signed(bytes(key.verify_key), message, signature)
     return signature
+
+
+def complaint_of(ceremony: Ceremony, index: int) -> Complaint:
+    answer = parse_prepared(ceremony.context, index, ceremony.sent[2][index])
+    assert isinstance(answer, Complaint)
+    return answer
+
+
+def substitute_for_all(sender: int, other: bytes) -> Tamper:
+    return lambda _round, each, _receiver, body: other if each == sender else body

@@ -14,19 +14,20 @@ from mpc.errors import DecryptionFailed, FaultyParticipant, InvalidScalar, Proto
 from mpc.polynomial import commit
 from mpc.sealing import public_key, seal
 from tests.mpc.ceremony import Ceremony, make_context
-from tests.mpc.cheating import change_deal, dealt_shares, private_session_key, replace_sealed, reseal
+from tests.mpc.cheating import (
+    change_deal,
+    complaint_of,
+    dealt_shares,
+    private_session_key,
+    replace_sealed,
+    reseal,
+)
 
 DEALER, VICTIM = 2, 3
 
 
 def run_until_deals(threshold: int = 2, size: int = 4) -> Ceremony:
     return Ceremony(make_context(threshold, size)).run_until(1)
-
-
-def complaint_of(ceremony: Ceremony, index: int) -> Complaint:
-    answer = parse_prepared(ceremony.context, index, ceremony.sent[2][index])
-    assert isinstance(answer, Complaint)
-    return answer
 
 
 def good_plaintext(ceremony: Ceremony) -> bytes:

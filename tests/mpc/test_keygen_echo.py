@@ -10,8 +10,14 @@ from mpc.certificate import prepared_message
 from mpc.dealing import find_culprit
 from mpc.dealing_messages import MAX_BODY, parse_hello
 from mpc.errors import FaultyParticipantOrCoordinator, MalformedMessage, ProtocolAbort
-from tests.mpc.ceremony import Ceremony, Tamper, make_context
-from tests.mpc.cheating import another_signature, dealt_shares, private_session_key, reseal
+from tests.mpc.ceremony import Ceremony, make_context
+from tests.mpc.cheating import (
+    another_signature,
+    dealt_shares,
+    private_session_key,
+    reseal,
+    substitute_for_all,
+)
 from wire.ceremonies import envelope
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
@@ -25,10 +31,6 @@ def alternative_body(ceremony: Ceremony, number: int, sender: int) -> bytes:
         hello = parse_hello(ceremony.context, sender, ceremony.sent[0][sender])
         return replace(hello, notes=b"something else").encode()
     return ceremony.sent[number][sender][:-1] + bytes([ceremony.sent[number][sender][-1] ^ 1])
-
-
-def substitute(culprit: int, other: bytes) -> Tamper:
-    return lambda _round, sender, _receiver, body: other if sender == culprit else body
 
 
 def test_13_two_views_of_round_0_are_found_in_round_1() -> None:
@@ -68,7 +70,7 @@ def test_13_another_prepared_signature_for_one_receiver_must_be_valid_too() -> N
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
     other = alternative_body(ceremony, 2, 2)
     with pytest.raises(ProtocolAbort) as caught:
-        ceremony.deliver(3, 2, substitute(2, other))
+        ceremony.deliver(3, 2, substitute_for_all(2, other))
     assert (caught.value.index, caught.value.code) == (2, "prepared_signature")
 
 
@@ -77,7 +79,7 @@ def test_13_two_valid_prepared_signatures_are_found_in_round_3() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
     message = prepared_message(ceremony.shares[1].statement)
     other = ceremony.sent[2][2][:33] + another_signature(2, message)
-    ceremony.deliver(3, 2, substitute(2, other))
+    ceremony.deliver(3, 2, substitute_for_all(2, other))
     ceremony.deliver(1, 2)
     ceremony.deliver(2, 2)
     for receiver, suspect in ((1, 3), (3, 1)):
@@ -93,7 +95,7 @@ def test_7_bodies_of_another_session_are_refused(number: int) -> None:
     for foreign in (make_context(2, 3, attempt=2), replace(make_context(2, 3), epoch=2)):
         other = Ceremony(foreign).run_until(number)
         with pytest.raises(ProtocolAbort) as caught:
-            ceremony.deliver(1, number, substitute(2, other.sent[number][2]))
+            ceremony.deliver(1, number, substitute_for_all(2, other.sent[number][2]))
         assert caught.value.index == 2
         assert ceremony.machines[1].round == number
 
@@ -105,7 +107,7 @@ def test_7_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> Non
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     twin = Ceremony(make_context(2, 3)).run_until(number)
     with pytest.raises(FaultyParticipantOrCoordinator) as caught:
-        ceremony.deliver(1, number, substitute(2, twin.sent[number][2]))
+        ceremony.deliver(1, number, substitute_for_all(2, twin.sent[number][2]))
     assert (caught.value.index, caught.value.code) == (2, "echo_mismatch")
 
 
@@ -114,7 +116,7 @@ def test_7_bodies_of_another_round_are_refused(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     for earlier in range(number):
         with pytest.raises(ProtocolAbort) as caught:
-            ceremony.deliver(1, number, substitute(2, ceremony.sent[earlier][2]))
+            ceremony.deliver(1, number, substitute_for_all(2, ceremony.sent[earlier][2]))
         assert caught.value.index == 2
 
 
@@ -122,13 +124,13 @@ def test_7_bodies_of_another_round_are_refused(number: int) -> None:
 def test_8_an_own_body_reflected_as_another_s_blames_its_sender(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     with pytest.raises(ProtocolAbort) as caught:
-        ceremony.deliver(1, number, substitute(2, ceremony.sent[number][1]))
+        ceremony.deliver(1, number, substitute_for_all(2, ceremony.sent[number][1]))
     assert caught.value.index == 2
 
 
 def test_8_a_reflected_hello_splits_the_views_and_ends_the_run_a_round_later() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
-    ceremony.deliver(1, 0, substitute(2, ceremony.sent[0][1]))
+    ceremony.deliver(1, 0, substitute_for_all(2, ceremony.sent[0][1]))
     ceremony.deliver(2, 0)
     ceremony.deliver(3, 0)
     with pytest.raises(FaultyParticipantOrCoordinator):
@@ -146,7 +148,7 @@ def test_14_the_longest_body_fits_an_envelope() -> None:
 def test_14_oversize_bodies_are_refused_before_they_are_read(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     with pytest.raises(MalformedMessage, match="longer"):
-        ceremony.deliver(1, number, substitute(2, bytes(MAX_BODY + 1)))
+        ceremony.deliver(1, number, substitute_for_all(2, bytes(MAX_BODY + 1)))
 
 
 def test_15_an_unknown_version_is_malformed() -> None:

@@ -10,19 +10,20 @@ from mpc.dealing_messages import Complaint, parse_deal, parse_hello, parse_prepa
 from mpc.errors import DecryptionFailed, FaultyParticipant, InvalidScalar
 from mpc.sealing import public_key
 from tests.mpc.ceremony import Ceremony
-from tests.mpc.cheating import change_deal, dealt_shares, private_session_key, replace_sealed, reseal
+from tests.mpc.cheating import (
+    change_deal,
+    complaint_of,
+    dealt_shares,
+    private_session_key,
+    replace_sealed,
+    reseal,
+)
 from tests.mpc.resharing import BOTH, MAIN, OTHER, PURE, RECEIVER, RECEIVERS, mixed_reshare
 
 # Every dealer with every other receiver.
 PAIRS = pytest.mark.parametrize(
     ("dealer", "victim"), [(BOTH, RECEIVER), (BOTH, OTHER), (PURE, RECEIVER), (PURE, BOTH)]
 )
-
-
-def complaint_of(ceremony: Ceremony, index: int) -> Complaint:
-    answer = parse_prepared(ceremony.context, index, ceremony.sent[2][index])
-    assert isinstance(answer, Complaint)
-    return answer
 
 
 def assert_verdict(ceremony: Ceremony, guilty: int, code: str) -> None:

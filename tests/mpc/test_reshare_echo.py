@@ -10,7 +10,13 @@ from mpc.certificate import prepared_message
 from mpc.dealing_messages import parse_hello
 from mpc.errors import FaultyParticipantOrCoordinator, InvalidParameters, MalformedMessage, ProtocolAbort
 from tests.mpc.ceremony import Ceremony, Tamper, make_context, node_at, reshare, run_keygen
-from tests.mpc.cheating import another_signature, dealt_shares, private_session_key, reseal
+from tests.mpc.cheating import (
+    another_signature,
+    dealt_shares,
+    private_session_key,
+    reseal,
+    substitute_for_all,
+)
 from tests.mpc.resharing import BOTH, MAIN, NODES, OTHER, PURE, RECEIVER, mixed_reshare
 
 ROUNDS = pytest.mark.parametrize("number", [0, 1, 2, 3])
@@ -20,10 +26,6 @@ EVERYBODY = pytest.mark.parametrize("liar", [BOTH, RECEIVER, PURE])
 
 def substitute_for_receiver(victim: int, liar: int, other: bytes) -> Tamper:
     return lambda _round, sender, receiver, body: other if (sender, receiver) == (liar, victim) else body
-
-
-def substitute_for_all(sender: int, other: bytes) -> Tamper:
-    return lambda _round, each, _receiver, body: other if each == sender else body
 
 
 def assert_split_is_found(ceremony: Ceremony, number: int, victim: int) -> None:

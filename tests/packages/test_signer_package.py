@@ -23,6 +23,7 @@ from tests.packages.building import (
     plain_environment,
     run,
 )
+from tests.waiting import wait_for
 
 # An environment, a site and its nodes.
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
@@ -98,26 +99,22 @@ def join_key_generation(demo, name, node, folder):
     serving = subprocess.Popen([*zoe, "run"], env=plain_environment(), stderr=subprocess.DEVNULL)
     try:
         for holder in (demo.alice, zoe):
-            eventually(lambda holder=holder: run(*holder, "approve", key["tss_request_id"], "--yes"))
-        held = eventually(lambda: json.loads(run(*zoe, "keys", "--json"))[0])
+            wait_for(
+                lambda holder=holder: run(*holder, "approve", key["tss_request_id"], "--yes") is not None,
+                seconds=240,
+                ignoring=[AssertionError, IndexError],
+            )
+        held = wait_for(
+            lambda: json.loads(run(*zoe, "keys", "--json"))[0],
+            seconds=240,
+            ignoring=[AssertionError, IndexError],
+        )
     finally:
         serving.terminate()
         serving.wait()
     assert held["vault_id"] == key["vault_id"]
     shown = {each["vault_id"]: each["root_keys"] for each in json.loads(run(*demo.alice, "keys", "--json"))}
     assert held["root_keys"] == shown[key["vault_id"]]
-
-
-def eventually(attempt):
-    """What `attempt` gives once it succeeds."""
-    deadline = time.monotonic() + 240
-    while True:
-        try:
-            return attempt()
-        except (AssertionError, IndexError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.5)
 
 
 def test_a_node_without_the_site_takes_part_in_a_key(demo, tmp_path):

@@ -15,9 +15,11 @@ import pytest
 from mpc.export import ExportContext, seal_shares
 from mpc.signing import EXPORT
 from signers import key_import_export
-from signers.errors import NodeError
+from signers.errors import NodeError, RefusalError
 from signers.private_key_formats import ParsedPrivateKey
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory, refusal
+from tests.refusals import refusal_code
+from tests.signers.checks.governance_steps import proposal_refusal
+from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.intents.intent import RetiredSets
 
@@ -32,10 +34,6 @@ def keyless_vault(tmp_path: Path) -> Iterator[VaultHistory]:
     made.close()
 
 
-def refusal_code(vault: VaultHistory, name: str, proposal: Proposal) -> str:
-    return refusal(lambda: vault.judge(name, proposal))
-
-
 # who gets the private keys
 
 
@@ -43,7 +41,7 @@ def test_n20_holders_let_the_keys_go_to_a_node_that_they_have_pinned(vault: Vaul
     proposal = vault.export("x")
     assert vault.judge("a", proposal).voter
     vault.members["a"].store.pins.remove(vault.id("x"))
-    assert refusal_code(vault, "a", proposal) == "unpinned_node"
+    assert proposal_refusal(vault, "a", proposal) == "unpinned_node"
     assert vault.judge("b", proposal).voter
 
 
@@ -55,12 +53,12 @@ def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory
     # Another node, whose operator everybody knows: nobody has approved that, and one who does is alone.
     swapped = approved.but(export=mine)
     for name in "ab":
-        assert refusal(partial(vault.start, name, swapped, "ab")) == "not_approved_here"
+        assert refusal_code(RefusalError, partial(vault.start, name, swapped, "ab")) == "not_approved_here"
     misled = vault.decide(swapped, "a")
-    assert refusal(partial(vault.start, "a", misled, "ab")) == "approval_of_other_request"
+    assert refusal_code(RefusalError, partial(vault.start, "a", misled, "ab")) == "approval_of_other_request"
     # Another key under the same name: the recipient never made it.
     forged = approved.but(export=replace(approved.intent.export, key=mine.key))
-    assert {refusal_code(vault, name, forged) for name in "abc"} == {"forged_recipient"}
+    assert {proposal_refusal(vault, name, forged) for name in "abc"} == {"forged_recipient"}
 
 
 def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> None:
@@ -68,10 +66,10 @@ def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> No
     vault = VaultHistory(tmp_path / "v", "abcs", {"s": "service"})
     try:
         keys = key_import_export.load_keys_for_import(vault.node("s"), VAULT, keys_to_import())
-        assert refusal_code(vault, "a", vault.bring("abs", "s", keys)) == "service_has_key"
+        assert proposal_refusal(vault, "a", vault.bring("abs", "s", keys)) == "service_has_key"
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", "s")
-        assert refusal_code(vault, "a", vault.export("s")) == "service_has_key"
+        assert proposal_refusal(vault, "a", vault.export("s")) == "service_has_key"
     finally:
         vault.close()
 
@@ -79,7 +77,7 @@ def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> No
 def test_r6_no_whole_key_goes_to_a_node_that_was_replaced(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("x"))
-    assert refusal_code(vault, "a", proposal) == "revoked_node"
+    assert proposal_refusal(vault, "a", proposal) == "revoked_node"
 
 
 def test_r33_no_code_lets_the_keys_go(vault: VaultHistory) -> None:
@@ -88,11 +86,11 @@ def test_r33_no_code_lets_the_keys_go(vault: VaultHistory) -> None:
 
 
 def test_only_the_main_group_lets_the_keys_go(vault: VaultHistory) -> None:
-    assert refusal_code(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
+    assert proposal_refusal(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
     proposal = vault.export("x")
-    assert refusal_code(vault, "a", proposal.but(eligible=vault.ids("ab"))) == "bad_eligible"
+    assert proposal_refusal(vault, "a", proposal.but(eligible=vault.ids("ab"))) == "bad_eligible"
     other = replace(proposal.intent.target, epoch=2)
-    assert refusal_code(vault, "a", proposal.but(target=other)) == "epoch_mismatch"
+    assert proposal_refusal(vault, "a", proposal.but(target=other)) == "epoch_mismatch"
 
 
 # what only the recipient can open
@@ -181,7 +179,8 @@ def keys_to_import() -> list[ParsedPrivateKey]:
 def test_r26_the_first_set_of_a_key_retires_nothing(keyless_vault: VaultHistory) -> None:
     others = RetiredSets("group-9", 1, bytes(32))
     assert (
-        refusal_code(keyless_vault, "a", keyless_vault.key_gen("abc").but(retires=(others,))) == "bad_retires"
+        proposal_refusal(keyless_vault, "a", keyless_vault.key_gen("abc").but(retires=(others,)))
+        == "bad_retires"
     )
 
 
@@ -192,16 +191,16 @@ def test_n21_an_import_is_of_the_keys_that_its_importer_has(keyless_vault: Vault
     # It was never given these, or not for this vault.
     other = replace(keys[0], chain_code=bytes(32))
     assert (
-        refusal_code(keyless_vault, "a", keyless_vault.bring("abc", "a", (other, keys[1])))
+        proposal_refusal(keyless_vault, "a", keyless_vault.bring("abc", "a", (other, keys[1])))
         == "no_private_key"
     )
-    assert refusal_code(keyless_vault, "b", keyless_vault.bring("abc", "b", keys)) == "no_private_key"
-    assert refusal_code(keyless_vault, "a", keyless_vault.bring("abc", "d", keys)) == "bad_importer"
+    assert proposal_refusal(keyless_vault, "b", keyless_vault.bring("abc", "b", keys)) == "no_private_key"
+    assert proposal_refusal(keyless_vault, "a", keyless_vault.bring("abc", "d", keys)) == "bad_importer"
 
 
 def test_n21_a_vault_with_a_key_takes_no_other(vault: VaultHistory) -> None:
     keys = key_import_export.load_keys_for_import(vault.node("a"), VAULT, keys_to_import())
-    assert refusal_code(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
+    assert proposal_refusal(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
 
 
 def test_a_brought_key_is_sealed_at_rest(keyless_vault: VaultHistory) -> None:

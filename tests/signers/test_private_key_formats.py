@@ -174,25 +174,25 @@ def test_n21_52_what_is_no_private_key_is_refused_by_name_and_never_quoted(why: 
             parse_private_key(text, curve)
         assert caught.value.code == "bad_private_key"
         assert not text or text not in caught.value.message
-    assert why in caught.value.message or why in refusal(text, SECP)
+    assert why in caught.value.message or why in parse_error_message(text, SECP)
 
 
-def refusal(text: str, curve: str) -> str:
+def parse_error_message(text: str, curve: str) -> str:
     with pytest.raises(NodeError) as caught:
         parse_private_key(text, curve)
     return caught.value.message
 
 
 def test_a_key_of_the_other_curve_is_named() -> None:
-    assert "for the curve secp256k1" in refusal(WALLET.key.wif(), ED)
-    assert "for the curve secp256k1" in refusal(WALLET.to_base58(), ED)
+    assert "for the curve secp256k1" in parse_error_message(WALLET.key.wif(), ED)
+    assert "for the curve secp256k1" in parse_error_message(WALLET.to_base58(), ED)
     for text in (b58encode(PAIR), pkcs8(ED).decode(), OWN.encode()):
-        assert "for the curve ed25519" in refusal(text, SECP)
-    assert "the key's derivation path" in refusal(MNEMONIC, SECP)
+        assert "for the curve ed25519" in parse_error_message(text, SECP)
+    assert "the key's derivation path" in parse_error_message(MNEMONIC, SECP)
 
 
 def test_hex_digits_that_could_be_a_seed_or_a_scalar_need_a_word() -> None:
-    assert "--ed25519-hex" in refusal(SCALAR.hex(), ED)
+    assert "--ed25519-hex" in parse_error_message(SCALAR.hex(), ED)
     assert parse_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
     seed = parse_private_key(SCALAR.hex(), ED, ed25519_hex="seed")
     assert seed.public_key == SigningKey(SCALAR).verify_key.encode()
@@ -239,11 +239,11 @@ def test_keys_that_people_really_have(chain: str, names: tuple[str, ...]) -> Non
             assert (
                 "0x6370eF2f4Db3611D657b90667De398a2Cc2a370C" in parse_chain_private_key(on, text).describe()
             )
-        assert "extended public key" in refusal(texts[1], SECP)
+        assert "extended public key" in parse_error_message(texts[1], SECP)
         return
-    assert "Solana address" in refusal(texts[0], ED)
-    assert "--ed25519-hex" in refusal(texts[1], ED)
-    assert "--ed25519-hex" in refusal(texts[2], ED)
+    assert "Solana address" in parse_error_message(texts[0], ED)
+    assert "--ed25519-hex" in parse_error_message(texts[1], ED)
+    assert "--ed25519-hex" in parse_error_message(texts[2], ED)
     exported, seed = (
         parse_chain_private_key(on, texts[1], "scalar"),
         parse_chain_private_key(on, texts[2], "seed"),

@@ -7,7 +7,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +31,7 @@ from tests.services.server import free_port
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.http_server import EMPTY, reply, server
 from tests.signers.world import CHEAP, DEMO_POLICY, World
+from tests.waiting import wait_for
 
 # Some of the node's processes are others than this one.
 pytestmark = [pytest.mark.paired, pytest.mark.slow]
@@ -300,7 +301,7 @@ def start_service_signer(
     with log.open("w") as file:
         process = subprocess.Popen(python_command(*COMMANDS[command]), cwd=ROOT, env=environment, stderr=file)
     try:
-        eventually(lambda: until in log.read_text() or process.poll() is not None)
+        wait_for(lambda: until in log.read_text() or process.poll() is not None, seconds=60)
         assert process.poll() is None, log.read_text()
         yield said
         process.terminate()
@@ -309,13 +310,6 @@ def start_service_signer(
     finally:
         process.kill()
         process.wait()
-
-
-def eventually(probe: Callable[[], object]) -> None:
-    end = time.monotonic() + 60
-    while not probe():
-        assert time.monotonic() < end
-        time.sleep(0.05)
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -365,7 +359,7 @@ def test_it_takes_its_key_from_a_program_and_calls_the_coordinator(world: Servic
             assert not seen
         by_program = {"SERVICE_SIGNER_KEY_FILE": "", "SERVICE_SIGNER_KEY_COMMAND": f"cat '{key}'"}
         with start_service_signer(world, command, "event=started", **by_program) as said:
-            eventually(lambda: seen)
+            wait_for(lambda: seen, seconds=60)
     assert key.read_text().strip() not in "".join(said)
 
 

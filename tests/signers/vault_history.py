@@ -7,13 +7,10 @@ outcome as the runner would.
 import copy
 import secrets
 import shutil
-import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
@@ -22,7 +19,6 @@ from signers import key_import_export
 from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
-from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
@@ -31,6 +27,7 @@ from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.workflow.node import SignerNode
+from tests.signers.builders import now_ms
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
@@ -78,10 +75,6 @@ POLICY = VaultPolicy(
     shared_nodes=True,
     export_approvals=2,
 )
-
-
-def now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 @dataclass
@@ -452,13 +445,6 @@ def build_three_group_vault(folder: Path) -> VaultHistory:
     vault.run(vault.share_to(SIGNING, "de", 2), "ab")
     vault.run(vault.share_to(SPARE, "fgh", 2, "recovery"), "ab")
     return vault
-
-
-def refusal(judge: Callable[[], object]) -> str:
-    """Call `judge`, and return the code of the `RefusalError` that it must raise."""
-    with pytest.raises(RefusalError) as caught:
-        judge()
-    return caught.value.code
 
 
 def _member(folder: Path, kind: str) -> Member:

@@ -132,3 +132,7 @@ def anchor_of(key_gen: TssRequest) -> str:
         main_since=wanted.not_before,
     )
     return anchor.encode().decode()
+
+
+def from_main(site: SimulatedCoordinator) -> dict[str, str]:
+    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}

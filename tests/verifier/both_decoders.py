@@ -1,17 +1,22 @@
 """Helpers that decode with the node's and the verifier's decoders, and assert that they agree."""
 
 import json
+from functools import partial
 from typing import Any
+
+import pytest
 
 from chains.decoders import eip712_effects
 from chains.decoders.effects import DecodeError
 from chains.decoders.eip712 import TypedData
 from chains.decoders.registry import decode_effects
+from mpc.message_hash import hash_message
 from tests.chains.bitcoin.psbt_samples import ROOT
 from tests.chains.eip712_builders import OWNER_TEXT
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.wire.builders import policy
 from verifier import quorate_read as reader
+from verifier import quorate_verify
 from verifier.quorate_verify import ExtendedKey
 from wire.intents.payloads import DecodedPsbt
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
@@ -79,3 +84,9 @@ def decode_psbt_with_both(data: bytes, scheme: str) -> bool:
         assert "\n".join(found.lines()) == expected.text
         assert found.items() == [item.to_json() for item in expected.items]
     return found is not None
+
+
+@pytest.fixture(autouse=True)
+def _fast_hash(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace the verifier's Keccak, which would take nearly all the time. test_arithmetic.py tests it."""
+    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))

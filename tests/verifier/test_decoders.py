@@ -5,7 +5,6 @@ agree (R34).
 import base64
 import copy
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
 from random import Random
 from typing import Any
 
@@ -48,12 +47,14 @@ from tests.verifier.both_decoders import (
     NAMES,
     RULES,
     SOLANA,
+    _fast_hash,
     decode_psbt_with_both,
     decode_typed_data_with_both,
     decode_with_both,
 )
 from verifier import quorate_read as reader
-from verifier import quorate_verify
+
+__all__ = ["_fast_hash"]
 
 BATCH = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
 NUMBERS = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
@@ -119,12 +120,6 @@ OTHERS = [
     bytes(104) + b"\xfd\x00\x01" + bytes(256 + 52),
     2 * bytes.fromhex("f40a48df4b2a70c8b4924bf2654661ed3d95fd66a313eb87237597c628e4a031") + bytes(175),
 ]
-
-
-@pytest.fixture(autouse=True)
-def _fast_hash(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keccak in Python would take nearly all the time; test_verifier_arithmetic.py has it."""
-    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
 
 
 @pytest.mark.parametrize("hash", ["keccak256", "sha256", "sha256d", "none"])

@@ -13,8 +13,9 @@ from bin._wine import WINE_ONLY_DLL
 from product import NODE_PAGE_PORT, ROOT
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
-from tests.signers.desktop.computer import Computer, wait_for
+from tests.signers.desktop.computer import Computer
 from tests.signers.http_server import ENROLLED, reply, server
+from tests.waiting import wait_for
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -39,7 +40,7 @@ def join_and_quit(home, process):
         at.page.goto((home / "quorate-signer-start.html").as_uri())
         join(at, f"{url}/#node=code")
         see(at, "You have joined")
-        wait_for(lambda: len(seen) > 1)
+        wait_for(lambda: len(seen) > 1, seconds=120)
         press(at, "Skip")
         see(at, "Set up notifications")
         press(at, "Quit")
@@ -54,7 +55,7 @@ def test_the_linux_bundle(tmp_path):
         for command in ("--help", "self-test"):
             assert computer.run([folder / "quorate-signer", command]).wait() == 0
         process = computer.run([folder / "Quorate Signer"])
-        wait_for(lambda: computer.calls("browser"))
+        wait_for(lambda: computer.calls("browser"), seconds=120)
         join_and_quit(computer.home, process)
         (unit,) = computer.home.glob(".config/systemd/user/*.service")
         assert f'ExecStart="{folder}/Quorate Signer"' in unit.read_text()
@@ -78,7 +79,7 @@ def test_the_windows_bundle(windows, tmp_path):
     assert program[program.index(b"PE\0\0") + 92] == 2
     double_click = windows.command("start", "/wait", launcher)
     process = subprocess.Popen(["env", "BROWSER=cmd /c echo %s >opened", *double_click], cwd=tmp_path)
-    wait_for((tmp_path / "opened").exists)
+    wait_for((tmp_path / "opened").exists, seconds=120)
     (page,) = windows.drive.glob("users/*/quorate-signer-start.html")
     join_and_quit(page.parent, process)
     assert (page.parent / ".quorate/node.key").read_text().startswith("quorate-key-store/1 DPAPI ")

@@ -13,11 +13,12 @@ import pytest
 
 from tests.campaigns.failover.callers import Callers
 from tests.campaigns.failover.monitoring import Monitoring, fetch_alerts
-from tests.campaigns.failover.network import Machine, wait_for
+from tests.campaigns.failover.network import Machine
 from tests.campaigns.failover.payer import Payer
 from tests.campaigns.failover.topology import Topology, fetch_status
 from tests.campaigns.failover.verdicts import Outage, find_resumption, judge_alerts, judge_health_checks
 from tests.campaigns.releases import TODAY, Program
+from tests.waiting import wait_for
 
 # This case has a topology of its own, which starts with the previous release.
 UPGRADE = "rolling-upgrade"

@@ -6,9 +6,10 @@ from pathlib import Path
 
 from quickstart.processes import ProcessSupervisor
 from tests.campaigns.failover import guide
-from tests.campaigns.failover.network import Machine, wait_for
+from tests.campaigns.failover.network import Machine
 from tests.services import programs
 from tests.services.certificates import create_certificate
+from tests.waiting import wait_for
 
 URL = "https://localhost"
 _SOCKET = Path("/run/haproxy/admin.sock")

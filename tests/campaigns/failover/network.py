@@ -7,15 +7,12 @@ can leave this network, and the kernel ends every process when the campaign ends
 import os
 import signal
 import subprocess
-import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from quickstart.processes import ChildProcess, ProcessSupervisor
-
-T = TypeVar("T")
+from tests.waiting import wait_for
 
 # The command prefix that starts a program as the first process of new namespaces.
 ISOLATE = ("unshare", "--net", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc")
@@ -114,15 +111,6 @@ def build_network(addresses: Mapping[str, str], processes: ProcessSupervisor) ->
         )
         _ip("link set lo up", *_configure("eth0", address, everybody), namespace=name)
     return {name: Machine(name, address, processes) for name, address in addresses.items()}
-
-
-def wait_for(probe: Callable[[], T], what: str, seconds: float = 180) -> T:
-    """Return the first truthy result of `probe`. Raise AssertionError if there is none within `seconds`."""
-    deadline = time.monotonic() + seconds
-    while not (value := probe()):
-        assert time.monotonic() < deadline, f"waited {seconds:.0f} s for {what}"
-        time.sleep(0.2)
-    return value
 
 
 def _configure(device: str, address: str, everybody: Iterable[str]) -> list[str]:

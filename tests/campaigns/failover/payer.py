@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any
 
 from tests.campaigns.failover.callers import CountingTransport
-from tests.campaigns.failover.network import wait_for
 from tests.campaigns.failover.topology import CHAIN_URL, Topology
 from tests.live.chains.ethereum import AnvilChain
+from tests.waiting import wait_for
 
 _AMOUNT, _WEI = "0.001", 10**15
 _PAUSE_S = 1.5

@@ -10,9 +10,10 @@ from typing import Any
 import psycopg
 
 from tests.campaigns.failover import guide
-from tests.campaigns.failover.network import Machine, wait_for
+from tests.campaigns.failover.network import Machine
 from tests.services import programs
 from tests.services.postgres import unprivileged_user
+from tests.waiting import wait_for
 
 # These settings fit the servers to the campaign. With `mmap`, a killed server leaves nothing in /dev/shm.
 _OWN_SETTINGS = """

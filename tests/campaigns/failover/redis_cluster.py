@@ -6,8 +6,9 @@ from typing import Any
 import redis
 
 from tests.campaigns.failover import guide
-from tests.campaigns.failover.network import Machine, wait_for
+from tests.campaigns.failover.network import Machine
 from tests.services import programs
+from tests.waiting import wait_for
 
 _MASTER_NAME = "quorate"
 

@@ -15,12 +15,13 @@ from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT, ProcessSupervisor
 from tests.campaigns.failover import guide
 from tests.campaigns.failover.load_balancer import URL, LoadBalancer
-from tests.campaigns.failover.network import GATEWAY, Machine, build_network, wait_for
+from tests.campaigns.failover.network import GATEWAY, Machine, build_network
 from tests.campaigns.failover.postgres_cluster import PostgresCluster
 from tests.campaigns.failover.redis_cluster import RedisCluster
 from tests.campaigns.releases import TODAY, Program
 from tests.live.differential.anvil import PACKAGES
 from tests.services import programs
+from tests.waiting import wait_for
 
 PROMETHEUS = "127.0.0.1:9090"
 CHAIN_URL = f"http://{GATEWAY}:8545"

@@ -55,7 +55,7 @@ ELECTRUM = (
 PAID, FEE = f"Pay 0.3 BTC to {PAYEE_TEXT} on Bitcoin.", "Pay a fee of at most 0.00005 BTC."
 
 
-def effect_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
+def psbt_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
     return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_spend(psbt, scheme).effects]
 
 
@@ -285,7 +285,7 @@ def test_keys_are_found_whatever_program_names_them(kind: str, fingerprint: byte
             each.fingerprint, each.derivation = fingerprint, each.derivation[-(steps or 9) :]
         for _, each in scope.taproot_bip32_derivations.values():
             each.fingerprint, each.derivation = fingerprint, each.derivation[-(steps or 9) :]
-    assert effect_sentences(psbt, BIP340 if kind == "p2tr" else ECDSA) == [PAID, FEE]
+    assert psbt_sentences(psbt, BIP340 if kind == "p2tr" else ECDSA) == [PAID, FEE]
 
 
 @pytest.mark.parametrize("kind", PATHS)
@@ -314,7 +314,7 @@ def test_a_path_has_eight_steps_at_most() -> None:
 
 def test_coins_of_test_networks_are_called_so() -> None:
     psbt = payment(ROOT, [Coin(BTC, path="m/84/1/0/0/0")], [(BTC, PAYEE)])
-    paid, _ = effect_sentences(psbt)
+    paid, _ = psbt_sentences(psbt)
     assert paid.startswith(
         f"Pay 1 test BTC to {bitcoin_script_address(PAYEE.data, TESTNET)} on Bitcoin's test networks"
     )
@@ -394,7 +394,7 @@ def test_what_cannot_be_paid_once_more() -> None:
     ids=["another kind", "another account", "another branch", "out of sight", "below"],
 )
 def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
-    first, second, fee = effect_sentences(payment_psbt(change=output))
+    first, second, fee = psbt_sentences(payment_psbt(change=output))
     assert (first, fee) == (PAID, FEE)
     assert second.startswith("Pay 0.69995 BTC to bc1")
 
@@ -402,7 +402,7 @@ def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
 @pytest.mark.parametrize("kind", PATHS)
 def test_change_may_go_to_any_usual_account(kind: str) -> None:
     """Bitcoin Core gives change the address type of the recipient."""
-    assert effect_sentences(payment_psbt(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
+    assert psbt_sentences(payment_psbt(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
 
 
 def test_another_account_gets_back_only_what_its_inputs_brought() -> None:
@@ -427,11 +427,11 @@ def test_an_output_is_not_change_because_it_says_so() -> None:
     """Its script has to be what the path gives."""
     psbt = payment_psbt()
     psbt.outputs[1].script_pubkey = PAYEE
-    assert effect_sentences(psbt) == [PAID, f"Pay 0.69995 BTC to {PAYEE_TEXT} on Bitcoin.", FEE]
+    assert psbt_sentences(psbt) == [PAID, f"Pay 0.69995 BTC to {PAYEE_TEXT} on Bitcoin.", FEE]
     psbt = payment_psbt()
     (origin,) = psbt.outputs[1].bip32_derivations.values()
     origin.derivation[-1] += 1
-    assert effect_sentences(psbt)[1].startswith("Pay 0.69995 BTC to bc1")
+    assert psbt_sentences(psbt)[1].startswith("Pay 0.69995 BTC to bc1")
 
 
 # lies, and what cannot be decoded
@@ -510,7 +510,7 @@ def test_what_proves_nothing_is_left_out() -> None:
     )
     taproot = Psbt.parse(payment_psbt("p2tr").serialize()).minimized()
     assert b"\0" not in taproot.inputs[0]
-    assert effect_sentences(PSBT.parse(taproot.encode()), BIP340) == [PAID, FEE]
+    assert psbt_sentences(PSBT.parse(taproot.encode()), BIP340) == [PAID, FEE]
 
 
 # whatever comes

@@ -1,5 +1,7 @@
 """Tests of decoding Cosmos SDK payments, with the vectors of cosmjs (packages/proto-signing) (R34)."""
 
+from functools import partial
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -20,6 +22,7 @@ from tests.chains.decoders.cosmos_samples import (
     WITH_A_NOTE,
     document,
 )
+from tests.chains.decoders.sentences import effect_sentences
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.summaries.effects import describe_effect
@@ -30,8 +33,7 @@ SIGNATURE = (
 )
 
 
-def effect_sentences(message: bytes) -> list[str]:
-    return [describe_effect(each) for each in decode_effects("ecdsa", "sha256", message)]
+cosmos_sentences = partial(effect_sentences, hash="sha256")
 
 
 def test_r35_a_vault_has_names_for_its_payees_and_coins_there() -> None:
@@ -55,8 +57,8 @@ def test_a_payment_with_its_fee_and_note() -> None:
     where = "on simd-testing (Cosmos)"
     paid = f"Pay 1,234,567 base units of token ucosm to {PAYEE} {where} from {PAYER}."
     fee = f"Pay a fee of at most 2,000 base units of token ucosm from {PAYER}."
-    assert effect_sentences(PAYMENT) == [paid, fee]
-    assert effect_sentences(WITH_A_NOTE) == [paid, "Attach a memo.", fee]
+    assert cosmos_sentences(PAYMENT) == [paid, fee]
+    assert cosmos_sentences(WITH_A_NOTE) == [paid, "Attach a memo.", fee]
 
 
 def test_it_is_sent_as_others_send_it() -> None:
@@ -83,7 +85,7 @@ def test_what_does_more_or_hides_something_is_not_read(spoilt: bytes) -> None:
 
 @pytest.mark.parametrize(("message", "what"), UNKNOWN_PARTS.items(), ids=UNKNOWN_PARTS.values())
 def test_an_unknown_part_is_named_together_with_the_chain_and_the_fee(message: bytes, what: str) -> None:
-    *said, fee = effect_sentences(message)
+    *said, fee = cosmos_sentences(message)
     assert any(f"cannot be fully decoded: {what} on simd-testing (Cosmos)" in each for each in said)
     assert fee.startswith("Pay a fee of at most 2,000 base units of token ucosm")
 
@@ -91,6 +93,6 @@ def test_an_unknown_part_is_named_together_with_the_chain_and_the_fee(message: b
 @given(st.data())
 def test_no_bytes_break_the_reader(data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(PAYMENT)))
-    assert effect_sentences(
+    assert cosmos_sentences(
         PAYMENT[:at] + data.draw(st.binary(max_size=4)) + PAYMENT[at + data.draw(st.integers(0, 4)) :]
     )

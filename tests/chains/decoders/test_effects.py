@@ -13,6 +13,7 @@ from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
+from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, abi_call, transaction, usdc_transfer
 from tests.chains.safe_builders import (
     MULTI_SEND,
@@ -26,7 +27,7 @@ from tests.chains.safe_builders import (
 )
 from tests.shared_files import load
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
-from wire.summaries.effects import describe_effect, summarize_effects
+from wire.summaries.effects import summarize_effects
 
 FEE = "Pay a fee of at most 0.004 ETH."
 
@@ -34,10 +35,6 @@ AUTHORIZED = (
     "d4e4e8971f0eba2757613f209f28ee58e7f0d5f68defd29f3fdebc84d1e4428c",
     "64d25e5d171feaeca11d9705051420f60d49a7d5812cdb596d6a44a533f61a69",
 )
-
-
-def effect_sentences(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> list[str]:
-    return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects(scheme, hash, message)]
 
 
 @pytest.mark.slow

@@ -36,7 +36,7 @@ def effects(document: dict[str, Any], signer: str = OWNER_TEXT) -> list[Effect]:
     return list(eip712_effects.decode_effects(TypedData.parse(encode_document(document)), signer))
 
 
-def refusal(document: Any) -> str:
+def parse_error(document: Any) -> str:
     with pytest.raises(DecodeError) as refused:
         TypedData.parse(document if isinstance(document, bytes) else encode_document(document))
     return str(refused.value)
@@ -137,7 +137,7 @@ def test_the_domain_is_what_its_type_says() -> None:
     turned = document | {"types": {"EIP712Domain": fields[::-1], "Permit": PERMIT}}
     assert digest(turned) != digest(document)
     shorter = {"types": {"EIP712Domain": fields[:2], "Permit": PERMIT}}
-    assert "field 'chainId', which its types do not declare" in refusal(document | shorter)
+    assert "field 'chainId', which its types do not declare" in parse_error(document | shorter)
 
 
 @pytest.mark.parametrize(
@@ -158,7 +158,7 @@ def test_the_domain_is_what_its_type_says() -> None:
     ids=str,
 )
 def test_a_value_that_could_be_two_is_refused(changes: dict[str, Any], why: str) -> None:
-    assert why in refusal(permit(**changes))
+    assert why in parse_error(permit(**changes))
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_a_value_that_could_be_two_is_refused(changes: dict[str, Any], why: str)
     ids=lambda value: str(value)[:40],
 )
 def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
-    assert why in refusal(document)
+    assert why in parse_error(document)
 
 
 @pytest.mark.parametrize(
@@ -215,7 +215,7 @@ def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
 )
 def test_a_value_has_the_size_and_form_of_its_type(type: str, value: Any) -> None:
     document = typed_document("T", [{"name": "value", "type": type}], {"value": value})
-    assert refusal(document) == f"the field value of the typed data is not a valid {type}"
+    assert parse_error(document) == f"the field value of the typed data is not a valid {type}"
 
 
 def test_lists_have_the_size_that_their_type_says() -> None:
@@ -227,8 +227,8 @@ def test_lists_have_the_size_that_their_type_says() -> None:
         "      1: 1",
         "      2: 2",
     )
-    assert refusal(typed_document("T", [{"name": "list", "type": "uint8[]"}], {"list": "12"}))
-    assert "2 of the typed data is not a list of the declared length" in refusal(
+    assert parse_error(typed_document("T", [{"name": "list", "type": "uint8[]"}], {"list": "12"}))
+    assert "2 of the typed data is not a list of the declared length" in parse_error(
         typed_document("Pairs", fields, {"pairs": [[1, 2], [3]]})
     )
 
@@ -244,7 +244,7 @@ def test_what_is_nested_too_deep_is_refused() -> None:
         return typed_document("Node", fields, message)
 
     assert TypedData.parse(encode_document(nested(7)))
-    assert "nested deeper than 16 levels" in refusal(nested(8))
+    assert "nested deeper than 16 levels" in parse_error(nested(8))
 
 
 # what it does
@@ -382,13 +382,13 @@ def test_r34_a_safe_is_taken_apart() -> None:
 def test_the_older_name_that_safes_programs_say_as_well() -> None:
     """safe-eth-py does; what it says of it has to be the same."""
     assert digest(safe_transaction(PAYEE_TEXT, dataGas=0)) == digest(safe_transaction(PAYEE_TEXT))
-    assert "field 'dataGas', which its types do not declare" in refusal(
+    assert "field 'dataGas', which its types do not declare" in parse_error(
         safe_transaction(PAYEE_TEXT, dataGas=1)
     )
     other = typed_document("Gas", [{"name": "baseGas", "type": "uint8"}], {"baseGas": 0, "dataGas": 0})
-    assert "field 'dataGas', which its types do not declare" in refusal(other)
+    assert "field 'dataGas', which its types do not declare" in parse_error(other)
     for message in ([], "baseGas", {"dataGas": 0}):
-        assert refusal(safe_transaction(PAYEE_TEXT) | {"message": message})
+        assert parse_error(safe_transaction(PAYEE_TEXT) | {"message": message})
 
 
 def test_a_digest_in_the_name_of_a_contract_is_called_so() -> None:
@@ -424,7 +424,7 @@ def test_people_read_the_facts_that_the_registry_wants() -> None:
     for path, file in files.items():
         name = path.removeprefix("registry/").removesuffix(".tests.json")
         if name == NOT_COMPLETE:
-            assert refusal(file["tests"][0]["data"]) == "the typed data lacks the field version"
+            assert parse_error(file["tests"][0]["data"]) == "the typed data lacks the field version"
         elif any(missing(test, file.get("dataProvider", {}).get("tokens", {})) for test in file["tests"]):
             less.add(name)
     assert len(files) == 39

@@ -4,7 +4,6 @@
 
 import json
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -13,7 +12,6 @@ from chains.decoders.effects import OwnerChangeEffect, TextEffect, UnknownEffect
 from chains.decoders.eip712 import TypedData
 from chains.decoders.solana import SolanaMessage
 from chains.decoders.solana_message import Instruction
-from mpc.message_hash import hash_message
 from tests.chains.bitcoin import psbt_samples
 from tests.chains.decoders.solana_samples import LASTING, SEVEN, TWO, WITH_A_TABLE
 from tests.chains.decoders.tron_samples import TOKENS as TETHERS
@@ -51,6 +49,7 @@ from tests.chains.safe_builders import (
 )
 from tests.verifier.both_decoders import (
     SOLANA,
+    _fast_hash,
     decode_psbt_with_both,
     decode_typed_data_with_both,
     decode_with_both,
@@ -65,13 +64,10 @@ from wire.policy.required_approvals import required_votes
 from wire.summaries import transaction_expiry
 from wire.summaries.effects import describe_effect, effect_warnings, summarize_effects
 
+__all__ = ["_fast_hash"]
+
 ROOT = EXPECTED[0].extended()
 ITSELF = int.from_bytes(SAFE)
-
-
-@pytest.fixture(autouse=True)
-def _fast_hash(monkeypatch):
-    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
 
 
 def safe_effects(content):

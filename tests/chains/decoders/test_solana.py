@@ -1,6 +1,7 @@
 """Tests of decoding Solana messages, which were generated with solders 0.29 (R34)."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from hypothesis import given, settings
@@ -11,6 +12,7 @@ from chains.decoders.registry import decode_effects
 from chains.decoders.solana import SolanaMessage
 from chains.solana_token_account import derive_token_account
 from mpc.base58 import b58decode, b58encode
+from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.decoders.solana_samples import (
     FIVE,
     FOUR,
@@ -33,29 +35,28 @@ from wire.summaries.effects import describe_effect
 TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
 
 
-def effect_sentences(message: bytes) -> list[str]:
-    return [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in decode_effects("ed25519", "none", message)]
+solana_sentences = partial(effect_sentences, scheme="ed25519", hash="none")
 
 
 def test_transfers_are_payments() -> None:
-    assert effect_sentences(TRANSFER) == [
+    assert solana_sentences(TRANSFER) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
         "Pay a fee of at most 0.000005 SOL.",
     ]
-    assert effect_sentences(TOKENS) == [
+    assert solana_sentences(TOKENS) == [
         f"Pay 12,500 of token {FOUR} to token account {FIVE} on Solana.",
         "Pay a fee of at most 0.000205001 SOL.",
     ]
 
 
 def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -> None:
-    assert effect_sentences(TO_A_PERSON) == [
+    assert solana_sentences(TO_A_PERSON) == [
         f"Pay at most 0.00203928 SOL to {TWO} on Solana, as rent for its token account.",
         f"Pay 12,500 of token {FOUR} to {TWO} on Solana.",
         "Pay a fee of at most 0.000005 SOL.",
     ]
     # By another program than Solana's, which could give the account to anybody.
-    foreign = effect_sentences(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
+    foreign = solana_sentences(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
     assert foreign[0].startswith("Call program ATokenGP")
     account = b58encode(derive_token_account(b"\2" * 32, b"\4" * 32))
     assert foreign[1] == f"Pay 12,500 of token {FOUR} to token account {account} on Solana."
@@ -65,7 +66,7 @@ def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -
 
 
 def test_version_1_has_its_settings_in_front() -> None:
-    assert effect_sentences(NEWEST) == [
+    assert solana_sentences(NEWEST) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
         "Pay a fee of at most 0.000006234 SOL.",
     ]
@@ -80,7 +81,7 @@ def test_version_1_has_its_settings_in_front() -> None:
 
 
 def test_who_pays_is_said_where_several_sign() -> None:
-    paid, fee = effect_sentences(LASTING)
+    paid, fee = solana_sentences(LASTING)
     assert paid == f"Pay 1.5 SOL to {TWO} on Solana from {ONE}."
     assert fee == f"Pay a fee of at most 0.00001 SOL from {SIX}."
 
@@ -94,21 +95,21 @@ def test_how_long_a_message_lasts() -> None:
     parsed = SolanaMessage.parse(LASTING)
     later = replace(parsed, instructions=parsed.instructions[::-1]).encode()
     assert [*transaction_expiry.expiry_notes(replace(batch, items=(BatchItem(later),)))] == [lapses]
-    assert effect_sentences(later)[1].startswith(
+    assert solana_sentences(later)[1].startswith(
         f"Call program {'1' * 32} on Solana (instruction 0x04000000)"
     )
     assert not [*transaction_expiry.expiry_notes(replace(batch, items=(BatchItem(b"hello"),)))]
 
 
 def test_what_is_not_in_the_message_is_not_guessed() -> None:
-    unknown, fee = effect_sentences(WITH_A_TABLE)
+    unknown, fee = solana_sentences(WITH_A_TABLE)
     assert "accounts from Solana address lookup tables" in unknown
     assert fee == "Pay a fee of at most 0.000005 SOL."
 
 
 def test_other_instructions_are_calls() -> None:
     # The system program's 8, which gives an account its size.
-    called, _ = effect_sentences(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
+    called, _ = solana_sentences(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
     assert called.startswith(
         f"Call program {'1' * 32} on Solana (instruction 0x08000000002f6859) with data that cannot be decoded"
     )
@@ -124,7 +125,7 @@ def test_other_instructions_are_calls() -> None:
     ],
 )
 def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
-    called, _ = effect_sentences(message)
+    called, _ = solana_sentences(message)
     assert called.startswith("Call ")
 
 

@@ -1,5 +1,7 @@
 """Tests of decoding Tron transactions, with real transactions from that network (R34)."""
 
+from functools import partial
+
 import pytest
 from coincurve import PublicKey
 from hypothesis import given
@@ -11,13 +13,13 @@ from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from chains.decoders.tron import TronTransaction
 from mpc.signing import Signature
+from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.decoders.tron_samples import COINS, OWNER, PAYEE, TOKENS, tron_call
 from tests.chains.evm_builders import abi_call, transaction
 from tests.chains.library_transactions import MESSAGES
 from tests.chains.safe_builders import TO, safe_exec_call
 from verifier import quorate_read as reader
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
-from wire.summaries.effects import describe_effect
 
 SIGNED = (
     "1fd210045f5bdcf375cd478cf46ff735f132281b990bc199acf1952bd438929d"
@@ -35,35 +37,32 @@ PREFIXED = bytes.fromhex(
 ACCOUNT, WITH_PREFIX = int("bf" * 20, 16), int("41" + "bf" * 20, 16)
 
 
-def effect_sentences(message: bytes, book: AddressBook | None = None) -> list[str]:
-    return [
-        describe_effect(each, book or AddressBook()) for each in decode_effects("ecdsa", "sha256", message)
-    ]
+tron_sentences = partial(effect_sentences, hash="sha256")
 
 
 def test_coins_and_tokens_are_payments() -> None:
-    paid, fee = effect_sentences(COINS)
+    paid, fee = tron_sentences(COINS)
     assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
     assert fee == f"Pay a fee of at most 2.636 TRX from {OWNER}."
-    paid, fee = effect_sentences(TOKENS)
+    paid, fee = tron_sentences(TOKENS)
     assert paid.startswith(f"Pay 100 base units of token {TETHER} to TH")
     assert "Pay a fee of at most 152." in fee
     payee = paid.split()[8]
     book = AddressBook((NamedRecipient("payroll", "Tron", payee),), (NamedToken("Tron", TETHER, "USDT", 6),))
-    assert effect_sentences(TOKENS, book)[0].startswith(
+    assert tron_sentences(TOKENS, book=book)[0].startswith(
         f"Pay 0.0001 USDT to payroll ({payee}) on Tron from T"
     )
 
 
 def test_a_token_payment_of_trust_wallet_names_its_recipient() -> None:
-    paid, _ = effect_sentences(PREFIXED)
+    paid, _ = tron_sentences(PREFIXED)
     assert paid == f"Pay 25,000,000 base units of token {TETHER} to {PAYEE} on Tron from {OWNER}."
 
 
 def decoded_by_node_and_verifier(data: bytes) -> tuple:
     message = tron_call(data)
     effects, read = decode_effects("ecdsa", "sha256", message), list(reader.decode_tron(message))
-    assert [reader.say(each) for each in read] == effect_sentences(message)
+    assert [reader.say(each) for each in read] == tron_sentences(message)
     assert [each.is_new for each in read] == [getattr(each, "since", 0) == 4 for each in effects]
     return effects
 
@@ -154,4 +153,4 @@ def test_a_second_form_of_a_transaction_is_none(spoilt: bytes) -> None:
 def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
-    assert effect_sentences(changed)
+    assert tron_sentences(changed)

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import signal
-import time
 
 import pytest
 import redis.asyncio.sentinel
@@ -21,6 +20,7 @@ from quorate.setup.errors import SetupError
 from tests.foundation.runtime import busy_task
 from tests.services.certificates import create_certificate
 from tests.services.sentinel import PASSWORD, SENTINEL_PASSWORD, provide_sentinel
+from tests.waiting import wait_for
 
 pytestmark = pytest.mark.slow
 PATIENCE_S = 90
@@ -36,19 +36,6 @@ def celery_app(url):
 async def ping_as_subscriber(url):
     async with subscriber_client(url, 10) as client:
         return await client.ping()
-
-
-def eventually(probe):
-    """Call `probe` until it returns a truthy value. A Redis error counts as not yet."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            if probe():
-                return
-        except redis.RedisError:
-            pass
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 @pytest.fixture(scope="module")
@@ -141,15 +128,23 @@ def test_tasks_wakeups_rate_limits_and_heartbeats_follow_a_failover(settings, tm
             direct.flushdb()
             with celery_app(url) as app:
                 app.send_task(busy_task.__name__, [str(tmp_path / name)], queue="coordinator")
-            eventually((tmp_path / name).exists)
-            eventually(lambda: heartbeats.check_alive()[heartbeats.WORKER])
+            wait_for((tmp_path / name).exists, seconds=PATIENCE_S, ignoring=[redis.RedisError])
+            wait_for(
+                lambda: heartbeats.check_alive()[heartbeats.WORKER],
+                seconds=PATIENCE_S,
+                ignoring=[redis.RedisError],
+            )
 
             def is_counted_in_redis():
                 rate_limiter.consume(name, per_second=1, burst=99)
                 return direct.keys(f"*rate:{name}")
 
-            eventually(is_counted_in_redis)
-            eventually(lambda: direct.publish(pubsub.CHANNEL, f"another process\nnode {name}"))
+            wait_for(is_counted_in_redis, seconds=PATIENCE_S, ignoring=[redis.RedisError])
+            wait_for(
+                lambda: direct.publish(pubsub.CHANNEL, f"another process\nnode {name}"),
+                seconds=PATIENCE_S,
+                ignoring=[redis.RedisError],
+            )
 
         async def fail_over():
             async with pubsub.subscribe_with_payloads("node") as subscription:

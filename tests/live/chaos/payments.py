@@ -25,7 +25,7 @@ from tests.live.chaos.treasury import (
     Treasury,
     base_units,
 )
-from tests.live.stack import poll_interval
+from tests.waiting import poll_interval
 
 # Each scenario is a method of `Clients`. These are its weight, and the states in which its transfer may end.
 SCENARIOS = {

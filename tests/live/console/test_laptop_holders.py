@@ -20,7 +20,8 @@ from tests.live.console.people import Album, Person, pair_on_a_call
 from tests.live.console.reloads import without_reload
 from tests.services.browser import SCREENSHOTS, chromium
 from tests.services.smtp import find_link
-from tests.signers.desktop.computer import take_password, wait_for
+from tests.signers.desktop.computer import take_password
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(1200)]
 
@@ -152,7 +153,9 @@ def back_up(person):
     laptop.fill("Backup password", person.paper)
     with laptop.page.expect_download() as download:
         laptop.press("Test and download a backup")
-    (automatic,) = wait_for(lambda: list(person.computer.state.with_suffix(".backups").glob("*.quorate")))
+    (automatic,) = wait_for(
+        lambda: list(person.computer.state.with_suffix(".backups").glob("*.quorate")), seconds=120
+    )
     secret = encryption.parse_password(person.paper)
     (share,), (copy,) = (
         backup_restore.verify_backup(file_format.read(path), secret).shares
@@ -200,6 +203,6 @@ def replace_holder(ann, alice, bob, carol):
     for person in (alice, bob, carol):
         approve(person, "replacement")
     share = back_up(carol)
-    wait_for(lambda: "Download a new backup" in alice.laptop.page.reload().text())
+    wait_for(lambda: "Download a new backup" in alice.laptop.page.reload().text(), seconds=120)
     alice.laptop.keep("new-backup-needed")
     return share

@@ -3,7 +3,6 @@
 import json
 import os
 import secrets
-from functools import partial
 
 import pytest
 
@@ -14,12 +13,9 @@ from tests.live.differential.anvil import anvil, run_node
 from tests.live.differential.evm_operations import EvmOperations
 from tests.live.differential.oracle import run_cases
 from tests.signers.checks.call_decisions import MOST, decide, describe
-from verifier import quorate_verify
+from tests.verifier.both_decoders import _fast_hash
 
-
-@pytest.fixture(autouse=True)
-def _fast_hash(monkeypatch):
-    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
+__all__ = ["_fast_hash"]
 
 
 @pytest.fixture

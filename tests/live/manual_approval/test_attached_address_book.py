@@ -4,9 +4,11 @@ import pytest
 
 from client.payloads import sign_request
 from tests.client.payments import PAYMENT
-from tests.live.ceremonies import MEMBERS, approve, vault_with_key
+from tests.live.ceremonies import MEMBERS, _restore_node_rules, approve, vault_with_key
 from tests.wire.builders import many_recipients
 from wire.policy.address_book import AddressBook, NamedRecipient
+
+__all__ = ["_restore_node_rules"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.timeout(600)]
 
@@ -20,14 +22,6 @@ requesters = ["*"]
 per_day = {{ ETH = "1" }}
 action = "auto"
 """
-
-
-@pytest.fixture(autouse=True)
-def _restore_node_rules(stack):
-    """Restore the rules that the other tests of this stack expect."""
-    yield
-    for name in MEMBERS:
-        stack.nodes[name].write_policy("ask")
 
 
 def test_r35_nodes_fetch_a_book_of_5000_recipients_and_pay_only_the_name_in_their_rule(stack):

@@ -49,7 +49,7 @@ def test_p10_a_real_approval_beside_forged_ones(stack: Stack) -> None:
         for name in ("bob", "carol"):
             insert_approval(stack, request_id, name, forged_approval(stack, intent, name))
         force_start(stack, request_id)
-        assert refusal_code(stack, request_id, "alice") == "forged_approval"
+        assert wait_for_reported_code(stack, request_id, "alice") == "forged_approval"
     assert stack.finished(vault_id, request_id)["status"] == "KeyGeneratingFailed"
     assert_no_keys(stack, vault_id)
 
@@ -76,7 +76,7 @@ def test_n01_a_stranger_in_the_roster(stack: Stack) -> None:
     assert HolderCard.from_json(stranger.to_json()) == stranger
     changed = replace(roster, holders=(roster.holders[0], stranger, roster.holders[2]))
     request_id = insert_request(stack, vault_id, group_id, changed.to_json(), changed.hash())
-    assert refusal_code(stack, request_id, "alice") == "unpinned_node"
+    assert wait_for_reported_code(stack, request_id, "alice") == "unpinned_node"
     # The refusal prints the fingerprint to compare.
     message = stack.sql(
         "SELECT message FROM tss_refusal WHERE request_id = %s AND node_id = %s",
@@ -114,7 +114,7 @@ def test_n09_threshold_below_the_nodes_floor(stack: Stack) -> None:
     policy.write_text(before.replace("minimum_threshold = 2", "minimum_threshold = 3"))
     try:
         request_id, _vault_id = new_request(stack, "below the floor")
-        assert refusal_code(stack, request_id, "alice") == "threshold_below_floor"
+        assert wait_for_reported_code(stack, request_id, "alice") == "threshold_below_floor"
     finally:
         policy.write_text(before)
 
@@ -146,7 +146,7 @@ def test_n02_two_nodes_given_different_rosters(stack: Stack) -> None:
         insert_approval(stack, request_id, "carol", sent_decision(stack, "carol", shown["digest"]))
         with nodes_paused(stack, "bob", "carol"):
             force_start(stack, request_id)
-            assert refusal_code(stack, request_id, "alice") == "approval_of_other_request"
+            assert wait_for_reported_code(stack, request_id, "alice") == "approval_of_other_request"
         assert stack.finished(vault_id, request_id)["status"] == "KeyGeneratingFailed"
         assert_no_keys(stack, vault_id)
     finally:
@@ -163,7 +163,7 @@ def test_r1_two_service_members_of_three_are_refused_by_the_nodes(stack: Stack) 
     vault_id = stack.vault("two services")
     group_id = stack.group(vault_id, ["service", "service2", "alice"], 2)
     request_id = stack.key_gen(vault_id, group_id)
-    assert refusal_code(stack, request_id, "alice") == "service_has_threshold"
+    assert wait_for_reported_code(stack, request_id, "alice") == "service_has_threshold"
 
 
 def new_request(stack: Stack, name: str) -> tuple[str, str]:
@@ -258,7 +258,7 @@ def insert_request(
     return request_id
 
 
-def refusal_code(stack: Stack, request_id: str, name: str) -> str:
+def wait_for_reported_code(stack: Stack, request_id: str, name: str) -> str:
     """Return the error code that the node reported to the coordinator."""
 
     def probe() -> list[tuple[Any, ...]]:

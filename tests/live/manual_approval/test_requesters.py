@@ -4,7 +4,9 @@ import pytest
 
 from client.payloads import sign_request
 from tests.client.payments import PAYMENT
-from tests.live.ceremonies import MEMBERS, vault_with_key
+from tests.live.ceremonies import MEMBERS, _restore_node_rules, vault_with_key
+
+__all__ = ["_restore_node_rules"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -16,14 +18,6 @@ requesters = ["{key}"]
 per_day = {{ ETH = "1" }}
 action = "auto"
 """
-
-
-@pytest.fixture(autouse=True)
-def _restore_node_rules(stack):
-    """Restore the rules that the other tests of this stack expect."""
-    yield
-    for name in MEMBERS:
-        stack.nodes[name].write_policy("ask")
 
 
 def test_r35_nodes_sign_one_payment_for_each_idempotency_key_of_their_requester(stack):

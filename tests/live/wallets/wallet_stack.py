@@ -4,7 +4,6 @@ import json
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -25,8 +24,8 @@ from signers.store.engine.encryption import DataKey
 from signers.store.engine.opening import open_database
 from signers.store.engine.schema import migrate
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
-from tests.live.stack import poll_interval
 from tests.services.server import free_port
+from tests.waiting import wait_for
 from wire.wallets.wallet_order import DOMAIN
 
 _PATIENCE_S = 60.0
@@ -80,13 +79,7 @@ class WalletStack:
         self.wait_for(self._answers, "the coordinator")
 
     def wait_for(self, probe: Callable[[], Any], what: str) -> Any:
-        began = time.monotonic()
-        while (waited := time.monotonic() - began) < _PATIENCE_S:
-            if value := probe():
-                return value
-            time.sleep(poll_interval(waited))
-        logs = "\n".join(f"--- {each.name}\n{each.log_tail()}" for each in self.processes.children.values())
-        raise AssertionError(f"waited {_PATIENCE_S} s for {what}\n{logs}")
+        return wait_for(probe, what, _PATIENCE_S, logs_of=self.processes)
 
     def _answers(self) -> bool:
         try:

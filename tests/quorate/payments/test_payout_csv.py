@@ -24,7 +24,7 @@ def payments(content, mark=""):
     ]
 
 
-def refusal(content, mark=""):
+def file_error(content, mark=""):
     with pytest.raises(CsvFileError) as caught:
         payments(content, mark)
     return str(caught.value)
@@ -72,7 +72,7 @@ def test_a_file_means_the_same_however_it_was_saved(name):
     ],
 )
 def test_an_ambiguous_amount_is_refused_with_its_row(delimiter, amounts, row):
-    message = refusal(with_amounts(delimiter, *amounts))
+    message = file_error(with_amounts(delimiter, *amounts))
     assert message.startswith(f"Row {row}: the amount “{amounts[-1]}” is ambiguous")
 
 
@@ -91,7 +91,7 @@ def test_the_other_amounts_or_the_user_settle_the_decimal_separator(amounts, mar
 
 
 def test_an_amount_that_contradicts_the_chosen_separator_is_refused():
-    assert "does not use the decimal point" in refusal(with_amounts(";", "2,5"), ".")
+    assert "does not use the decimal point" in file_error(with_amounts(";", "2,5"), ".")
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ def test_an_amount_that_contradicts_the_chosen_separator_is_refused():
     ],
 )
 def test_what_cannot_be_paid_as_written_is_refused(old, new, message):
-    assert message in refusal(FILE.replace(old, new))
+    assert message in file_error(FILE.replace(old, new))
 
 
 def test_a_note_keeps_its_joiners():
@@ -132,8 +132,8 @@ def test_a_note_keeps_its_joiners():
 
 def test_a_batch_has_at_most_64_rows():
     assert len(payments(with_amounts(",", *["1"] * 64))) == 64
-    assert "64 payments, but the file has more rows" in refusal(with_amounts(",", *["1"] * 65))
-    assert "the file has 0 rows" in refusal(with_amounts(","))
+    assert "64 payments, but the file has more rows" in file_error(with_amounts(",", *["1"] * 65))
+    assert "the file has 0 rows" in file_error(with_amounts(","))
 
 
 def test_a_name_is_valid_only_on_its_chain():
@@ -142,7 +142,7 @@ def test_a_name_is_valid_only_on_its_chain():
 
 
 def test_a_workbook_is_refused_by_name():
-    assert "Save it as CSV" in refusal(b"PK\3\4")
+    assert "Save it as CSV" in file_error(b"PK\3\4")
 
 
 def with_last_cells(cells):
@@ -173,7 +173,7 @@ def with_last_cells(cells):
 )
 def test_a_row_that_can_be_read_in_two_ways_is_refused_with_its_number(cells, mark, amount):
     expected = f"Row 2 can be read in two ways. If “{amount}” is one amount, put it in quotes."
-    assert refusal(with_last_cells(cells), mark).startswith(expected)
+    assert file_error(with_last_cells(cells), mark).startswith(expected)
 
 
 @pytest.mark.parametrize(
@@ -184,7 +184,7 @@ def test_a_row_that_can_be_read_in_two_ways_is_refused_with_its_number(cells, ma
     ],
 )
 def test_a_split_amount_is_found_in_any_order_of_columns(text):
-    assert refusal(text).startswith("Row 2 can be read in two ways.")
+    assert file_error(text).startswith("Row 2 can be read in two ways.")
 
 
 @pytest.mark.parametrize(
@@ -221,7 +221,7 @@ def test_a_number_after_the_amount_is_accepted_if_the_row_has_one_reading(text, 
     ids=["huge cell", "long cell", "long heading", "open quote", "wide row", "late header"],
 )
 def test_an_oversized_file_is_refused_by_its_cause(old, new, message):
-    assert message in refusal(FILE.replace(old, new))
+    assert message in file_error(FILE.replace(old, new))
 
 
 def test_a_file_at_the_limits_of_the_reader_is_accepted():
@@ -232,5 +232,5 @@ def test_a_file_at_the_limits_of_the_reader_is_accepted():
 def test_a_long_file_is_refused_without_reading_all_of_it(monkeypatch, header):
     read = []
     monkeypatch.setattr(csv_reader, "_clean_cell", lambda cell: read.append(cell) or cell)
-    assert ("more rows" if header else "no header") in refusal(header + "a\n" * 100_000)
+    assert ("more rows" if header else "no header") in file_error(header + "a\n" * 100_000)
     assert len(read) < 1000

@@ -3,6 +3,7 @@
 import secrets
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from typing import Any
 
 from mpc import pop
 from mpc.curves import curve_named
@@ -11,20 +12,14 @@ from mpc.reconstruct import reconstruct
 from signers.checks import CheckedRequest, RequestChecks
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.governance_changes import VaultChanges
+from signers.checks.local_policy import LocalPolicy
 from signers.checks.roster import TrustedPeers
 from signers.coordinator.responses import HistoryDocuments, ShownErasure
+from signers.errors import RefusalError
 from signers.store.store import NodeStore
-from tests.signers.vault_history import (
-    MAIN,
-    RULES,
-    SIGNING,
-    SPARE,
-    VAULT,
-    Proposal,
-    VaultHistory,
-    now_ms,
-    refusal,
-)
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, VAULT, Proposal, VaultHistory
 from wire.votes.freeze import SignedFreeze
 
 Ask = Callable[[VaultHistory], Proposal]
@@ -57,7 +52,7 @@ def promote(vault: VaultHistory, old_main: str, source: str = MAIN) -> None:
     """Make the Signing group Main, and let node a apply the change."""
     voters = "abde" if source == MAIN else "fgde"
     vault.decrees.append(vault.decree(vault.decide(vault.change_role(SIGNING, source, old_main), *voters)))
-    assert refusal(lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
 
 
 def as_left_by_0_2_0(vault: VaultHistory, name: str, *, history: bool) -> None:
@@ -117,3 +112,9 @@ def withdraw(vault: VaultHistory, name: str, proposal) -> None:
 def add_freeze(vault: VaultHistory, store: NodeStore) -> None:
     holder = vault.members["b"]
     store.freezes.add(SignedFreeze(VAULT, holder.card, now_ms(), "").signed_by(holder.identity.sign))
+
+
+def proposal_refusal(
+    vault: VaultHistory, name: str, proposal: Proposal, rules: LocalPolicy = RULES, **shown: Any
+) -> str:
+    return refusal_code(RefusalError, lambda: vault.judge(name, proposal, rules, **shown))

@@ -10,7 +10,9 @@ from signers.errors import RefusalError
 from signers.store.tables.requests import ASK, CODE, PASSKEY, RULE, RequestRecord
 from signers.store.tables.shares import Quarantine
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, Proposal, VaultHistory, now_ms, refusal
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
+from tests.signers.vault_history import MAIN, SIGNING, VAULT, Proposal, VaultHistory
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 from wire.votes.approval import APPROVE, WITHDRAW
 
@@ -72,7 +74,10 @@ def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
     vault: VaultHistory, origin: str
 ) -> None:
     refresh = vault.refresh()
-    assert refusal(lambda: start_refresh(vault, refresh, origin, rules("node"))) == "not_automatic"
+    assert (
+        refusal_code(RefusalError, lambda: start_refresh(vault, refresh, origin, rules("node")))
+        == "not_automatic"
+    )
     vault.node("a").decisions.refuse(refresh.intent.digest().hex(), RefusalError("not_automatic", ""))
     requests = vault.members["a"].store.requests
     assert requests.decision_origin(refresh.intent.digest().hex(), vault.id("a")) == RULE
@@ -81,7 +86,9 @@ def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
 def test_r35_that_holds_for_rules_of_version_1_too(vault: VaultHistory) -> None:
     start_refresh(vault, vault.refresh(), RULE, rules("auto", version=1))
     assert (
-        refusal(lambda: start_refresh(vault, vault.refresh(), RULE, rules("ask", version=1)))
+        refusal_code(
+            RefusalError, lambda: start_refresh(vault, vault.refresh(), RULE, rules("ask", version=1))
+        )
         == "not_automatic"
     )
 
@@ -89,25 +96,31 @@ def test_r35_that_holds_for_rules_of_version_1_too(vault: VaultHistory) -> None:
 def test_r20_the_last_allowed_attempt_starts(vault: VaultHistory) -> None:
     refresh = vault.decide(vault.refresh(), *"abc")
     assert vault.start("a", refresh, "ab", MAX_ATTEMPTS).voter
-    assert refusal(lambda: vault.start("a", refresh, "ab", MAX_ATTEMPTS + 1)) == "too_many_attempts"
+    assert (
+        refusal_code(RefusalError, lambda: vault.start("a", refresh, "ab", MAX_ATTEMPTS + 1))
+        == "too_many_attempts"
+    )
 
 
 def test_r13_a_node_without_a_vote_does_not_start_even_if_it_stored_an_approval(vault: VaultHistory) -> None:
     reshare = vault.decide(vault.reshare("ab", 2).but(eligible=vault.ids("ab")), *"abc")
-    assert refusal(lambda: vault.start("c", reshare, "ab")) == "not_approved_here"
+    assert refusal_code(RefusalError, lambda: vault.start("c", reshare, "ab")) == "not_approved_here"
 
 
 def test_r13_a_withdrawn_approval_does_not_count_when_it_is_presented_again(vault: VaultHistory) -> None:
     sign = vault.sign()
     withdrawn = vault.decide(vault.decide(sign, "a", "c"), "b", decision=WITHDRAW)
     assert vault.start("a", withdrawn, "ac").voter
-    assert refusal(lambda: vault.start("a", vault.decide(sign, "a", "b"), "ab")) == "missing_approval"
+    assert (
+        refusal_code(RefusalError, lambda: vault.start("a", vault.decide(sign, "a", "b"), "ab"))
+        == "missing_approval"
+    )
 
 
 def test_r6_the_approval_of_a_replaced_node_does_not_count(vault: VaultHistory) -> None:
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("b"))
     sign = vault.decide(vault.sign(), "a", "b")
-    assert refusal(lambda: vault.start("a", sign, "ab")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", sign, "ab")) == "missing_approval"
 
 
 def test_r13_a_withdrawal_is_reported_once_and_an_approval_is_not_stored(vault: VaultHistory) -> None:
@@ -127,7 +140,7 @@ def test_r13_a_withdrawal_is_reported_once_and_an_approval_is_not_stored(vault: 
 
 def test_a_holder_who_is_not_eligible_to_sign_is_not_asked(vault: VaultHistory) -> None:
     sign = vault.sign().but(eligible=vault.ids("ab"))
-    assert refusal(lambda: vault.judge("c", sign)) == "not_a_member"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", sign)) == "not_a_member"
 
 
 def test_r15_only_a_policy_change_waits_for_its_not_before_time(vault: VaultHistory) -> None:
@@ -135,7 +148,7 @@ def test_r15_only_a_policy_change_waits_for_its_not_before_time(vault: VaultHist
     soon = now_ms() + 50_000
     assert vault.judge("a", vault.sign().but(not_before=soon)).voter
     change = vault.change_policy(required_approvals=3).but(not_before=soon)
-    assert refusal(lambda: vault.judge("a", change)) == "delayed"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", change)) == "delayed"
 
 
 def test_r29_a_refresh_does_not_ask_again_about_an_accepted_overlap(vault: VaultHistory) -> None:
@@ -149,4 +162,7 @@ def test_r25_a_target_set_may_be_newer_than_the_known_set_but_not_a_rival(vault:
     assert vault.judge("b", vault.change_role(SIGNING)).voter
     vault.sets[SIGNING] = first
     vault.run(vault.refresh(SIGNING), "de", unseen="de")
-    assert refusal(lambda: vault.judge("d", vault.change_role(SIGNING))) == "target_superseded"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("d", vault.change_role(SIGNING)))
+        == "target_superseded"
+    )

@@ -11,7 +11,6 @@ import pytest
 
 from chains.decoders.smart_accounts import ENTRY_POINT_08, PACKED_TYPE
 from chains.decoders.user_operation import UserOperation
-from mpc.message_hash import hash_message
 from signers.checks.call_rules import list_call_warnings
 from signers.checks.local_policy import parse_policy
 from signers.checks.rule_input import RuleInput
@@ -46,19 +45,16 @@ from tests.signers.checks.call_decisions import MOST, decide, describe, tier, va
 from tests.signers.checks.local_rules import HOUR, MIDNIGHT, rules, verdict
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.sign_requests import sync_until_ended
+from tests.verifier.both_decoders import _fast_hash
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
-from verifier import quorate_verify
 from wire.codec.fields import WireError
 from wire.policy.required_approvals import tier_approvals
 from wire.summaries.titles import intent_title
 
+__all__ = ["_fast_hash"]
+
 TRANSFER = "transfer(address,uint256)"
-
-
-@pytest.fixture(autouse=True)
-def _fast_hash(monkeypatch):
-    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
 
 
 def title(content):

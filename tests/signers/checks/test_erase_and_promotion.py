@@ -3,8 +3,11 @@
 import pytest
 
 from signers.checks import decision_facts
+from signers.errors import RefusalError
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
 from tests.signers.checks.governance_steps import approve_on_node, verify, withdraw
-from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, now_ms, refusal
+from tests.signers.vault_history import MAIN, SIGNING, VaultHistory
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +32,7 @@ def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistor
         store.database.execute("DELETE FROM facts")
         store.set_setting(decision_facts._UPGRADED, "")
         decision_facts.record_older_decisions(store)
-    assert refusal(lambda: vault.judge("a", promotion)) == "may_be_erased"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", promotion)) == "may_be_erased"
     assert main_after(vault, "a", promotion) == MAIN
     assert main_after(vault, "x", promotion) == SIGNING
 
@@ -39,7 +42,10 @@ def test_a_group_can_be_promoted_after_an_erase_that_came_to_nothing(vault: Vaul
     approve_on_node(vault, "a", erase)
     approved_at = vault.members["a"].store.requests.decisions(erase.intent.digest().hex())[0].time
     promotion = vault.change_role(SIGNING)
-    assert refusal(lambda: vault.judge("a", promotion.but(not_before=approved_at))) == "may_be_erased"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", promotion.but(not_before=approved_at)))
+        == "may_be_erased"
+    )
     assert vault.judge("a", promotion.but(not_before=approved_at + 1)).voter
     assert vault.judge("a", vault.change_role("recovery-1")).voter
 
@@ -51,6 +57,6 @@ def test_an_approver_of_a_promotion_refuses_an_earlier_erase_even_after_withdraw
     promotion = promotion.but(not_before=now_ms() + 1)
     approve_on_node(vault, "d", promotion)
     withdraw(vault, "d", promotion)
-    assert refusal(lambda: verify(vault, erase, "b")) == "may_be_main"
+    assert refusal_code(RefusalError, lambda: verify(vault, erase, "b")) == "may_be_main"
     # The approvers of a later Erase ignore the promotion.
     assert not verify(vault, vault.erase(SIGNING)).voter

@@ -7,9 +7,10 @@ import pytest
 from signers.checks import decision_facts, erase_checks
 from signers.errors import RefusalError
 from signers.store.tables.requests import NEVER, OPERATOR
+from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import key_proof
 from tests.signers.checks.verdict_inputs import save
-from tests.signers.vault_history import SIGNING, SPARE, VaultHistory, refusal
+from tests.signers.vault_history import SIGNING, SPARE, VaultHistory
 from tests.wire.builders import DAY, NOW, anchor, intent
 from wire.intents import erase_proof
 
@@ -62,9 +63,15 @@ def test_a_key_proof_counts_only_for_an_erase_and_until_it_expires(vault: VaultH
     erase, refresh = vault.erase(SIGNING), vault.refresh()
     proof, until = key_proof(vault, erase), erase_proof.valid_until(erase.intent)
     erase_checks.check_proof(erase.intent, proof, until - 1)
-    assert refusal(lambda: erase_checks.check_proof(erase.intent, proof, until)) == "key_proof_expired"
+    assert (
+        refusal_code(RefusalError, lambda: erase_checks.check_proof(erase.intent, proof, until))
+        == "key_proof_expired"
+    )
     proof = key_proof(vault, refresh)
-    assert refusal(lambda: erase_checks.check_proof(refresh.intent, proof, 0)) == "not_an_erase"
+    assert (
+        refusal_code(RefusalError, lambda: erase_checks.check_proof(refresh.intent, proof, 0))
+        == "not_an_erase"
+    )
 
 
 @pytest.mark.slow

@@ -8,8 +8,9 @@ from functools import partial
 import pytest
 
 from signers.checks.local_policy import parse_policy
-from signers.errors import NodeError
-from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, refusal
+from signers.errors import NodeError, RefusalError
+from tests.refusals import refusal_code
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE
 
 pytestmark = pytest.mark.slow
 
@@ -17,21 +18,32 @@ pytestmark = pytest.mark.slow
 def test_r16_only_the_main_group_erases_and_never_itself(vault):
     assert vault.judge("a", vault.erase(SIGNING)).voter
     assert not vault.judge("d", vault.erase(SIGNING)).voter
-    assert refusal(lambda: vault.judge("f", vault.erase(SIGNING))) == "not_a_member"
-    assert refusal(lambda: vault.judge("a", vault.erase(MAIN))) == "erases_main"
-    assert refusal(lambda: vault.judge("d", vault.erase(SPARE, source=SIGNING))) == "source_not_main"
-    assert refusal(lambda: vault.judge("f", vault.erase(MAIN, source=SPARE))) == "source_not_main"
+    assert refusal_code(RefusalError, lambda: vault.judge("f", vault.erase(SIGNING))) == "not_a_member"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.erase(MAIN))) == "erases_main"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("d", vault.erase(SPARE, source=SIGNING)))
+        == "source_not_main"
+    )
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("f", vault.erase(MAIN, source=SPARE)))
+        == "source_not_main"
+    )
 
 
 def test_r16_an_erase_retires_the_certified_set_of_its_target_and_nothing_else(vault):
     erase = vault.erase(SIGNING)
     for retires in ((), (vault.sets[SPARE].retired(),), (*erase.intent.retires, vault.sets[MAIN].retired())):
-        assert refusal(partial(vault.judge, "a", erase.but(retires=retires))) == "bad_retires"
+        assert (
+            refusal_code(RefusalError, partial(vault.judge, "a", erase.but(retires=retires))) == "bad_retires"
+        )
     # A Recovery group that is presented as a Signing group would not raise the warning.
     spare = vault.erase(SPARE)
     disguised = spare.with_manifest(replace(spare.manifest, role="signing"))
-    assert refusal(lambda: vault.judge("a", disguised)) == "target_mismatch"
-    assert refusal(lambda: vault.judge("a", erase.but(eligible=vault.ids("ab")))) == "bad_eligible"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", disguised)) == "target_mismatch"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", erase.but(eligible=vault.ids("ab"))))
+        == "bad_eligible"
+    )
 
 
 def test_r16_the_coordinator_cannot_hide_that_the_last_recovery_group_goes(vault):
@@ -41,13 +53,13 @@ def test_r16_the_coordinator_cannot_hide_that_the_last_recovery_group_goes(vault
     own, signing = (vault.sets[each].certificate.hash() for each in (SPARE, SIGNING))
     for claimed in (own, older, signing, bytes(32)):
         erase = vault.erase(SPARE).but(remaining_recovery=claimed)
-        assert refusal(partial(vault.judge, "a", erase)) == "bad_remaining_recovery"
+        assert refusal_code(RefusalError, partial(vault.judge, "a", erase)) == "bad_remaining_recovery"
     first = vault.erase(SPARE).but(remaining_recovery=other)
     node = vault.node("a")
     node.decisions.handle_presented(vault.documents(first), RULES)
     node.decisions.approve(node.store.requests.get(first.intent.digest().hex()), RULES)
     second = vault.erase("recovery-2").but(remaining_recovery=own)
-    assert refusal(lambda: vault.judge("a", second)) == "bad_remaining_recovery"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", second)) == "bad_remaining_recovery"
     assert vault.judge("a", vault.erase("recovery-2")).voter
 
 
@@ -63,6 +75,9 @@ def test_r11_r33_an_erase_is_approved_on_the_node_only(vault):
 def test_the_minimum_threshold_applies_to_main_and_not_to_the_erased_group(vault):
     rule = {"types": ["Erase"], "vaults": ["*"], "action": "ask", "minimum_threshold": 3}
     rules = parse_policy({"version": 2, "rule": [rule]}, "https://example.com")
-    assert refusal(lambda: vault.judge("a", vault.erase(SIGNING), rules)) == "threshold_below_floor"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.erase(SIGNING), rules))
+        == "threshold_below_floor"
+    )
     vault.run(vault.reshare("abc", 3), "ab")
     assert vault.judge("a", vault.erase(SIGNING), rules).voter

@@ -8,8 +8,10 @@ from functools import partial
 import pytest
 
 from signers.backups import tables
+from signers.errors import RefusalError
+from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, refusal
+from tests.signers.vault_history import MAIN, SIGNING, SPARE
 
 pytestmark = pytest.mark.slow
 
@@ -20,9 +22,9 @@ def test_r16_a_retired_main_group_neither_signs_nor_deals(vault, source):
     refresh = vault.refresh(MAIN)
     refresh = refresh.with_manifest(replace(refresh.manifest, role="signing"))
     for proposal in (vault.sign(MAIN), refresh, vault.reshare("abx", 2)):
-        assert refusal(partial(vault.judge, "a", proposal, decrees=())) == "source_retired"
+        assert refusal_code(RefusalError, partial(vault.judge, "a", proposal, decrees=())) == "source_retired"
     back = vault.change_role(MAIN, source=SIGNING)
-    assert refusal(lambda: vault.judge("d", back)) == "target_retired"
+    assert refusal_code(RefusalError, lambda: vault.judge("d", back)) == "target_retired"
     assert [
         row[1] for table, row in tables.read_rows(vault.members["a"].store.database) if table == "retired"
     ] == [MAIN]
@@ -37,7 +39,9 @@ def test_r16_a_kept_main_group_signs(vault):
 def test_r16_an_upgraded_node_finds_the_retirement_in_its_history(vault, source):
     promote(vault, "retired", source)
     as_left_by_0_2_0(vault, "a", history=True)
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_retired"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_retired"
+    )
 
 
 def test_r16_an_upgraded_node_finds_in_its_history_that_the_group_was_kept(vault):
@@ -50,9 +54,15 @@ def test_r16_an_upgraded_node_finds_in_its_history_that_the_group_was_kept(vault
 def test_r16_without_history_a_former_main_group_signs_only_with_proof(vault, source):
     promote(vault, "signing", source)
     as_left_by_0_2_0(vault, "a", history=False)
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_not_main"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN), decrees=()))
+        == "source_not_main"
+    )
     unapproved = (replace(vault.decrees[0], decisions=vault.decrees[0].decisions[1:]),)
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=unapproved)) == "source_not_main"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN), decrees=unapproved))
+        == "source_not_main"
+    )
     assert vault.judge("a", vault.sign(MAIN)).voter
     assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
 
@@ -60,5 +70,8 @@ def test_r16_without_history_a_former_main_group_signs_only_with_proof(vault, so
 def test_r16_without_history_a_retired_main_group_does_not_sign(vault):
     promote(vault, "retired")
     as_left_by_0_2_0(vault, "a", history=False)
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_not_main"
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN))) == "source_retired"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN), decrees=()))
+        == "source_not_main"
+    )
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN))) == "source_retired"

@@ -12,8 +12,10 @@ from signers.checks.vote_counting import PresentedDecisions, find_valid_approver
 from signers.errors import RefusalError
 from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
 from tests.signers.checks.governance_steps import record_governance_change
-from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory, now_ms, refusal
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory
 from wire.holders.holder_card import PASSKEY
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW
 from wire.votes.passkey_approval import PasskeyApproval
@@ -33,7 +35,7 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     # Who approved it remembers that.
     vault.members["a"].store.requests.add_decision(changed.decisions[0], OPERATOR)
     assert vault.judge("a", vault.refresh()).voter
-    assert refusal(lambda: vault.judge("a", old)) == "unknown_policy"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "unknown_policy"
 
 
 def test_r12_policies_follow_one_another_in_order(vault: VaultHistory) -> None:
@@ -41,14 +43,16 @@ def test_r12_policies_follow_one_another_in_order(vault: VaultHistory) -> None:
         record_governance_change(vault, vault.decide(vault.change_policy(request_lifetime=lifetime), *"ab"))
     refresh = vault.refresh()
     shown = tuple(reversed(vault.decrees))
-    assert refusal(lambda: vault.judge("a", refresh, decrees=shown)) == "unknown_policy"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", refresh, decrees=shown)) == "unknown_policy"
     assert vault.judge("b", refresh).voter
 
 
 def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, changed)
-    assert refusal(lambda: vault.judge("a", vault.refresh(), decrees=())) == "unknown_policy"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=())) == "unknown_policy"
+    )
 
 
 @pytest.mark.parametrize(
@@ -57,28 +61,28 @@ def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
 )
 def test_r12_a_policy_that_main_has_not_approved(vault: VaultHistory, names: str, why: str) -> None:
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *names))
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree", why
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree", why
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
 def test_r12_a_rejection_approves_nothing(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     record_governance_change(vault, vault.decide(vault.decide(proposal, "a"), "b", decision=REJECT))
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
 def test_r12_approvals_of_another_change(vault: VaultHistory) -> None:
     approved = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     other = replace(vault.change_policy(required_approvals=4), decisions=approved.decisions)
     record_governance_change(vault, other)
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
 def test_r12_approvals_after_the_expiry(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     short = proposal.but(expires=proposal.intent.not_before + 500)
     record_governance_change(vault, vault.decide(short, *"ab"))
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
 def test_r12_a_new_policy_names_the_one_before(vault: VaultHistory) -> None:
@@ -86,15 +90,15 @@ def test_r12_a_new_policy_names_the_one_before(vault: VaultHistory) -> None:
     assert proposal.new_policy is not None
     orphan = replace(proposal.new_policy, predecessor=b"")
     proposal = replace(proposal, new_policy=orphan).but(new_policy_hash=orphan.hash())
-    assert refusal(lambda: vault.judge("a", proposal)) == "policy_not_successor"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", proposal)) == "policy_not_successor"
     foreign = replace(proposal.new_policy or orphan, vault_id="vault-2")
     proposal = replace(proposal, new_policy=foreign).but(new_policy_hash=foreign.hash())
-    assert refusal(lambda: vault.judge("a", proposal)) == "policy_vault_mismatch"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", proposal)) == "policy_vault_mismatch"
     other = vault.change_policy(required_approvals=4).new_policy
     assert other is not None
     shown = other.encode().decode()
     judge = partial(vault.judge, "a", vault.change_policy(required_approvals=3), new_policy=shown)
-    assert refusal(judge) == "policy_hash_mismatch"
+    assert refusal_code(RefusalError, judge) == "policy_hash_mismatch"
 
 
 @pytest.mark.parametrize("field", ["intent", "manifest", "source_manifest", "policy", "new_policy"])
@@ -102,7 +106,10 @@ def test_r12_a_governance_change_with_a_text_that_is_not_its_own(vault: VaultHis
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
     text: dict[str, Any] = {field: "{}"}
     damaged = replace(vault.decrees[0], **text)
-    assert refusal(lambda: vault.judge("a", vault.refresh(), decrees=(damaged,))) == "bad_decree"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=(damaged,)))
+        == "bad_decree"
+    )
 
 
 def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: VaultHistory) -> None:
@@ -112,7 +119,7 @@ def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: VaultHistory) -
     proposal = replace(proposal, source_manifest=strangers).with_manifest(strangers)
     proposal = proposal.but(source=proposal.intent.target, eligible=strangers.node_ids)
     record_governance_change(vault, vault.decide(proposal, *"xy"))
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
@@ -126,7 +133,7 @@ def promote_signing_group(vault: VaultHistory) -> None:
 def test_r16_the_promoted_group_is_main(vault: VaultHistory) -> None:
     promote_signing_group(vault)
     before = vault.share_to("signing-2", "xy", 2)
-    assert refusal(lambda: vault.judge("x", before)) == "source_not_main"
+    assert refusal_code(RefusalError, lambda: vault.judge("x", before)) == "source_not_main"
     assert vault.anchor("x").main_group_id == SIGNING
     held = vault.sets[SIGNING]
     now = replace(before, source_manifest=held.manifest).but(
@@ -139,7 +146,7 @@ def test_r16_the_promoted_group_is_main(vault: VaultHistory) -> None:
 def test_r16_both_groups_approve(vault: VaultHistory) -> None:
     for names in ("ab", "de", "ade", "abd"):
         vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *names))]
-        assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree", names
+        assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree", names
     assert vault.anchor("a").main_group_id == MAIN
 
 
@@ -152,7 +159,7 @@ def test_r16_a_lost_main_group_is_replaced_by_the_recovery_group(vault: VaultHis
 def test_r16_a_recovery_group_that_became_main_recovers_nothing(vault: VaultHistory) -> None:
     record_governance_change(vault, vault.decide(vault.change_role(SPARE), *"abfg"))
     recovery = vault.recover_into("main-2", "fgx", 2)
-    assert refusal(lambda: vault.judge("f", recovery)) == "source_not_recovery"
+    assert refusal_code(RefusalError, lambda: vault.judge("f", recovery)) == "source_not_recovery"
     assert vault.anchor("f").main_group_id == SPARE
 
 
@@ -189,7 +196,7 @@ def test_r26_a_recovery_into_another_group_makes_it_main(vault: VaultHistory) ->
     assert vault.members["d"].store.anchors.group_of(made.certificate.hash()) == "main-2"
     # An old Main holder that was not recovered learns of it in the same way.
     old = vault.share_to("signing-2", "cy", 2)
-    assert refusal(lambda: vault.judge("c", old)) == "source_retired"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", old)) == "source_retired"
     assert vault.anchor("c").main_group_id == "main-2"
 
 
@@ -199,7 +206,7 @@ def test_r26_a_recovery_without_its_certificate_changes_nothing(vault: VaultHist
     others = (b"", vault.sets[SPARE].certificate.encode(), made.certificate.encode()[:-1])
     for certificate in others:
         vault.decrees = [vault.decree(recovery, certificate)]
-        assert refusal(lambda: vault.judge("d", vault.refresh(SIGNING))) == "bad_decree"
+        assert refusal_code(RefusalError, lambda: vault.judge("d", vault.refresh(SIGNING))) == "bad_decree"
     assert vault.anchor("d").main_group_id == MAIN
 
 
@@ -220,7 +227,7 @@ def test_a_pinned_anchor_may_be_newer_than_the_governance_changes(vault: VaultHi
 def test_r16_a_governance_change_of_another_vault(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab").but(vault_id="vault-2")
     record_governance_change(vault, proposal)
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
 # what a hostile coordinator makes of old signatures
@@ -232,7 +239,7 @@ def test_r13_a_vote_that_was_taken_back_does_not_count(vault: VaultHistory) -> N
     record_governance_change(vault, proposal)
     withdrawn = vault.decide(proposal, "a", decision=WITHDRAW).decisions[-1]
     vault.members["a"].store.requests.add_decision(withdrawn, OPERATOR)
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
@@ -244,7 +251,7 @@ def test_r13_a_vote_that_a_passkey_took_back_does_not_count(vault: VaultHistory)
         digest=proposal.intent.digest(), decision=WITHDRAW, node_id=vault.id("b"), time=now_ms()
     )
     vault.members["a"].store.passkeys.save(withdrawn)
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
@@ -276,7 +283,7 @@ def test_r16_the_promoted_group_does_not_vote_for_main(vault: VaultHistory, sour
     """Holders of the promoted group, named as eligible, are no holders of the group that decides."""
     proposal = vault.change_role(SIGNING, source=source).but(eligible=vault.ids("de"))
     record_governance_change(vault, vault.decide(proposal, *"de"))
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
     assert vault.anchor("a").main_group_id == MAIN
 
 
@@ -287,7 +294,7 @@ def test_r12_former_holders_decide_nothing(vault: VaultHistory) -> None:
     assert former.new_policy is not None
     vault.decrees = [vault.decree(vault.decide(former, *"bc"))]
     for name in "ax":
-        assert refusal(partial(vault.judge, name, vault.refresh())) == "bad_decree"
+        assert refusal_code(RefusalError, partial(vault.judge, name, vault.refresh())) == "bad_decree"
         assert vault.anchor(name).policy_hash == vault.policy.hash()
 
 
@@ -377,9 +384,9 @@ def test_r28_nothing_is_made_from_a_set_that_was_retired(vault: VaultHistory) ->
     made = vault.run(recovery, "fg")
     refresh = vault.refresh(MAIN)
     refresh = refresh.with_manifest(replace(refresh.manifest, role="signing"))
-    assert refusal(lambda: vault.judge("a", refresh)) == "source_retired"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", refresh)) == "source_retired"
     back = vault.change_role(MAIN, source=SPARE)
-    assert refusal(lambda: vault.judge("f", back)) == "target_retired"
+    assert refusal_code(RefusalError, lambda: vault.judge("f", back)) == "target_retired"
     # Node c had no part in it, and learns of it from a later request.
     vault.decrees.append(vault.decree(recovery, made.certificate.encode()))
-    assert refusal(lambda: vault.judge("c", refresh)) == "source_retired"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", refresh)) == "source_retired"

@@ -6,6 +6,7 @@ import pytest
 
 from signers.checks.decision_facts import is_accepted
 from signers.errors import RefusalError
+from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import (
     approve_on_node,
     record_governance_change,
@@ -14,7 +15,7 @@ from tests.signers.checks.governance_steps import (
 )
 from tests.signers.holder_actions import change_policy as withdrawable_change
 from tests.signers.node_records import stored_record
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory, refusal
+from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory
 
 pytestmark = pytest.mark.slow
 
@@ -51,7 +52,7 @@ def test_changes_by_former_holders_need_the_proof_that_the_new_holders_act_under
 ) -> None:
     changes = [change_policy(vault), change_policy(vault, erase_grace=2)]
     reshare = run(vault, vault.reshare("bxy", 2), "ab")
-    assert refusal(lambda: deliver(vault, *changes)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, *changes)) == "bad_decree"
     deliver(vault, *changes, reshare)
     assert vault.anchor("d").policy_hash == vault.policy.hash()
 
@@ -59,7 +60,7 @@ def test_changes_by_former_holders_need_the_proof_that_the_new_holders_act_under
 def test_a_higher_threshold_needs_that_proof_too(vault: VaultHistory) -> None:
     change = change_policy(vault)
     reshare = run(vault, vault.reshare("abc", 3), "ab")
-    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, change)) == "bad_decree"
     deliver(vault, change, reshare)
 
 
@@ -71,7 +72,7 @@ def test_former_holders_cannot_confirm_their_own_change(vault: VaultHistory) -> 
     rival = run(vault, vault.refresh(), "ab", told="a")
     by_signing_group = run(vault, vault.refresh(SIGNING), "de")
     for proof in (honest, rival, by_signing_group):
-        assert refusal(lambda proof=proof: deliver(vault, *forged, proof)) == "bad_decree"
+        assert refusal_code(RefusalError, lambda proof=proof: deliver(vault, *forged, proof)) == "bad_decree"
 
 
 def test_a_confirmed_policy_confirms_only_its_real_predecessor(vault: VaultHistory) -> None:
@@ -82,7 +83,7 @@ def test_a_confirmed_policy_confirms_only_its_real_predecessor(vault: VaultHisto
     vault.policy = real.new_policy
     reshare = run(vault, vault.reshare("cxy", 2), "ab")
     false_link = vault.decree(real.but(policy_hash=forged_policy.hash()))
-    assert refusal(lambda: deliver(vault, forged, false_link, reshare)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, forged, false_link, reshare)) == "bad_decree"
     assert vault.anchor("d").policy_hash == first.hash()
 
 
@@ -95,7 +96,7 @@ def test_a_change_is_accepted_after_the_main_group_has_moved(vault: VaultHistory
         recovery = vault.recover_into("main-2", "xy", 2)
         move = vault.decree(recovery, vault.run(recovery, "fg").certificate.encode())
     deliver(vault, move)
-    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, change)) == "bad_decree"
     deliver(vault, change, move)
     assert vault.anchor("d").policy_hash == vault.policy.hash()
 
@@ -116,7 +117,7 @@ def test_a_promotion_is_accepted_if_a_group_has_other_holders_and_its_new_role(
     reshare = vault.reshare(holders, 2, group).with_manifest(vault.manifest(group, holders, 2, role, 2))
     run(vault, reshare, "de" if group == SIGNING else "ab", told="f")
     if not accepted:
-        assert refusal(lambda: deliver(vault, promotion, to="f")) == "bad_decree"
+        assert refusal_code(RefusalError, lambda: deliver(vault, promotion, to="f")) == "bad_decree"
         return
     deliver(vault, promotion, to="f")
     assert vault.anchor("f").main_group_id == SIGNING
@@ -127,7 +128,7 @@ def test_a_holder_who_withdrew_follows_once_the_others_have_moved_on(vault: Vaul
     approve_on_node(vault, "a", proposal)
     withdraw(vault, "a", proposal)
     record_governance_change(vault, vault.decide(proposal, *"ab"))
-    assert refusal(lambda: deliver(vault, *vault.decrees, to="a")) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, *vault.decrees, to="a")) == "bad_decree"
     change_policy(vault, "bc", erase_grace=2)
     deliver(vault, *vault.decrees, to="a")
     assert vault.anchor("a").policy_hash == vault.policy.hash()
@@ -137,7 +138,7 @@ def test_r6_a_replaced_node_has_no_vote_on_a_change(vault: VaultHistory) -> None
     vault.members["d"].store.anchors.revoke(VAULT, vault.id("b"))
     promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
     for change in (change_policy(vault), promotion):
-        assert refusal(lambda change=change: deliver(vault, change)) == "bad_decree"
+        assert refusal_code(RefusalError, lambda change=change: deliver(vault, change)) == "bad_decree"
 
 
 @pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
@@ -175,7 +176,7 @@ def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
             deliver(vault, promotion, to="a")
     assert vault.anchor("a").main_group_id == MAIN
     vault.node("a").accept_change(promotion.digest)
-    assert refusal(lambda: deliver(vault, too_few, to="a")) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, too_few, to="a")) == "bad_decree"
     deliver(vault, promotion, to="a")
     assert vault.anchor("a").main_group_id == SIGNING
 
@@ -222,7 +223,7 @@ def test_a_change_of_another_vault_is_refused_and_one_without_an_anchor_is_ignor
     vault: VaultHistory,
 ) -> None:
     foreign = vault.decree(vault.change_policy(erase_grace=1).but(vault_id="other", policy_hash=bytes(32)))
-    assert refusal(lambda: deliver(vault, foreign)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, foreign)) == "bad_decree"
     vault.members["d"].checks.update_history(replace(vault.anchor("d"), vault_id="other"), [], [foreign])
 
 
@@ -244,7 +245,10 @@ def test_a_confirmed_change_still_needs_its_approvals_and_other_requests_hide_no
 ) -> None:
     change = change_policy(vault)
     reshare = run(vault, vault.reshare("abc", 3), "ab")
-    assert refusal(lambda: deliver(vault, replace(change, decisions=()), reshare)) == "bad_decree"
+    assert (
+        refusal_code(RefusalError, lambda: deliver(vault, replace(change, decisions=()), reshare))
+        == "bad_decree"
+    )
     deliver(vault, change, reshare, vault.decree(vault.sign(SIGNING)), vault.decree(vault.key_gen("xy")))
     assert vault.anchor("d").policy_hash == vault.policy.hash()
 
@@ -253,13 +257,13 @@ def test_the_approvers_who_are_still_holders_must_meet_the_policy(vault: VaultHi
     deliver(vault, change_policy(vault, required_approvals=3))
     change = change_policy(vault, "abc")
     run(vault, vault.reshare("abx", 2), "ab")
-    assert refusal(lambda: deliver(vault, change)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, change)) == "bad_decree"
 
 
 def test_the_promoted_group_s_approvers_do_not_count_towards_a_higher_threshold(vault: VaultHistory) -> None:
     promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
     run(vault, vault.reshare("abc", 3), "ab")
-    assert refusal(lambda: deliver(vault, promotion)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, promotion)) == "bad_decree"
 
 
 def test_a_rival_set_of_the_known_epoch_decides_nothing(vault: VaultHistory) -> None:
@@ -268,7 +272,7 @@ def test_a_rival_set_of_the_known_epoch_decides_nothing(vault: VaultHistory) -> 
     vault.sets[MAIN] = old_set
     vault.run(vault.refresh(), "ab")
     promotion = vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))
-    assert refusal(lambda: deliver(vault, promotion)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, promotion)) == "bad_decree"
 
 
 def test_a_past_promotion_confirms_a_policy_whoever_holds_the_old_main_group_now(vault: VaultHistory) -> None:
@@ -293,7 +297,10 @@ def test_only_the_promotion_that_the_node_has_applied_confirms_a_policy(vault: V
         vault.decide(vault.change_role(SIGNING), *"abde"),
         vault.decide(vault.change_role("signing-2").but(**dates), *"abxy"),
     ):
-        assert refusal(lambda proof=proof: deliver(vault, forged, vault.decree(proof))) == "bad_decree"
+        assert (
+            refusal_code(RefusalError, lambda proof=proof: deliver(vault, forged, vault.decree(proof)))
+            == "bad_decree"
+        )
 
 
 def test_a_role_that_a_group_already_had_confirms_no_promotion(vault: VaultHistory) -> None:
@@ -303,7 +310,7 @@ def test_a_role_that_a_group_already_had_confirms_no_promotion(vault: VaultHisto
     assert vault.anchor("f").main_group_id == MAIN
     deliver(vault, away)
     run(vault, vault.reshare("xy", 2), "ab")
-    assert refusal(lambda: deliver(vault, back)) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: deliver(vault, back)) == "bad_decree"
 
 
 def test_a_request_of_another_vault_hides_no_past_promotion(vault: VaultHistory) -> None:

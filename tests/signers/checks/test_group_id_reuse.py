@@ -52,7 +52,7 @@ def honest_states(world: World):
     return [share.state for share in world.store("a").shares.of_vault(HONEST)]
 
 
-def refusal_code(world: World, request):
+def reported_code(world: World, request):
     return request.refusals.get(world.node_id("a"), ("", ""))[0]
 
 
@@ -81,7 +81,7 @@ def test_r36_a_keygen_in_another_vault_does_not_abandon_a_prepared_share(world):
     world.approve(hostile, "x", "y")
     world.sync("a", "a")
     assert honest_states(world) == [PREPARED]
-    assert refusal_code(world, hostile) == REFUSAL
+    assert reported_code(world, hostile) == REFUSAL
     world.mailbox.tamper = None
     world.finish(honest)
     assert honest_states(world) == [FINAL]
@@ -112,7 +112,7 @@ def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated
         for _ in range(7):
             world.sync()
     assert honest_states(world) == [ACTIVATED]
-    code = refusal_code(world, hostile)
+    code = reported_code(world, hostile)
     world.mailbox.tamper = None
     world.finish(honest)
     assert honest_states(world) == [FINAL]
@@ -131,7 +131,7 @@ def test_r36_a_node_does_not_join_a_group_with_the_same_id_in_another_vault(worl
     create_twin_group(world)
     request = world.ask.reshare("axy")
     world.sync("a", "a")
-    assert refusal_code(world, request) == REFUSAL
+    assert reported_code(world, request) == REFUSAL
     assert world.store("a").anchors.groups(HOSTILE) == [HOSTILE_MAIN]
 
 
@@ -145,7 +145,7 @@ def test_r36_a_certificate_alone_binds_a_group_id(world):
     request = open_honest_keygen(world)
     world.approve(request)
     world.sync("a", "a")
-    assert refusal_code(world, request) == REFUSAL
+    assert reported_code(world, request) == REFUSAL
 
 
 def test_r36_a_role_change_in_another_vault_does_not_keep_a_former_main_group_for_signing(world):

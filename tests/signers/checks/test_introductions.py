@@ -12,9 +12,11 @@ import pytest
 from signers.checks import local_policy
 from signers.checks.introduced_nodes import find_vouched_nodes
 from signers.checks.local_policy import parse_policy
+from signers.errors import RefusalError
 from signers.workflow.request_description import ShownRequest, describe_request
+from tests.refusals import refusal_code
 from tests.signers.cli.running import as_key_file, run, run_ok
-from tests.signers.vault_history import VAULT, Proposal, VaultHistory, refusal
+from tests.signers.vault_history import VAULT, Proposal, VaultHistory
 from tests.wire.builders import card, intent, introduction, main_group
 from wire.holders.holder_card import HolderCard
 from wire.holders.introduction import SignedIntroduction
@@ -117,9 +119,9 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Va
     judge: Callable[[str], object] = lambda name: vault.judge(name, proposal, LETTING)  # noqa: E731
     # Whoever joins has the anchor, which leads to those who hold the key.
     assert vault.judge("x", proposal, LETTING).voter
-    assert refusal(lambda: vault.judge("x", proposal)) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: vault.judge("x", proposal)) == "unpinned_node"
     deliver_introductions(vault, "c", proposal, "a")
-    assert refusal(lambda: judge("c")) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: judge("c")) == "unpinned_node"
     deliver_introductions(vault, "c", proposal, "b")
     assert vault.judge("c", proposal, LETTING).voter
     by = "compared by a, b" if vault.id("a") < vault.id("b") else "compared by b, a"
@@ -131,16 +133,16 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Va
         ShownRequest.from_documents(vault.documents(proposal), pins, vault.id("c"), introduced=words)
     )
     assert f"{vault.id('x')}  NOT PINNED, {by}" in shown
-    assert refusal(lambda: vault.judge("c", proposal)) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", proposal)) == "unpinned_node"
     # The next request needs words of its own.
     again = vault.share_to("signing-3", "cx", 2)
-    assert refusal(lambda: vault.judge("c", again, LETTING)) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", again, LETTING)) == "unpinned_node"
     # What the operator has taken back nobody overrides, until it is pinned again.
     folder = as_key_file(
         SimpleNamespace(state=vault.folder, store=lambda name: vault.members[name].store), "c"
     )
     run_ok(folder, "unpin", vault.id("x"))
-    assert refusal(lambda: judge("c")) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: judge("c")) == "unpinned_node"
     assert "not_pinned" in run(folder, "unpin", vault.id("x")).output
     vault.pin("c", "x")
     assert vault.judge("c", proposal).voter
@@ -177,7 +179,7 @@ def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: VaultHi
     for proposal in (kept, lost):
         deliver_introductions(vault, "b", proposal, *"ac")
     assert vault.judge("b", kept, LETTING).voter
-    assert refusal(lambda: vault.judge("b", lost, LETTING)) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: vault.judge("b", lost, LETTING)) == "unpinned_node"
 
 
 @pytest.mark.slow

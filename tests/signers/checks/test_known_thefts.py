@@ -52,7 +52,7 @@ def verdicts(world: World, request: Request) -> set[tuple[str, str, str]]:
     return {(each.verdict, each.code, each.message) for each in records if each is not None}
 
 
-def refusal(world: World, batch: SignBatch) -> tuple[str, str]:
+def unanimous_refusal(world: World, batch: SignBatch) -> tuple[str, str]:
     """Code and message, the same from every node and told to the coordinator."""
     request = request_signature(world, batch)
     ((verdict, code, message),) = verdicts(world, request)
@@ -74,7 +74,7 @@ def refusal(world: World, batch: SignBatch) -> tuple[str, str]:
     ids=["foreign code", "a module"],
 )
 def test_a_safe_is_not_given_away(keyed: World, theft: dict[str, Any], why: str) -> None:
-    code, message = refusal(keyed, typed_data_batch(theft))
+    code, message = unanimous_refusal(keyed, typed_data_batch(theft))
     assert code == "gives_account_away"
     assert f"{why} and all its assets" in message
 
@@ -84,7 +84,7 @@ def test_nor_by_a_transaction_that_hands_it_in(keyed: World) -> None:
     execute = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
     message = transaction(bytes.fromhex(OWNER_TEXT[2:]), abi_call(execute, int(THIEF, 16), *fields))
     item = BatchItem(message, PATH)
-    assert refusal(keyed, SignBatch("ecdsa", "keccak256", (item,)))[0] == "gives_account_away"
+    assert unanimous_refusal(keyed, SignBatch("ecdsa", "keccak256", (item,)))[0] == "gives_account_away"
 
 
 def test_only_a_rule_for_what_nobody_can_judge_signs_it() -> None:
@@ -96,7 +96,7 @@ def test_only_a_rule_for_what_nobody_can_judge_signs_it() -> None:
 def test_what_is_shown_is_what_is_signed(keyed: World) -> None:
     """The harmless one beside the digest of the other."""
     shown = typed_data_batch(SHOWN)
-    code, message = refusal(keyed, replace(shown, items=typed_data_batch(THEFT).items))
+    code, message = unanimous_refusal(keyed, replace(shown, items=typed_data_batch(THEFT).items))
     assert (code, message) == ("bad_intent", "intent.sign.items: do not match the payloads")
 
 
@@ -104,14 +104,14 @@ def test_what_is_shown_is_what_is_signed(keyed: World) -> None:
 def test_a_hidden_digest_is_no_payment(keyed: World, hash: str) -> None:
     (item,) = typed_data_batch(THEFT).items
     hidden = item if hash == "keccak256" else replace(item, message=hash_message("keccak256", item.message))
-    code, message = refusal(keyed, SignBatch("ecdsa", hash, (hidden,)))
+    code, message = unanimous_refusal(keyed, SignBatch("ecdsa", hash, (hidden,)))
     assert code == "bare_digest"
     assert "the request needs blind signing" in message
 
 
 def test_nor_one_in_the_name_of_a_safe(keyed: World) -> None:
     """What a contract signs as its own (ERC-1271) is the digest of something else."""
-    code, message = refusal(keyed, typed_data_batch(safe_message(b"d" * 32)))
+    code, message = unanimous_refusal(keyed, typed_data_batch(safe_message(b"d" * 32)))
     assert code == "gives_account_away"
     assert (
         f"typed data (SafeMessage) for {OWNER_TEXT} on Ethereum, with a 32-byte value that may be a digest"
@@ -133,7 +133,7 @@ def test_bitcoins_go_to_whom_people_see_and_have_no_false_amount(keyed: World) -
     thief = SignPayload("psbt", psbt(Script(b"\0\x14" + b"\x66" * 20)).serialize())
     theft = complete_new_batch(SignBatch("ecdsa", "", (), (thief,)), root)
     shown = replace(theft, payloads=(SignPayload("psbt", psbt().serialize()),))
-    assert refusal(keyed, shown) == ("bad_intent", "intent.sign.items: do not match the payloads")
+    assert unanimous_refusal(keyed, shown) == ("bad_intent", "intent.sign.items: do not match the payloads")
 
     # With a smaller coin the rest, which is the fee, looks small.
     cheap = psbt()
@@ -148,7 +148,7 @@ def test_no_node_signs_a_psbt_that_mixes_test_and_main_paths(keyed: World) -> No
     root = keyed.ask.sign(typed_data_batch(SHOWN)).intent.expected[0].extended()
     psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
     batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
-    assert refusal(keyed, batch)[0] == "mixed_networks"
+    assert unanimous_refusal(keyed, batch)[0] == "mixed_networks"
 
 
 def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:
@@ -201,7 +201,7 @@ def test_a_rule_that_asks_nobody_lets_no_stranger_take_anything(
     rule = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\n'
     for name in keyed.names:
         (keyed.state(name) / "policy.toml").write_text(f"version = 1\n{rule}")
-    assert refusal(keyed, typed_data_batch(document))[0] == "no_rule"
+    assert unanimous_refusal(keyed, typed_data_batch(document))[0] == "no_rule"
 
 
 WITH_SAFE = replace(BOOK, payees=(*BOOK.payees, NamedRecipient("our Safe", "chain 1", OWNER_TEXT)))
@@ -234,4 +234,4 @@ def test_a_rule_pays_payroll_and_nobody_else(world: World) -> None:
         (STRANGERS["a changed payee"][0], f"no rule in policy.toml allows payments to {THIEF}"),
         (THEFT, f"DELEGATECALL: the code of {THIEF}"),
     ):
-        assert why in refusal(world, typed_data_batch(document))[1]
+        assert why in unanimous_refusal(world, typed_data_batch(document))[1]

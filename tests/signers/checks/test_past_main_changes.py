@@ -5,8 +5,10 @@ from dataclasses import replace
 import pytest
 
 from signers.coordinator.responses import HistoryDocuments
+from signers.errors import RefusalError
+from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote, verified
-from tests.signers.vault_history import MAIN, SIGNING, VaultHistory, refusal
+from tests.signers.vault_history import MAIN, SIGNING, VaultHistory
 
 pytestmark = pytest.mark.slow
 
@@ -49,4 +51,7 @@ def test_r16_only_the_holders_of_a_former_main_group_need_proof_that_it_was_kept
     for name in "ax":
         as_left_by_0_2_0(vault, name, history=False)
     assert vault.judge("x", reshare, decrees=()).voter
-    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_not_main"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN), decrees=()))
+        == "source_not_main"
+    )

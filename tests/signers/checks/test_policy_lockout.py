@@ -4,10 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from signers.errors import RefusalError
+from tests.refusals import refusal_code
 from tests.signers.builders import vault_policy
 from tests.signers.checks.governance_steps import approve_on_node, record_governance_change
 from tests.signers.node_records import stored_record
-from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory, refusal
+from tests.signers.vault_history import POLICY, SIGNING, SPARE, VAULT, VaultHistory
 from wire.intents.intent import POLICY_CHANGE, SIGN
 
 pytestmark = pytest.mark.slow
@@ -25,12 +27,20 @@ def test_a_policy_must_allow_the_next_policy_change(vault: VaultHistory) -> None
         {"creators": without},
         {"creators": {**POLICY.creators, POLICY_CHANGE: ()}},
     ):
-        assert refusal(lambda changes=changes: vault.judge("a", vault.change_policy(**changes))) == LOCKS
+        assert (
+            refusal_code(
+                RefusalError, lambda changes=changes: vault.judge("a", vault.change_policy(**changes))
+            )
+            == LOCKS
+        )
     assert vault.judge(
         "a", vault.change_policy(required_approvals=3, creators={**POLICY.creators, SIGN: ()})
     ).voter
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("c"))
-    assert refusal(lambda: vault.judge("a", vault.change_policy(required_approvals=3))) == LOCKS
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.change_policy(required_approvals=3)))
+        == LOCKS
+    )
 
 
 def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault: VaultHistory) -> None:
@@ -42,7 +52,10 @@ def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault
         ("f", vault.reshare("fg", 2, SPARE)),
         ("f", vault.recover_into("main-2", "xy", 2)),
     ):
-        assert refusal(lambda name=name, proposal=proposal: vault.judge(name, proposal)) == LOCKS
+        assert (
+            refusal_code(RefusalError, lambda name=name, proposal=proposal: vault.judge(name, proposal))
+            == LOCKS
+        )
     assert vault.judge("a", vault.reshare("abx", 2)).voter
     assert vault.judge("a", vault.share_to("signing-2", "xy", 2)).voter
 
@@ -50,13 +63,13 @@ def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault
 def test_a_first_key_needs_them_too(tmp_path) -> None:
     vault = VaultHistory(tmp_path, "ab")
     vault.policy = replace(POLICY, required_approvals=3)
-    assert refusal(lambda: vault.judge("a", vault.key_gen("ab"))) == LOCKS
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.key_gen("ab"))) == LOCKS
     vault.close()
 
 
 def test_a_pending_policy_counts_too(vault: VaultHistory) -> None:
     approve_on_node(vault, "a", vault.change_policy(required_approvals=3))
-    assert refusal(lambda: vault.judge("a", vault.reshare("ab", 2))) == LOCKS
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.reshare("ab", 2))) == LOCKS
     assert vault.judge("b", vault.reshare("ab", 2)).voter
 
 
@@ -68,18 +81,18 @@ def test_a_node_that_main_needs_is_not_replaced_in_another_group_first(vault: Va
 
     assert vault.judge("a", replace_node("c")).voter
     require_three(vault)
-    assert refusal(lambda: vault.judge("a", replace_node("c"))) == LOCKS
+    assert refusal_code(RefusalError, lambda: vault.judge("a", replace_node("c"))) == LOCKS
     assert vault.judge("a", replace_node("d")).voter
 
 
 def test_all_holders_can_change_a_policy_that_requires_more_than_all(vault: VaultHistory) -> None:
     """Older nodes accepted such a policy, and a withheld change can still meet a smaller roster."""
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=4), *"ab"))
-    assert refusal(lambda: vault.judge("a", vault.sign())) == "bad_eligible"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign())) == "bad_eligible"
     repair = vault.change_policy(required_approvals=2)
     assert vault.judge("a", repair).voter
     record_governance_change(vault, vault.decide(repair, *"ab"))
-    assert refusal(lambda: vault.judge("a", vault.sign())) == "bad_decree"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign())) == "bad_decree"
     vault.decrees[-1] = vault.decree(vault.decide(repair, *"abc"))
     assert vault.judge("a", vault.sign()).voter
 

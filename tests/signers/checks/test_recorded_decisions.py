@@ -22,6 +22,7 @@ from signers.store.tables.requests import OPERATOR, PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord
 from tests.chains.decoders.solana_samples import TOKENS
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC, abi_call, transaction, usdc_transfer
+from tests.signers.builders import now_ms
 from tests.signers.checks.verdict_inputs import (
     REQUESTER,
     SENDER,
@@ -34,7 +35,7 @@ from tests.signers.checks.verdict_inputs import (
     rules,
     save,
 )
-from tests.signers.vault_history import DAY, MAIN, SIGNING, VaultHistory, now_ms
+from tests.signers.vault_history import DAY, MAIN, SIGNING, VaultHistory
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import VAULT, anchor, card, intent
 from wire.codec.fields import WireError

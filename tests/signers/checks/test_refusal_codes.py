@@ -24,7 +24,7 @@ from wire.votes.approval import REJECT, NodeApproval
 Answers = dict[str, Any]
 
 
-def refusal(world: World, request: Request, name: str = "a") -> str:
+def reported_refusal(world: World, request: Request, name: str = "a") -> str:
     """Show the request to a node; the code of its refusal, which it also reported."""
     world.mailbox.add(request)
     world.sync(name)
@@ -91,14 +91,14 @@ def test_15_text_that_is_no_canonical_intent_is_refused(world: World, text: str)
 
 
 def test_newer_software_is_asked_for(world: World) -> None:
-    assert refusal(world, world.request(min_software="99.0.0")) == "software_too_old"
-    assert refusal(world, world.request(min_software="soon")) == "bad_intent"
+    assert reported_refusal(world, world.request(min_software="99.0.0")) == "software_too_old"
+    assert reported_refusal(world, world.request(min_software="soon")) == "bad_intent"
 
 
 def test_unknown_protocol_and_curves(world: World) -> None:
-    assert refusal(world, world.request(protocol="keygen/2")) == "unknown_protocol"
-    assert refusal(world, world.request(curves=())) == "bad_curves"
-    assert refusal(world, world.request(curves=("ed25519", "secp256k1"))) == "bad_curves"
+    assert reported_refusal(world, world.request(protocol="keygen/2")) == "unknown_protocol"
+    assert reported_refusal(world, world.request(curves=())) == "bad_curves"
+    assert reported_refusal(world, world.request(curves=("ed25519", "secp256k1"))) == "bad_curves"
 
 
 def test_a_key_of_one_curve(world: World) -> None:
@@ -111,7 +111,7 @@ def test_a_key_of_one_curve(world: World) -> None:
 
 def test_another_organisation(world: World) -> None:
     request = world.request(manifest=world.manifest(organisation_id="org-2"))
-    assert refusal(world, request) == "other_organisation"
+    assert reported_refusal(world, request) == "other_organisation"
 
 
 # manifest
@@ -161,7 +161,7 @@ def test_intent_and_manifest_disagree(world: World, changes: Answers, code: str)
     request.intent = replace(
         request.intent, target=replace(request.intent.target, manifest_hash=other.hash())
     )
-    assert refusal(world, request) == code
+    assert reported_refusal(world, request) == code
 
 
 def test_fewer_participants_than_the_intent_says(world: World) -> None:
@@ -169,12 +169,12 @@ def test_fewer_participants_than_the_intent_says(world: World) -> None:
     request.manifest = world.manifest(["a", "b"])
     target = replace(request.intent.target, manifest_hash=request.manifest.hash())
     request.intent = replace(request.intent, target=target)
-    assert refusal(world, request) == "participants_mismatch"
+    assert reported_refusal(world, request) == "participants_mismatch"
 
 
 def test_key_gen_is_for_a_main_group_at_epoch_1(world: World) -> None:
-    assert refusal(world, world.request(manifest=world.manifest(role="recovery"))) == "wrong_role"
-    assert refusal(world, world.request(manifest=world.manifest(epoch=2))) == "wrong_epoch"
+    assert reported_refusal(world, world.request(manifest=world.manifest(role="recovery"))) == "wrong_role"
+    assert reported_refusal(world, world.request(manifest=world.manifest(epoch=2))) == "wrong_epoch"
 
 
 def test_not_a_member(world: World) -> None:
@@ -194,13 +194,13 @@ def test_own_card_must_be_the_nodes_own(world: World) -> None:
     other_version = world.nodes["a"].identity.card("api", version=2)
     manifest = world.manifest()
     request = world.request(manifest=replace(manifest, holders=(other_version, *manifest.holders[1:])))
-    assert refusal(world, request) == "own_card_mismatch"
+    assert reported_refusal(world, request) == "own_card_mismatch"
 
 
 def test_r7_one_identity_under_two_holders(world: World) -> None:
     card = world.card("b")
     request = world.request(manifest=replace(world.manifest(), holders=(world.card("a"), card, card)))
-    assert refusal(world, request) == "bad_manifest"
+    assert reported_refusal(world, request) == "bad_manifest"
 
 
 def test_r5_an_unpinned_member_is_refused_with_its_fingerprint(world: World, make_world: Any) -> None:
@@ -208,7 +208,7 @@ def test_r5_an_unpinned_member_is_refused_with_its_fingerprint(world: World, mak
     request = world.request(
         manifest=replace(world.manifest(), holders=(world.card("a"), world.card("b"), stranger))
     )
-    assert refusal(world, request) == "unpinned_node"
+    assert reported_refusal(world, request) == "unpinned_node"
     record = world.store("a").requests.get(request.digest)
     assert record is not None
     assert stranger.node_id in record.message
@@ -273,12 +273,12 @@ def test_r4_an_id_alone_may_be_pinned(world: World) -> None:
 
 def test_r5_a_pin_written_by_somebody_else_is_no_pin(world: World) -> None:
     world.store("a").database.execute("UPDATE pins SET label = 'b, really'")
-    assert refusal(world, world.request()) == "pin_tampered"
+    assert reported_refusal(world, world.request()) == "pin_tampered"
 
 
 def test_r1_service_members_must_be_fewer_than_the_threshold(make_world: Any) -> None:
     world = make_world("a", "s1", "s2", kinds={"s1": "service", "s2": "service"})
-    assert refusal(world, world.request()) == "service_has_threshold"
+    assert reported_refusal(world, world.request()) == "service_has_threshold"
 
 
 @pytest.mark.slow
@@ -291,13 +291,13 @@ def test_r1_fewer_service_members_are_accepted(make_world: Any) -> None:
 
 
 def test_threshold_one_is_refused(world: World) -> None:
-    assert refusal(world, world.request(manifest=world.manifest(threshold=1))) == "threshold_too_low"
+    assert reported_refusal(world, world.request(manifest=world.manifest(threshold=1))) == "threshold_too_low"
 
 
 def test_n09_a_threshold_below_the_local_floor(world: World) -> None:
     policy = world.state("a") / "policy.toml"
     policy.write_text(policy.read_text() + "minimum_threshold = 3\n")
-    assert refusal(world, world.request()) == "threshold_below_floor"
+    assert reported_refusal(world, world.request()) == "threshold_below_floor"
     assert world.nodes["a"].policy().rules[0].minimum_threshold == 3
 
 
@@ -314,11 +314,11 @@ def test_r12_the_vault_policy(world: World) -> None:
 
 def test_r12_other_faults_of_the_vault_policy(world: World) -> None:
     foreign = vault_policy("vault-2")
-    assert refusal(world, world.request(policy=foreign)) == "policy_vault_mismatch"
+    assert reported_refusal(world, world.request(policy=foreign)) == "policy_vault_mismatch"
     nothing = vault_policy(creators={}, export_approvals=0)
-    assert refusal(world, world.request(policy=nothing)) == "type_not_in_policy"
+    assert reported_refusal(world, world.request(policy=nothing)) == "type_not_in_policy"
     short = vault_policy(request_lifetime=60_000)
-    assert refusal(world, world.request(policy=short)) == "lifetime_above_policy"
+    assert reported_refusal(world, world.request(policy=short)) == "lifetime_above_policy"
 
 
 def test_r12_a_policy_that_cannot_be_read(world: World) -> None:
@@ -330,16 +330,16 @@ def test_r12_a_policy_that_cannot_be_read(world: World) -> None:
 
 def test_r15_expiry_and_not_before_by_the_nodes_own_clock(world: World) -> None:
     now = now_ms()
-    assert refusal(world, world.request(not_before=now - 2000, expires=now - 1000)) == "expired"
+    assert reported_refusal(world, world.request(not_before=now - 2000, expires=now - 1000)) == "expired"
     later = now + 3_600_000
-    assert refusal(world, world.request(not_before=later, expires=later + 1000)) == "not_yet_valid"
+    assert reported_refusal(world, world.request(not_before=later, expires=later + 1000)) == "not_yet_valid"
 
 
 def test_r15_a_request_lives_seven_days_at_most(world: World) -> None:
     now = now_ms()
     request = world.request(not_before=now, expires=now + 7 * DAY + 1)
-    assert refusal(world, request) == "lifetime_too_long"
-    assert refusal(world, world.request(not_before=now, expires=now)) == "lifetime_too_long"
+    assert reported_refusal(world, request) == "lifetime_too_long"
+    assert reported_refusal(world, world.request(not_before=now, expires=now)) == "lifetime_too_long"
 
 
 def test_r15_a_clock_set_back_stops_the_node(world: World) -> None:
@@ -366,15 +366,15 @@ def test_r15_the_mark_survives_a_restart_and_carries_over_a_small_step(world: Wo
 
 def test_r26_a_group_that_has_a_key_gets_no_other(keyed: World) -> None:
     again = keyed.request()
-    assert refusal(keyed, again) == "group_has_key"
+    assert reported_refusal(keyed, again) == "group_has_key"
     other_group = keyed.request(manifest=keyed.manifest(group_id="group-2"))
-    assert refusal(keyed, other_group) == "vault_has_key"
+    assert reported_refusal(keyed, other_group) == "vault_has_key"
 
 
 def test_r26_an_activated_set_counts_even_without_the_certificate(keyed: World) -> None:
     keyed.store("a").database.execute("UPDATE share_sets SET state = 'activated'")
     keyed.store("a").database.execute("DELETE FROM anchors")
-    assert refusal(keyed, keyed.request()) == "group_has_key"
+    assert reported_refusal(keyed, keyed.request()) == "group_has_key"
 
 
 def test_r13_a_rejection_counts_beside_what_nobody_can_read(world: World) -> None:
@@ -459,5 +459,5 @@ def test_the_demo_rule_does_not_override_any_check(world: World, make_world: Any
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
     stranger = make_world("x").card("x")
     request = world.request(manifest=replace(world.manifest(), holders=(world.card("a"), stranger)))
-    assert refusal(world, request) == "unpinned_node"
+    assert reported_refusal(world, request) == "unpinned_node"
     assert not request.decisions

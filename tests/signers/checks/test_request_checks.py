@@ -25,6 +25,8 @@ from signers.store.tables.requests import OPERATOR, RULE
 from tests.chains.call_builders import BOOK, SUPPLY_ENTRY, batch_of, supply
 from tests.chains.evm_builders import USDC_TEXT
 from tests.chains.psbt_builders import Coin, payment
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
 from tests.signers.checks import local_rules
 from tests.signers.checks.governance_steps import approve_on_node, record_governance_change, verify
 from tests.signers.checks.verdict_inputs import (
@@ -42,7 +44,7 @@ from tests.signers.checks.verdict_inputs import (
     save,
     vetoed,
 )
-from tests.signers.vault_history import RULES, SIGNING, VAULT, VaultHistory, now_ms, refusal
+from tests.signers.vault_history import RULES, SIGNING, VAULT, VaultHistory
 from tests.wire import batch_builders, builders
 from tests.wire.builders import DAY, NOW, anchor, approval, card, intent, node_ids
 from tests.wire.signed_requests import evm_body, forwarded
@@ -60,7 +62,7 @@ from wire.votes.freeze import MAX_AHEAD_MS, SignedFreeze
 from wire.votes.vote_checks import holder_cards
 
 
-def code_of(check, *arguments: Any, **options: Any) -> str:
+def check_result(check, *arguments: Any, **options: Any) -> str:
     """Return the code of the check's refusal, or "" if it passes."""
     try:
         check(*arguments, **options)
@@ -91,14 +93,17 @@ def test_r15_a_request_and_its_approvals_are_valid_up_to_the_exact_limits() -> N
     asked, cards = intent(expires=NOW + MAX_LIFETIME_MS), holder_cards(builders.main_group(), None)
     first = NOW - intent_checks.CLOCK_SKEW_MS
     times = first - 1, first, asked.expires - 1, asked.expires
-    assert [code_of(intent_checks.check_time, asked, now) for now in times] == [
+    assert [check_result(intent_checks.check_time, asked, now) for now in times] == [
         "not_yet_valid",
         "",
         "",
         "expired",
     ]
     for expires in (NOW, asked.expires + 1):
-        assert code_of(intent_checks.check_time, replace(asked, expires=expires), NOW) == "lifetime_too_long"
+        assert (
+            check_result(intent_checks.check_time, replace(asked, expires=expires), NOW)
+            == "lifetime_too_long"
+        )
     for time in (NOW, asked.expires):
         check_approval(approval("bob", asked.digest(), time=time), asked, asked.digest(), cards)
 
@@ -113,13 +118,13 @@ def test_r9_a_decision_is_signed_by_a_holder_for_this_request_and_only_an_approv
         (approval("bob", digest, time=late), "approval_out_of_time"),
         (approval("bob", digest, "reject", late), ""),
     ):
-        assert code_of(check_approval, decision, asked, digest, cards) == code
+        assert check_result(check_approval, decision, asked, digest, cards) == code
 
 
 def test_r21_the_dealers_are_exactly_t_eligible_holders() -> None:
     approved = node_ids("alice", "bob", "carol", "judy")
     for names in (["alice"], ["alice", "bob", "carol"], ["alice", "judy"]):
-        assert code_of(check_dealers, intent("Reshare"), node_ids(*names), approved) == "bad_dealers"
+        assert check_result(check_dealers, intent("Reshare"), node_ids(*names), approved) == "bad_dealers"
 
 
 def test_r13_only_vetoes_are_kept_and_a_withdrawal_is_news_once(store) -> None:
@@ -143,7 +148,7 @@ def test_r13_only_vetoes_are_kept_and_a_withdrawal_is_news_once(store) -> None:
 
 def after(states, type: str = "Sign", **changes: Any) -> str:
     asked = RuleInput(request(type, **changes).intent, now=NOW)
-    return code_of(restrictions.rules_after_changes, states, rules(), asked)
+    return check_result(restrictions.rules_after_changes, states, rules(), asked)
 
 
 def test_r12_a_pending_policy_restricts_only_requests_that_use_the_key() -> None:
@@ -163,7 +168,7 @@ def test_r16_a_pending_role_change_restricts_only_the_old_main_group(old_main, r
 
 def test_only_a_signature_waits_for_the_address_book_of_a_pending_policy(store) -> None:
     change_book(store, BOOK, attached=False)
-    assert code_of(restrictions.load_pending_states, store, pay(1)) == "missing_attachment"
+    assert check_result(restrictions.load_pending_states, store, pay(1)) == "missing_attachment"
     states = restrictions.load_pending_states(store, intent("PolicyChange"))
     assert [state.policy and state.policy.book.hash for state in states] == [None, BOOK.hash]
 
@@ -180,7 +185,7 @@ def attach(store, **changes: Any) -> str:
 
 def test_r12_a_request_needs_only_the_attachments_that_it_uses_or_adopts(store) -> None:
     def check(type: str, *policies: str) -> str:
-        return code_of(intent_checks.check_attachments, store.attachments, intent(type), policies)
+        return check_result(intent_checks.check_attachments, store.attachments, intent(type), policies)
 
     plain, missing = POLICY.encode().decode(), replace(POLICY, book=BOOK).encode().decode()
     assert (check("Sign", missing), check("Refresh", missing)) == ("missing_attachment", "")
@@ -191,7 +196,7 @@ def test_r12_a_request_needs_only_the_attachments_that_it_uses_or_adopts(store) 
         check("Sign", described) == check("PolicyChange", described, described) == check("KeyGen", "") == ""
     )
     assert check("Sign", attach(store, spending=(SpendingTier({"DAI": 1}, 3),))) == "bad_vault_policy"
-    assert code_of(intent_checks.load_vault_policy, store.attachments, "{") == "bad_vault_policy"
+    assert check_result(intent_checks.load_vault_policy, store.attachments, "{") == "bad_vault_policy"
 
 
 # Former Main groups
@@ -248,7 +253,7 @@ def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_tim
     shown = SimpleNamespace(verify_past_main_changes=lambda _: changes)
     known, source = replace(anchor(), main_group_id="z", main_since=9), intent("Sign").source
     source = replace(source, group_id="a", role=role)
-    assert code_of(former_main_group.check_kept_for_signing, store.anchors, known, source, shown) == code
+    assert check_result(former_main_group.check_kept_for_signing, store.anchors, known, source, shown) == code
 
 
 # Freezes
@@ -257,7 +262,7 @@ def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_tim
 def test_a_freeze_gives_its_reason_and_leaves_repairs_possible() -> None:
     freeze = SignedFreeze(VAULT, card("bob"), NOW, "")
     assert describe_freeze(replace(freeze, reason="theft")) == f"{describe_freeze(freeze)[:-1]}: theft."
-    codes = [code_of(check_not_frozen, intent(type), [freeze]) for type in ("Sign", "Refresh")]
+    codes = [check_result(check_not_frozen, intent(type), [freeze]) for type in ("Sign", "Refresh")]
     assert codes == ["frozen", ""]
 
 
@@ -269,7 +274,7 @@ def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHisto
     def offer(name: str, *chain, key: str = "", **changes: Any) -> str:
         freeze = replace(SignedFreeze(VAULT, vault.members[name].card, now, ""), **changes)
         freeze = freeze.signed_by(vault.members[key or name].identity.sign)
-        return code_of(verify_and_store_freeze, node.store, node.data_key, freeze, chain)
+        return check_result(verify_and_store_freeze, node.store, node.data_key, freeze, chain)
 
     assert offer("e", key="x") == offer("e", time=now + MAX_AHEAD_MS + 1) == "bad_freeze"
     assert offer("e", vault_id="other") == "no_anchor"
@@ -314,13 +319,16 @@ def test_r35_a_signature_records_its_amounts_by_the_matching_rule_its_id_and_its
 @pytest.mark.slow
 def test_the_checks_that_need_no_share_set_come_first(vault: VaultHistory) -> None:
     sign, store = vault.sign(), vault.members["a"].store
-    assert refusal(lambda: vault.judge("a", vault.change_policy(book=BOOK))) == "missing_attachment"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.change_policy(book=BOOK)))
+        == "missing_attachment"
+    )
     assert vault.judge("a", change := vault.change_policy(erase_grace=1)).new_policy == change.new_policy
     vault.judge("a", sign, signed_request="{}")
     assert "not valid for this intent" in load_requester(store, sign.intent).problem
     approve_on_node(vault, "a", sign)
     store.request_ids.close(sign.intent.digest().hex(), "Cancelled")
-    assert refusal(lambda: vault.judge("a", sign, manifest="{}")) == "already_ended"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", sign, manifest="{}")) == "already_ended"
 
 
 @pytest.mark.slow
@@ -336,7 +344,7 @@ def test_a_refused_request_is_due_unless_it_still_has_to_wait(vault: VaultHistor
 def test_r20_the_last_attempt_starts_and_only_a_stored_request_resumes(vault: VaultHistory) -> None:
     sign = vault.decide(vault.sign().but(eligible=vault.ids("ab")), *"ab")
     assert vault.start("a", sign, "ab", attempt=MAX_ATTEMPTS).voter
-    assert code_of(vault.members["a"].checks.load_started, "00" * 32, ()) == "request_missing"
+    assert check_result(vault.members["a"].checks.load_started, "00" * 32, ()) == "request_missing"
 
 
 @pytest.mark.slow
@@ -344,13 +352,13 @@ def test_r16_an_erase_is_verified_under_the_newest_policy(vault: VaultHistory) -
     outdated = vault.erase(SIGNING)
     record_governance_change(vault, vault.decide(vault.change_policy(erase_grace=1), *"ab"))
     assert not verify(vault, vault.erase(SIGNING)).voter
-    assert refusal(lambda: verify(vault, outdated)) == "unknown_policy"
+    assert refusal_code(RefusalError, lambda: verify(vault, outdated)) == "unknown_policy"
 
 
 @pytest.mark.slow
 def test_r16_an_approver_of_a_promotion_approves_no_erase_of_that_group(vault: VaultHistory) -> None:
     approve_on_node(vault, "a", vault.change_role(SIGNING, old_main="signing"))
-    assert refusal(lambda: vault.judge("a", vault.erase(SIGNING))) == "may_be_main"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.erase(SIGNING))) == "may_be_main"
 
 
 @pytest.mark.slow
@@ -365,7 +373,7 @@ def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_
     batch = derive_items(SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)), root)
     text = intent("Sign", sign=batch, protocol=allowed_protocols("Sign", batch)[0]).encode().decode()
     documents = RequestDocuments(text, "", "", "", "", (), (), ())
-    assert code_of(lone.checks.check_request, documents, RULES) == "mixed_networks"
+    assert check_result(lone.checks.check_request, documents, RULES) == "mixed_networks"
 
 
 # Requesters and nonces

@@ -6,12 +6,13 @@ from typing import Any
 import pytest
 
 from signers.checks.rule_input import RuleInput
-from signers.errors import NodeError
+from signers.errors import NodeError, RefusalError
 from tests.chains.eip712_builders import OWNER_TEXT, safe_transaction
 from tests.chains.evm_builders import ETH, PAYEE, transaction
 from tests.chains.safe_builders import NEW_OWNER
+from tests.refusals import refusal_code
 from tests.signers.checks.local_rules import rules, verdict
-from tests.signers.vault_history import VaultHistory, refusal
+from tests.signers.vault_history import VaultHistory
 from tests.wire.batch_builders import evm_batch, typed_data_batch
 from tests.wire.builders import intent
 
@@ -90,4 +91,4 @@ def test_the_minimum_threshold_applies_to_the_new_group_and_not_to_its_source(va
     weak = vault.share_to("signing-2", "dxy", 2).intent
     assert weak.source is not None
     from_strong_source = RuleInput(replace(weak, source=replace(weak.source, threshold=3)))
-    assert refusal(lambda: policy.rule_for(from_strong_source)) == "threshold_below_floor"
+    assert refusal_code(RefusalError, lambda: policy.rule_for(from_strong_source)) == "threshold_below_floor"

@@ -10,9 +10,11 @@ import pytest
 
 from mpc.signing import EARLY
 from signers.coordinator.responses import StartOrder
+from signers.errors import RefusalError
 from signers.store.tables.requests import PEER, RULE
 from signers.store.tables.shares import Quarantine
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
+from tests.refusals import refusal_code
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
 from wire.votes.approval import APPROVE, REJECT, WITHDRAW, NodeApproval
 
 pytestmark = pytest.mark.slow
@@ -38,7 +40,7 @@ def test_r20_a_signature_may_begin_before_its_first_attempt(vault: VaultHistory)
     signing = vault.decide(vault.sign(), *"ab")
     assert vault.start("a", signing, "ab", attempt=EARLY).voter
     assert (
-        refusal(lambda: vault.start("a", approved_recovery(vault), "fg", attempt=EARLY))
+        refusal_code(RefusalError, lambda: vault.start("a", approved_recovery(vault), "fg", attempt=EARLY))
         == "too_many_attempts"
     )
 
@@ -49,7 +51,7 @@ def test_r20_a_signature_may_begin_before_its_first_attempt(vault: VaultHistory)
 @pytest.mark.parametrize("name", ["f", "b", "x"])
 def test_p10_every_vote_must_be_won(vault: VaultHistory, name: str) -> None:
     proposal = without_decisions(vault, approved_recovery(vault), name)
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
 def test_p10_any_t_source_holders_are_enough(vault: VaultHistory) -> None:
@@ -67,26 +69,26 @@ def test_p10_a_forged_approval_of_a_source_holder(vault: VaultHistory) -> None:
         time=proposal.intent.not_before,
     ).signed_by(vault.members["y"].identity.sign)
     proposal = replace(proposal, decisions=(*proposal.decisions, forged))
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "forged_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "forged_approval"
 
 
 def test_p10_an_approval_of_the_request_before(vault: VaultHistory) -> None:
     earlier = vault.decide(vault.recover({"c": "x"}), "f").decisions
     proposal = without_decisions(vault, approved_recovery(vault), "f")
     proposal = replace(proposal, decisions=(*proposal.decisions, *earlier))
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "approval_of_other_request"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "approval_of_other_request"
 
 
 def test_p08_an_approval_of_somebody_without_a_vote(vault: VaultHistory) -> None:
     for name in "dy":
         judge = partial(vault.start, "a", vault.decide(approved_recovery(vault), name), "fg")
-        assert refusal(judge) == "unknown_approver"
+        assert refusal_code(RefusalError, judge) == "unknown_approver"
 
 
 def test_p08_a_former_member_has_no_vote(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
     proposal = vault.decide(vault.refresh(), *"abxc")
-    assert refusal(lambda: vault.start("a", proposal, "ab")) == "unknown_approver"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "ab")) == "unknown_approver"
 
 
 def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHistory) -> None:
@@ -95,18 +97,18 @@ def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: Vau
     vault.run(vault.recover({"d": "x"}), "fg")
     vault.members["e"].store.anchors.revoke("vault-1", vault.id("d"))
     proposal = vault.decide(vault.reshare("ey", 2, SIGNING, replaces={"d": "y"}), *"dey")
-    assert refusal(lambda: vault.start("e", proposal, "de")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("e", proposal, "de")) == "missing_approval"
 
 
 def test_p03_one_holder_is_one_vote(vault: VaultHistory) -> None:
     """Approving twice, and once for each of two groups."""
     twice = vault.decide(without_decisions(vault, approved_recovery(vault), "g"), "f")
-    assert refusal(lambda: vault.start("a", twice, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", twice, "fg")) == "missing_approval"
 
 
 def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.share_to("signing-2", "ax", 2), *"ax")
-    assert refusal(lambda: vault.start("x", proposal, "ab")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("x", proposal, "ab")) == "missing_approval"
     proposal = vault.decide(proposal, "b")
     assert vault.start("x", proposal, "ab").voter
 
@@ -128,7 +130,7 @@ def test_p10_an_approval_outside_the_requests_life(vault: VaultHistory, offset: 
     assert vault.start("a", proposal, "fg").voter
     proposal = without_decisions(vault, whole, "f")
     proposal = replace(proposal, decisions=(*proposal.decisions, dated("f", APPROVE)))
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "approval_out_of_time"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "approval_out_of_time"
 
 
 # rejections and withdrawals
@@ -136,34 +138,34 @@ def test_p10_an_approval_outside_the_requests_life(vault: VaultHistory, offset: 
 
 def test_r13_a_source_holders_rejection_binds(vault: VaultHistory) -> None:
     rejected = vault.decide(approved_recovery(vault), "h", decision=REJECT)
-    assert refusal(lambda: vault.start("a", rejected, "fg")) == "rejected"
+    assert refusal_code(RefusalError, lambda: vault.start("a", rejected, "fg")) == "rejected"
     # It is remembered, whatever the coordinator shows later.
     intent_of_it = replace(rejected, decisions=rejected.decisions[:-1])
-    assert refusal(lambda: vault.start("a", intent_of_it, "fg")) == "rejected"
+    assert refusal_code(RefusalError, lambda: vault.start("a", intent_of_it, "fg")) == "rejected"
 
 
 def test_p15_a_withdrawn_approval_does_not_count(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     withdrawn = vault.decide(without_decisions(vault, proposal, "f"), "f", decision=WITHDRAW)
-    assert refusal(lambda: vault.start("a", withdrawn, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", withdrawn, "fg")) == "missing_approval"
     # Nor does showing the old approval again bring it back.
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
     # Others can take its place in a t-of-n vote.
     third = vault.decide(proposal, "h")
-    assert refusal(lambda: vault.start("a", third, "fg")) == "bad_dealers"
+    assert refusal_code(RefusalError, lambda: vault.start("a", third, "fg")) == "bad_dealers"
     assert vault.start("a", third, "gh").voter
 
 
 def test_p15_a_withdrawn_consent_cannot_be_replaced(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "b", decision=WITHDRAW)
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
 def test_p15_the_own_withdrawal_binds_for_ever(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     withdrawn = vault.decide(without_decisions(vault, proposal, "a"), "a", decision=WITHDRAW)
-    assert refusal(lambda: vault.start("a", withdrawn, "fg")) == "withdrawn"
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "withdrawn"
+    assert refusal_code(RefusalError, lambda: vault.start("a", withdrawn, "fg")) == "withdrawn"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "withdrawn"
 
 
 def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: VaultHistory) -> None:
@@ -174,7 +176,7 @@ def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: VaultHistory) 
     assert checks.record_vetoes(*rosters, digest, proposal.decisions) is False
     assert checks.record_vetoes(*rosters, digest, (*news, *proposal.decisions, *news)) is True
     assert checks.record_vetoes(*rosters, digest, news) is False
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "missing_approval"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
 def test_r13_what_no_holder_has_said_of_this_request_binds_nobody(vault: VaultHistory) -> None:
@@ -214,19 +216,22 @@ def test_r13_decisions_only_grow_stronger(vault: VaultHistory) -> None:
     ids=["none", "too few", "too many", "twice", "not approved", "of another group", "a receiver"],
 )
 def test_r21_exactly_t_eligible_holders_who_approved_deal(vault: VaultHistory, dealers: str) -> None:
-    assert refusal(lambda: vault.start("a", approved_recovery(vault), dealers)) == "bad_dealers"
+    assert (
+        refusal_code(RefusalError, lambda: vault.start("a", approved_recovery(vault), dealers))
+        == "bad_dealers"
+    )
 
 
 def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"}).but(eligible=vault.ids("fg"))
     proposal = vault.decide(proposal, *"fghabx")
-    assert refusal(lambda: vault.start("a", proposal, "gh")) == "bad_dealers"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "gh")) == "bad_dealers"
 
 
 def test_r6_a_node_that_was_replaced_deals_no_more(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
     vault.members["a"].store.anchors.revoke("vault-1", vault.id("f"))
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
     assert vault.start("a", proposal, "gh").voter
 
 
@@ -240,22 +245,22 @@ def test_n06_a_session_that_cannot_be_is_refused(vault: VaultHistory) -> None:
         checked, documents = vault.judge("a", proposal), vault.documents(proposal)
         for dealers in cases:
             start = StartOrder("00" * 32, 1, vault.ids(dealers), documents)
-            assert refusal(partial(make, checked, start)) == "bad_session", dealers
+            assert refusal_code(RefusalError, partial(make, checked, start)) == "bad_session", dealers
     others = StartOrder("00" * 32, 1, vault.ids("bc"), documents)
-    assert refusal(lambda: checks.signing_context(checked, others)) == "not_a_participant"
+    assert refusal_code(RefusalError, lambda: checks.signing_context(checked, others)) == "not_a_participant"
 
 
 def test_37_the_dealers_of_a_refresh_are_members(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.refresh(), *"abc")
     assert vault.start("c", proposal, "ab").voter
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
 
 
 def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
     other = VaultHistory(tmp_path / "other", "abc")
     try:
         proposal = other.decide(other.key_gen("abc"), *"abc")
-        assert refusal(lambda: other.start("a", proposal, "ab")) == "bad_dealers"
+        assert refusal_code(RefusalError, lambda: other.start("a", proposal, "ab")) == "bad_dealers"
         assert other.start("a", proposal).voter
     finally:
         other.close()
@@ -263,33 +268,36 @@ def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
 
 def test_a_decree_runs_no_ceremony(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
-    assert refusal(lambda: vault.start("a", proposal, "ab")) == "no_ceremony"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "ab")) == "no_ceremony"
 
 
 def test_who_neither_deals_nor_receives_stays_out(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
-    assert refusal(lambda: vault.start("h", proposal, "fg")) == "not_a_participant"
+    assert refusal_code(RefusalError, lambda: vault.start("h", proposal, "fg")) == "not_a_participant"
 
 
 def test_r13_a_node_that_was_only_told_takes_no_part(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "c")
-    assert refusal(lambda: vault.start("c", proposal, "fg")) == "not_approved_here"
+    assert refusal_code(RefusalError, lambda: vault.start("c", proposal, "fg")) == "not_approved_here"
 
 
 def test_47_a_set_superseded_between_approval_and_start(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     vault.run(vault.refresh(SPARE), "fg")
-    assert refusal(lambda: vault.start("f", proposal, "fg")) == "source_superseded"
+    assert refusal_code(RefusalError, lambda: vault.start("f", proposal, "fg")) == "source_superseded"
     vault.run(vault.refresh(MAIN), "ab")
-    assert refusal(lambda: vault.start("a", proposal, "fg")) == "target_superseded"
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "target_superseded"
 
 
 def test_12_a_start_with_other_documents(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     lowered = replace(proposal.manifest, threshold=3).encode().decode()
-    assert refusal(lambda: vault.start("a", proposal, "fg", manifest=lowered)) == "manifest_hash_mismatch"
+    assert (
+        refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg", manifest=lowered))
+        == "manifest_hash_mismatch"
+    )
     other = vault.sets[SIGNING].manifest.encode().decode()
-    assert refusal(lambda: vault.start("a", proposal, "fg", source_manifest=other)) == (
+    assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg", source_manifest=other)) == (
         "manifest_hash_mismatch"
     )
 
@@ -305,14 +313,17 @@ def quarantine_node(vault: VaultHistory, name: str) -> None:
 def test_r30_a_quarantined_node_deals_no_more(vault: VaultHistory) -> None:
     quarantine_node(vault, "a")
     refresh = vault.decide(vault.refresh(), *"abc")
-    assert refusal(lambda: vault.start("a", refresh, "ab")) == "quarantined"
+    assert refusal_code(RefusalError, lambda: vault.start("a", refresh, "ab")) == "quarantined"
     # In which it only receives, a person may let it take part.
     assert vault.start("a", refresh, "bc").voter
 
 
 def test_r30_a_quarantined_node_has_no_say_where_it_only_deals(vault: VaultHistory) -> None:
     quarantine_node(vault, "a")
-    assert refusal(lambda: vault.judge("a", vault.share_to("signing-2", "xy", 2))) == "quarantined"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", vault.share_to("signing-2", "xy", 2)))
+        == "quarantined"
+    )
 
 
 def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: VaultHistory) -> None:
@@ -320,4 +331,4 @@ def test_r30_a_rule_alone_does_not_let_a_quarantined_node_take_part(vault: Vault
     approval = next(each for each in refresh.decisions if each.node_id == vault.id("a"))
     vault.members["a"].store.requests.add_decision(approval, RULE)
     quarantine_node(vault, "a")
-    assert refusal(lambda: vault.start("a", refresh, "bc")) == "not_automatic"
+    assert refusal_code(RefusalError, lambda: vault.start("a", refresh, "bc")) == "not_automatic"

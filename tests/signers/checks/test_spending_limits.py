@@ -10,7 +10,7 @@ import pytest
 
 from chains.solana_token_account import derive_token_account
 from signers.checks.rule_input import RuleInput
-from signers.errors import NodeError
+from signers.errors import NodeError, RefusalError
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from signers.workflow.request_status import status_line, waits_for_holder
@@ -26,11 +26,13 @@ from tests.chains.evm_builders import (
     usdc_transfer,
 )
 from tests.chains.safe_builders import OTHER, SAFE, SAFE_TEXT, TO, safe_exec_call
+from tests.refusals import refusal_code
+from tests.signers.builders import now_ms
 from tests.signers.checks.local_rules import DAILY, HOUR, MIDNIGHT, rules, verdict
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
 from tests.signers.node_records import verdict_code
 from tests.signers.sign_requests import pay, sync_until_ended
-from tests.signers.vault_history import VaultHistory, now_ms, refusal
+from tests.signers.vault_history import VaultHistory
 from tests.signers.world import ASK_POLICY, World
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import intent
@@ -164,7 +166,7 @@ def test_r35_what_was_approved_within_the_hours_may_be_signed_after_them(vault: 
     now, proposal, a = now_ms(), vault.sign(), vault.members["a"]
     begin, end = (time.strftime("%H:%M", time.gmtime(now // 1000 - 3600 * ago)) for ago in (3, 1))
     policy = rules({"hours": f"{begin}-{end}", "action": "ask"})
-    assert refusal(lambda: vault.judge("a", proposal, policy)) == "not_now"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", proposal, policy)) == "not_now"
     approval = NodeApproval(
         digest=proposal.intent.digest(), decision=APPROVE, node_id=vault.id("a"), time=now - 2 * HOUR
     )

@@ -13,11 +13,12 @@ from signers.store.tables import notice_queue
 from signers.store.tables.requests import ASK, NOTICE, REFUSED
 from signers.store.tables.share_set_rules import FINAL
 from signers.store.tables.shares import ShareRecord
+from tests.refusals import refusal_code
 from tests.signers.checks.local_rules import rules
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.sign_requests import text_to_sign
-from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory, refusal
+from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World, now_ms
 
 HOUR = 3600 * 1000
@@ -49,7 +50,7 @@ def test_r13_a_holder_cannot_approve_after_a_veto(keyed: World, veto: str, code:
     node, request = keyed.nodes["a"], presented(keyed)
     node.approve(stored_record(keyed, request))
     getattr(node, veto)(stored_record(keyed, request), "not this one")
-    assert refusal(lambda: node.approve(stored_record(keyed, request))) == code
+    assert refusal_code(RefusalError, lambda: node.approve(stored_record(keyed, request))) == code
     assert stored_record(keyed, request).verdict == REFUSED
 
 
@@ -113,7 +114,7 @@ def test_r17_the_delay_starts_when_the_holder_can_see_the_request(vault: VaultHi
     record = node.store.requests.get(documents.digest)
     assert record is not None
     assert (record.code, record.received_at) == (DELAYED, later)
-    assert refusal(lambda: node.decisions.approve(record, policy)) == DELAYED
+    assert refusal_code(RefusalError, lambda: node.decisions.approve(record, policy)) == DELAYED
 
 
 def is_notified(vault: VaultHistory, name: str, proposal: Proposal, verdict: str) -> bool:

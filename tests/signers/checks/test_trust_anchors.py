@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 
 from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
-from signers.errors import NodeError
+from signers.errors import NodeError, RefusalError
 from signers.store.tables.held_keys import expected_keys
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory, refusal
+from tests.refusals import refusal_code
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import ExpectedKey
@@ -41,7 +42,7 @@ def test_r6_whoever_made_the_key_has_its_anchor(vault: VaultHistory) -> None:
 )
 def test_r6_a_node_that_does_not_know_the_key_does_not_join_it(vault: VaultHistory, type: str) -> None:
     clear_tables(vault, "a", "anchors", "certificates")
-    assert refusal(lambda: vault.judge("a", proposals(vault)[type])) == "no_anchor"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", proposals(vault)[type])) == "no_anchor"
 
 
 def proposals(vault: VaultHistory) -> dict[str, Proposal]:
@@ -80,12 +81,14 @@ def test_r6_an_anchor_is_never_pinned_over_another(vault: VaultHistory) -> None:
 )
 def test_r6_an_anchor_written_by_somebody_else_is_no_anchor(vault: VaultHistory, column: str) -> None:
     vault.members["x"].store.database.execute(f"UPDATE anchors SET {column}")  # noqa: S608
-    assert refusal(lambda: vault.judge("x", vault.recover({"c": "x"}))) == "anchor_tampered"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("x", vault.recover({"c": "x"}))) == "anchor_tampered"
+    )
 
 
 def test_r6_a_certificate_written_by_somebody_else_is_not_trusted(vault: VaultHistory) -> None:
     vault.members["a"].store.database.execute("UPDATE certificates SET group_id = 'main-2'")
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "anchor_tampered"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "anchor_tampered"
 
 
 def test_r6_the_words_follow_every_field(vault: VaultHistory) -> None:
@@ -119,7 +122,7 @@ def test_r3_a_request_for_other_keys_than_the_anchors(vault: VaultHistory, field
     zeros: dict[str, Any] = {field: bytes(len(getattr(first, field)))}
     other: ExpectedKey = replace(first, **zeros)
     foreign = proposal.but(expected=(other, *proposal.intent.expected[1:]))
-    assert refusal(lambda: vault.judge("a", foreign)) == "key_mismatch"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", foreign)) == "key_mismatch"
 
 
 def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
@@ -130,7 +133,7 @@ def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
     reference = replace(proposal.intent.source, manifest_hash=source.hash())
     moved = replace(proposal.with_manifest(manifest), source_manifest=source)
     moved = moved.but(organisation_id="org-2", source=reference)
-    assert refusal(lambda: vault.judge("a", moved)) == "organisation_mismatch"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", moved)) == "organisation_mismatch"
 
 
 # chain
@@ -138,11 +141,20 @@ def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
 
 def test_r6_without_the_certificates_nothing_is_proved(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
-    assert refusal(lambda: vault.judge("x", recovery, certificates=())) == "source_not_certified"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=()))
+        == "source_not_certified"
+    )
     keygen = vault.certificates[0].encode()
-    assert refusal(lambda: vault.judge("x", recovery, certificates=(keygen,))) == "source_not_certified"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=(keygen,)))
+        == "source_not_certified"
+    )
     source = vault.sets[SPARE].certificate.encode()
-    assert refusal(lambda: vault.judge("x", recovery, certificates=(source,))) == "source_not_certified"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=(source,)))
+        == "source_not_certified"
+    )
 
 
 def test_r6_what_was_proved_once_need_not_be_shown_again(vault: VaultHistory) -> None:
@@ -160,7 +172,10 @@ def test_r6_the_set_that_the_target_holds_is_proved_too(vault: VaultHistory) -> 
     vault.run(vault.refresh(), "ab", unseen="b")
     recovery = vault.recover({"c": "x"})
     without = tuple(each.encode() for each in vault.certificates[:-1])
-    assert refusal(lambda: vault.judge("x", recovery, certificates=without)) == "target_not_certified"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=without))
+        == "target_not_certified"
+    )
     # Node b knows an older one.
     assert vault.judge("b", recovery).voter
 
@@ -181,7 +196,7 @@ def test_r6_a_forged_certificate_proves_nothing(vault: VaultHistory) -> None:
         judge = partial(
             vault.judge, "x", recovery, certificates=(vault.certificates[0].encode(), forged.encode())
         )
-        assert refusal(judge) == "source_not_certified"
+        assert refusal_code(RefusalError, judge) == "source_not_certified"
 
 
 def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: VaultHistory, tmp_path: Any) -> None:
@@ -196,15 +211,24 @@ def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: VaultHistory,
             source=foreign.reference(), eligible=foreign.manifest.node_ids
         )
         shown = tuple(each.encode() for each in (*vault.certificates, *other.certificates))
-        assert refusal(lambda: vault.judge("x", mixed, certificates=shown)) == "source_not_certified"
+        assert (
+            refusal_code(RefusalError, lambda: vault.judge("x", mixed, certificates=shown))
+            == "source_not_certified"
+        )
         # Nor does it where the node has trusted it for long, as a member of both.
         x, anchor = vault.members["x"], vault.anchor("x")
         x.store.anchors.trust(foreign.certificate, "vault-2", x.data_key)
-        assert refusal(lambda: vault.judge("x", mixed, certificates=shown)) == "source_not_certified"
+        assert (
+            refusal_code(RefusalError, lambda: vault.judge("x", mixed, certificates=shown))
+            == "source_not_certified"
+        )
         # An anchor whose keys are not its certificate's leads nowhere.
         lie = replace(anchor, root_keys=expected_keys(foreign.certificate.statement))
         proofs = CertificateVerifier(x.store.anchors, x.data_key, lie, vault.certificates)
-        assert refusal(lambda: proofs.verify(anchor.certificate_hash, "no_proof")) == "no_proof"
+        assert (
+            refusal_code(RefusalError, lambda: proofs.verify(anchor.certificate_hash, "no_proof"))
+            == "no_proof"
+        )
     finally:
         other.close()
 
@@ -217,7 +241,7 @@ def test_the_source_is_what_its_certificate_says(vault: VaultHistory, field: str
     assert proposal.intent.source is not None
     reference = replace(proposal.intent.source, manifest_hash=source.hash(), **{field: values[field]})
     lie = replace(proposal, source_manifest=source).but(source=reference)
-    assert refusal(lambda: vault.judge("a", lie)) == "source_mismatch"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", lie)) == "source_mismatch"
 
 
 def test_the_source_roster_is_the_certified_one(vault: VaultHistory) -> None:
@@ -228,7 +252,7 @@ def test_the_source_roster_is_the_certified_one(vault: VaultHistory) -> None:
     assert proposal.intent.source is not None
     reference = replace(proposal.intent.source, manifest_hash=source.hash())
     lie = replace(proposal, source_manifest=source).but(source=reference, eligible=source.node_ids)
-    assert refusal(lambda: vault.judge("x", lie)) == "source_mismatch"
+    assert refusal_code(RefusalError, lambda: vault.judge("x", lie)) == "source_mismatch"
 
 
 def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: VaultHistory) -> None:
@@ -236,13 +260,16 @@ def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: Vault
     held = vault.sets[SIGNING]
     others = replace(held.manifest, holders=(held.manifest.holders[0], vault.members["x"].card))
     check_source(held.reference(), held.manifest, held.certificate)
-    assert refusal(lambda: check_source(held.reference(), others, held.certificate)) == "source_mismatch"
+    assert (
+        refusal_code(RefusalError, lambda: check_source(held.reference(), others, held.certificate))
+        == "source_mismatch"
+    )
 
 
 def test_r5_who_gets_no_share_needs_no_pin(vault: VaultHistory) -> None:
     """The certified set fixes who signs and decides."""
     clear_tables(vault, "a", "pins")
-    assert refusal(lambda: vault.judge("a", vault.refresh())) == "unpinned_node"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "unpinned_node"
     assert vault.judge("a", vault.sign()).voter
 
 
@@ -252,18 +279,18 @@ def test_r5_who_gets_no_share_needs_no_pin(vault: VaultHistory) -> None:
 def test_47_a_source_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
     old = vault.share_to("signing-2", "xy", 2)
     vault.run(vault.refresh(), "ab")
-    assert refusal(lambda: vault.judge("a", old)) == "source_superseded"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "source_superseded"
     # Whoever joins does not know of the refresh; a threshold of the dealers does.
     assert vault.judge("x", old).voter
     # Until it is asked about the new set.
     assert vault.judge("x", vault.share_to("signing-3", "xy", 2)).voter
-    assert refusal(lambda: vault.judge("x", old)) == "source_superseded"
+    assert refusal_code(RefusalError, lambda: vault.judge("x", old)) == "source_superseded"
 
 
 def test_47_a_target_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
     old = vault.recover({"c": "x"})
     vault.run(vault.refresh(), "ab")
-    assert refusal(lambda: vault.judge("a", old)) == "target_superseded"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "target_superseded"
 
 
 def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: VaultHistory) -> None:
@@ -271,19 +298,24 @@ def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: VaultHistory) -> None:
     named, anchors = vault.sets[MAIN].reference(), vault.members["a"].store.anchors
     check_newest(anchors, "vault-1", named, 1, "source")
     other = replace(named, certificate_hash=vault.sets[SIGNING].certificate.hash())
-    assert refusal(lambda: check_newest(anchors, "vault-1", other, 1, "source")) == "source_superseded"
+    assert (
+        refusal_code(RefusalError, lambda: check_newest(anchors, "vault-1", other, 1, "source"))
+        == "source_superseded"
+    )
 
 
 def test_47_a_group_that_holds_shares_is_not_made_again(vault: VaultHistory) -> None:
     again = vault.share_to(SIGNING, "de", 2).intent
     proposal = vault.share_to(SIGNING, "de", 2).but(target=replace(again.target, certificate_hash=b""))
-    assert refusal(lambda: vault.judge("d", proposal)) == "target_superseded"
+    assert refusal_code(RefusalError, lambda: vault.judge("d", proposal)) == "target_superseded"
 
 
 def test_the_target_set_is_the_target_groups(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     other = replace(proposal.intent.target, certificate_hash=vault.sets[SIGNING].certificate.hash())
-    assert refusal(lambda: vault.judge("a", proposal.but(target=other))) == "target_mismatch"
+    assert (
+        refusal_code(RefusalError, lambda: vault.judge("a", proposal.but(target=other))) == "target_mismatch"
+    )
 
 
 def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) -> None:
@@ -307,9 +339,9 @@ def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: VaultHistory) -> No
     assert not vault.judge("c", vault.recover_into("main-2", "xy", 2)).voter
     assert not vault.judge("c", vault.change_role(SIGNING, source=SPARE)).voter
     # Nobody else is shown what it has no part in, nor an old holder what is no Recovery.
-    assert refusal(lambda: vault.judge("y", recovery)) == "not_a_member"
+    assert refusal_code(RefusalError, lambda: vault.judge("y", recovery)) == "not_a_member"
     shares = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
-    assert refusal(lambda: vault.judge("c", shares)) == "not_a_member"
+    assert refusal_code(RefusalError, lambda: vault.judge("c", shares)) == "not_a_member"
 
 
 def test_r17_a_holder_is_told_of_a_change_of_members_that_leaves_it_out(vault: VaultHistory) -> None:

@@ -10,29 +10,23 @@ import pytest
 
 from signers import __version__
 from signers.checks.local_policy import LocalPolicy, parse_policy
+from signers.errors import RefusalError
 from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
-from tests.signers.checks.governance_steps import EVERY, proposal_of_kind
+from tests.refusals import refusal_code
+from tests.signers.checks.governance_steps import EVERY, proposal_of_kind, proposal_refusal
 from tests.signers.vault_history import (
     MAIN,
     POLICY,
-    RULES,
     SIGNING,
     SPARE,
     VAULT,
     Proposal,
     VaultHistory,
-    refusal,
 )
 from wire.intents.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
 from wire.policy.vault_policy import CREATORS
 
 pytestmark = pytest.mark.slow
-
-
-def refusal_code(
-    vault: VaultHistory, name: str, proposal: Proposal, rules: LocalPolicy = RULES, **shown: Any
-) -> str:
-    return refusal(lambda: vault.judge(name, proposal, rules, **shown))
 
 
 @pytest.mark.parametrize("kind", EVERY)
@@ -53,30 +47,32 @@ def test_r16_only_main_gives_shares_to_other_groups(vault: VaultHistory) -> None
     other = replace(proposal, source_manifest=held.manifest).but(
         source=held.reference(), eligible=held.manifest.node_ids
     )
-    assert refusal_code(vault, "x", other) == "source_not_main"
+    assert proposal_refusal(vault, "x", other) == "source_not_main"
 
 
 def test_r16_a_main_group_is_not_made_from_a_main_group(vault: VaultHistory) -> None:
     proposal = vault.share_to("main-2", "xy", 2, "main")
-    assert refusal_code(vault, "x", proposal) == "wrong_role"
+    assert proposal_refusal(vault, "x", proposal) == "wrong_role"
 
 
 @pytest.mark.parametrize("source", [MAIN, SIGNING])
 def test_r16_a_recovery_starts_from_a_recovery_group(vault: VaultHistory, source: str) -> None:
-    assert refusal_code(vault, "x", vault.recover_into("main-2", "xy", 2, source)) == "source_not_recovery"
+    assert (
+        proposal_refusal(vault, "x", vault.recover_into("main-2", "xy", 2, source)) == "source_not_recovery"
+    )
 
 
 def test_r16_a_recovery_makes_a_main_group(vault: VaultHistory) -> None:
     proposal = vault.recover_into("main-2", "xy", 2)
     signing = replace(proposal.manifest, role="signing")
-    assert refusal_code(vault, "x", proposal.with_manifest(signing)) == "wrong_role"
+    assert proposal_refusal(vault, "x", proposal.with_manifest(signing)) == "wrong_role"
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "Reshare"])
 def test_r16_in_place_nobody_is_promoted(vault: VaultHistory, kind: str) -> None:
     proposal = vault.refresh(SIGNING) if kind == "Refresh" else vault.reshare("dex", 2, SIGNING)
     promoted = proposal.with_manifest(replace(proposal.manifest, role="main"))
-    assert refusal_code(vault, "d", promoted) == "wrong_role"
+    assert proposal_refusal(vault, "d", promoted) == "wrong_role"
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "Reshare"])
@@ -85,26 +81,29 @@ def test_in_place_the_source_is_the_target(vault: VaultHistory, kind: str) -> No
     elsewhere = replace(proposal.manifest, group_id="main-2", epoch=1)
     moved = proposal.with_manifest(elsewhere)
     moved = moved.but(target=replace(moved.intent.target, group_id="main-2", certificate_hash=b""))
-    assert refusal_code(vault, name, moved) == "not_in_place"
+    assert proposal_refusal(vault, name, moved) == "not_in_place"
     empty = replace(proposal.intent.target, certificate_hash=b"")
-    assert refusal_code(vault, name, proposal.but(target=empty)) in ("wrong_target_set", "target_superseded")
+    assert proposal_refusal(vault, name, proposal.but(target=empty)) in (
+        "wrong_target_set",
+        "target_superseded",
+    )
 
 
 def test_source_and_target_are_different_groups(vault: VaultHistory) -> None:
     proposal = vault.share_to(MAIN, "abc", 2)
-    assert refusal_code(vault, "a", proposal) == "same_group"
+    assert proposal_refusal(vault, "a", proposal) == "same_group"
 
 
 def test_r16_role_changes(vault: VaultHistory) -> None:
-    assert refusal_code(vault, "d", vault.change_role(SIGNING, source=SIGNING)) == "source_not_main"
-    assert refusal_code(vault, "a", vault.change_role(MAIN)) == "same_group"
-    assert refusal_code(vault, "f", vault.change_role(MAIN, source=SPARE)) == "wrong_role"
+    assert proposal_refusal(vault, "d", vault.change_role(SIGNING, source=SIGNING)) == "source_not_main"
+    assert proposal_refusal(vault, "a", vault.change_role(MAIN)) == "same_group"
+    assert proposal_refusal(vault, "f", vault.change_role(MAIN, source=SPARE)) == "wrong_role"
     proposal = vault.change_role(SIGNING, source=SPARE)
     nothing = replace(proposal.intent.target, certificate_hash=b"")
-    assert refusal_code(vault, "f", proposal.but(target=nothing)) == "wrong_target_set"
+    assert proposal_refusal(vault, "f", proposal.but(target=nothing)) == "wrong_target_set"
     proposal = vault.change_role(SIGNING)
     other = proposal.with_manifest(replace(proposal.manifest, holders=vault.sets[MAIN].manifest.holders))
-    assert refusal_code(vault, "a", other) == "target_mismatch"
+    assert proposal_refusal(vault, "a", other) == "target_mismatch"
 
 
 def test_r12_a_policy_change_is_the_main_groups(vault: VaultHistory) -> None:
@@ -113,15 +112,16 @@ def test_r12_a_policy_change_is_the_main_groups(vault: VaultHistory) -> None:
     other = replace(proposal, source_manifest=held.manifest).but(
         source=held.reference(), eligible=held.manifest.node_ids
     )
-    assert refusal_code(vault, "d", other) == "source_not_main"
+    assert proposal_refusal(vault, "d", other) == "source_not_main"
     target = vault.sets[SIGNING]
     wrong = replace(proposal, manifest=target.manifest).but(target=target.reference())
-    assert refusal_code(vault, "a", wrong) == "wrong_target_set"
+    assert proposal_refusal(vault, "a", wrong) == "wrong_target_set"
 
 
 def test_r6_a_node_takes_the_place_of_one(vault: VaultHistory) -> None:
     assert (
-        refusal_code(vault, "a", vault.reshare("ax", 2, replaces={"b": "x", "c": "x"})) == "bad_replacement"
+        proposal_refusal(vault, "a", vault.reshare("ax", 2, replaces={"b": "x", "c": "x"}))
+        == "bad_replacement"
     )
 
 
@@ -129,12 +129,12 @@ def test_r27_what_makes_no_shares_names_one_set_twice(vault: VaultHistory) -> No
     other = vault.sets[SIGNING]
     for proposal in (vault.sign(), vault.export("x")):
         wrong = replace(proposal, manifest=other.manifest).but(target=other.reference())
-        assert refusal_code(vault, "a", wrong) == "wrong_target_set"
+        assert proposal_refusal(vault, "a", wrong) == "wrong_target_set"
 
 
 def test_a_recovery_group_signs_nothing(vault: VaultHistory) -> None:
     assert vault.judge("d", vault.sign(SIGNING)).voter
-    assert refusal_code(vault, "f", vault.sign(SPARE)) == "wrong_role"
+    assert proposal_refusal(vault, "f", vault.sign(SPARE)) == "wrong_role"
 
 
 # epochs
@@ -148,16 +148,16 @@ def test_the_next_epoch_follows_the_present_one(vault: VaultHistory, kind: str, 
     name, proposal = proposal_of_kind(vault, kind)
     other = proposal.with_manifest(replace(proposal.manifest, epoch=epoch))
     # Node b knows no more than a; both know that the group holds epoch 1.
-    assert refusal_code(vault, name, other) == "wrong_epoch"
+    assert proposal_refusal(vault, name, other) == "wrong_epoch"
 
 
 @pytest.mark.parametrize("kind", ["KeyGenFromKeyGroup", "Recovery into another group"])
 def test_a_new_group_begins_with_epoch_one(vault: VaultHistory, kind: str) -> None:
     _, proposal = proposal_of_kind(vault, kind)
     later = proposal.with_manifest(replace(proposal.manifest, epoch=2))
-    assert refusal_code(vault, "x", later) == "wrong_epoch"
+    assert proposal_refusal(vault, "x", later) == "wrong_epoch"
     held = replace(proposal.intent.target, certificate_hash=vault.sets[MAIN].certificate.hash())
-    assert refusal_code(vault, "x", proposal.but(target=held)) in ("wrong_target_set", "target_mismatch")
+    assert proposal_refusal(vault, "x", proposal.but(target=held)) in ("wrong_target_set", "target_mismatch")
 
 
 # members and threshold
@@ -167,20 +167,20 @@ def test_37_a_refresh_keeps_the_threshold(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     for threshold in (3, 1):
         changed = proposal.with_manifest(replace(proposal.manifest, threshold=threshold))
-        assert refusal_code(vault, "a", changed) == "threshold_changed"
+        assert proposal_refusal(vault, "a", changed) == "threshold_changed"
 
 
 def test_37_a_recovery_keeps_the_threshold(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     changed = proposal.with_manifest(replace(proposal.manifest, threshold=3))
-    assert refusal_code(vault, "a", changed) == "threshold_changed"
+    assert proposal_refusal(vault, "a", changed) == "threshold_changed"
 
 
 @pytest.mark.parametrize("names", ["abx", "acb", "ab", "abcx"])
 def test_37_a_refresh_keeps_its_members_and_their_places(vault: VaultHistory, names: str) -> None:
     proposal = vault.refresh()
     other = proposal.with_manifest(vault.manifest(MAIN, names, 2, "main", 2))
-    assert refusal_code(vault, "a", other) == "members_changed"
+    assert proposal_refusal(vault, "a", other) == "members_changed"
 
 
 @pytest.mark.parametrize("names", ["xba", "abxy", "ax", "axc"])
@@ -188,20 +188,24 @@ def test_44_a_recovery_only_fills_the_places_of_replaced_nodes(vault: VaultHisto
     """The honest one is a, b, x: nobody else moves, joins or leaves."""
     proposal = vault.recover({"c": "x"})
     other = proposal.with_manifest(vault.manifest(MAIN, names, 2, "main", 2))
-    assert refusal_code(vault, "a", other) in ("members_changed", "replaced_node_stays", "bad_replacement")
+    assert proposal_refusal(vault, "a", other) in (
+        "members_changed",
+        "replaced_node_stays",
+        "bad_replacement",
+    )
 
 
 def test_44_a_recovery_that_replaces_nobody(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"}).but(replaces=())
     same = proposal.with_manifest(replace(vault.sets[MAIN].manifest, epoch=2))
-    assert refusal_code(vault, "a", same) == "nothing_replaced"
+    assert proposal_refusal(vault, "a", same) == "nothing_replaced"
 
 
 @pytest.mark.parametrize("kind", ["Recovery", "Reshare"])
 def test_46_a_replaced_node_is_not_in_the_new_manifest(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     kept = proposal.with_manifest(vault.manifest(MAIN, "acx", 2, "main", 2))
-    assert refusal_code(vault, name, kept) == "replaced_node_stays"
+    assert proposal_refusal(vault, name, kept) == "replaced_node_stays"
 
 
 @pytest.mark.parametrize(
@@ -217,19 +221,19 @@ def test_46_replacements_name_who_goes_and_who_comes(
     vault: VaultHistory, replaces: tuple[tuple[str, str], ...], code: str
 ) -> None:
     named = tuple(NodeReplacement(vault.id(old), vault.id(new)) for old, new in replaces)
-    assert refusal_code(vault, "a", vault.recover({"c": "x"}).but(replaces=named)) == code
-    assert refusal_code(vault, "a", vault.reshare("abx", 2).but(replaces=named)) == code
+    assert proposal_refusal(vault, "a", vault.recover({"c": "x"}).but(replaces=named)) == code
+    assert proposal_refusal(vault, "a", vault.reshare("abx", 2).but(replaces=named)) == code
 
 
 def test_46_a_new_group_replaces_nobody(vault: VaultHistory) -> None:
     proposal = vault.recover_into("main-2", "axy", 2).but(replaces=vault.replaced({"c": "x"}))
-    assert refusal_code(vault, "x", proposal) == "bad_replacement"
+    assert proposal_refusal(vault, "x", proposal) == "bad_replacement"
 
 
 def test_r6_a_replaced_node_gets_no_share_again(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
-    assert refusal_code(vault, "a", vault.reshare("abc", 2)) == "revoked_node"
-    assert refusal_code(vault, "a", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
+    assert proposal_refusal(vault, "a", vault.reshare("abc", 2)) == "revoked_node"
+    assert proposal_refusal(vault, "a", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
     # Nodes that had no part in the replacement do not know of it, a threshold of the dealers does.
     assert vault.judge("y", vault.share_to("signing-2", "cy", 2)).voter
 
@@ -243,7 +247,7 @@ def test_r5_every_new_holder_is_pinned(vault: VaultHistory, kind: str) -> None:
     name = "b" if kind != "Recovery into another group" else "a"
     member.store.pins.remove(vault.id("x"))
     _, proposal = proposal_of_kind(vault, kind)
-    assert refusal_code(vault, name, proposal) == "unpinned_node"
+    assert proposal_refusal(vault, name, proposal) == "unpinned_node"
 
 
 def test_r5_source_holders_are_known_by_their_certificate(vault: VaultHistory) -> None:
@@ -263,7 +267,7 @@ def test_n01_a_swapped_key_of_a_source_holder(vault: VaultHistory) -> None:
 
     assert proposal.source_manifest is not None
     shown = swap(proposal.source_manifest.encode().decode())
-    assert refusal_code(vault, "a", proposal, source_manifest=shown) == "pin_mismatch"
+    assert proposal_refusal(vault, "a", proposal, source_manifest=shown) == "pin_mismatch"
 
 
 def test_r1_the_service_alone_never_has_the_key(tmp_path: Path) -> None:
@@ -271,17 +275,17 @@ def test_r1_the_service_alone_never_has_the_key(tmp_path: Path) -> None:
     try:
         # Two nodes of one operator are one operator.
         first = vault.key_gen("abst", 3)
-        assert refusal_code(vault, "a", first.but(operators_needed=3)) == "operators_overstated"
+        assert proposal_refusal(vault, "a", first.but(operators_needed=3)) == "operators_overstated"
         assert vault.judge("a", first).voter
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", "s", "t")
         proposal = vault.share_to("signing-2", "ast", 2)
-        assert refusal_code(vault, "a", proposal) == "service_has_threshold"
+        assert proposal_refusal(vault, "a", proposal) == "service_has_threshold"
         # Nor by a card, signed by its node, that does not say whose it is.
         disguised = vault.members["s"].identity.card("api")
         holders = tuple(disguised if each.kind == "service" else each for each in proposal.manifest.holders)
         hidden = proposal.with_manifest(replace(proposal.manifest, holders=holders[:2]))
-        assert refusal_code(vault, "a", hidden) == "pin_mismatch"
+        assert proposal_refusal(vault, "a", hidden) == "pin_mismatch"
         assert vault.judge("a", vault.share_to("signing-2", "ast", 3).but(operators_needed=2)).voter
     finally:
         vault.close()
@@ -295,13 +299,13 @@ def test_r26_a_request_retires_what_it_replaces_and_nothing_else(vault: VaultHis
     name, (_, proposal) = "a", proposal_of_kind(vault, kind)
     foreign = RetiredSets(SIGNING, 1, vault.sets[SIGNING].certificate.hash())
     more = (*proposal.intent.retires, foreign)
-    assert refusal_code(vault, name, proposal.but(retires=more)) == "bad_retires"
+    assert proposal_refusal(vault, name, proposal.but(retires=more)) == "bad_retires"
     if proposal.intent.retires:
-        assert refusal_code(vault, name, proposal.but(retires=())) == "bad_retires"
+        assert proposal_refusal(vault, name, proposal.but(retires=())) == "bad_retires"
         above = tuple(replace(each, epoch=each.epoch + 1) for each in proposal.intent.retires)
-        assert refusal_code(vault, name, proposal.but(retires=above)) == "bad_retires"
+        assert proposal_refusal(vault, name, proposal.but(retires=above)) == "bad_retires"
         other = tuple(replace(each, certificate_hash=bytes(32)) for each in proposal.intent.retires)
-        assert refusal_code(vault, name, proposal.but(retires=other)) == "bad_retires"
+        assert proposal_refusal(vault, name, proposal.but(retires=other)) == "bad_retires"
 
 
 # who may decide
@@ -312,15 +316,17 @@ def test_r21_eligible_are_enough_source_holders(vault: VaultHistory, kind: str) 
     name, proposal = proposal_of_kind(vault, kind)
     eligible = proposal.intent.eligible
     strangers = (vault.id("y"), *eligible)
-    assert refusal_code(vault, name, proposal.but(eligible=strangers)) == "bad_eligible"
+    assert proposal_refusal(vault, name, proposal.but(eligible=strangers)) == "bad_eligible"
     if kind != "RoleChange by Recovery":
-        assert refusal_code(vault, name, proposal.but(eligible=eligible[:1])) == "bad_eligible"
+        assert proposal_refusal(vault, name, proposal.but(eligible=eligible[:1])) == "bad_eligible"
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "RoleChange", "PolicyChange"])
 def test_r21_nobody_is_left_out_of_a_whole_vote(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
-    assert refusal_code(vault, name, proposal.but(eligible=proposal.intent.eligible[:2])) == "bad_eligible"
+    assert (
+        proposal_refusal(vault, name, proposal.but(eligible=proposal.intent.eligible[:2])) == "bad_eligible"
+    )
 
 
 def test_r12_the_policy_may_ask_for_more_than_the_protocol(vault: VaultHistory) -> None:
@@ -331,7 +337,7 @@ def test_r12_the_policy_may_ask_for_more_than_the_protocol(vault: VaultHistory) 
     assert changed.new_policy is not None
     vault.policy = changed.new_policy
     stricter = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
-    assert refusal_code(vault, "x", stricter) == "bad_eligible"
+    assert proposal_refusal(vault, "x", stricter) == "bad_eligible"
 
 
 def test_r12_a_refresh_is_everybodys_vote_however_few_they_are(vault: VaultHistory) -> None:
@@ -340,19 +346,19 @@ def test_r12_a_refresh_is_everybodys_vote_however_few_they_are(vault: VaultHisto
     assert changed.new_policy is not None
     vault.policy = changed.new_policy
     assert vault.judge("d", vault.refresh(SIGNING)).voter
-    assert refusal_code(vault, "d", vault.reshare("dex", 2, SIGNING)) == "bad_eligible"
+    assert proposal_refusal(vault, "d", vault.reshare("dex", 2, SIGNING)) == "bad_eligible"
 
 
 # R29
 
 
 def test_r29_operators_needed_are_not_overstated(vault: VaultHistory) -> None:
-    assert refusal_code(vault, "a", vault.share_to("signing-2", "axy", 3).but(operators_needed=3)) == (
+    assert proposal_refusal(vault, "a", vault.share_to("signing-2", "axy", 3).but(operators_needed=3)) == (
         "operators_overstated"  # Main stays, and two of it are enough
     )
     raised = vault.reshare("abx", 3)
     assert vault.judge("a", raised.but(operators_needed=3)).voter
-    assert refusal_code(vault, "a", raised.but(operators_needed=4)) == "operators_overstated"
+    assert proposal_refusal(vault, "a", raised.but(operators_needed=4)) == "operators_overstated"
 
 
 @pytest.mark.parametrize(("names", "code"), [("abc", True), ("abx", True), ("axy", False)])
@@ -361,7 +367,7 @@ def test_r29_a_recovery_group_of_the_main_holders_is_accepted_openly(
 ) -> None:
     proposal = vault.share_to("recovery-2", names, 2, "recovery")
     if code:
-        assert refusal_code(vault, "a", proposal) == "overlap_not_accepted"
+        assert proposal_refusal(vault, "a", proposal) == "overlap_not_accepted"
     assert vault.judge("a", proposal.but(overlap_accepted=code)).voter
     assert vault.judge("a", vault.share_to("signing-2", names, 2)).voter
 
@@ -373,7 +379,7 @@ def test_r29_what_was_accepted_once_is_refreshed_without_a_word(vault: VaultHist
 
 def test_r29_a_recovery_group_does_not_become_the_main_group_by_a_reshare(vault: VaultHistory) -> None:
     proposal = vault.reshare("abf", 2, SPARE)
-    assert refusal_code(vault, "a", proposal) == "overlap_not_accepted"
+    assert proposal_refusal(vault, "a", proposal) == "overlap_not_accepted"
 
 
 def test_r29_a_policy_may_want_each_node_in_one_group(tmp_path: Path) -> None:
@@ -382,9 +388,9 @@ def test_r29_a_policy_may_want_each_node_in_one_group(tmp_path: Path) -> None:
     try:
         vault.run(vault.key_gen("abc"))
         vault.give_anchor("a", *"fghx")
-        assert refusal_code(vault, "a", vault.share_to(SPARE, "afg", 2, "recovery")) == "node_shared"
+        assert proposal_refusal(vault, "a", vault.share_to(SPARE, "afg", 2, "recovery")) == "node_shared"
         vault.run(vault.share_to(SPARE, "fgh", 2, "recovery"), "ab")
-        assert refusal_code(vault, "f", vault.recover({"c": "f"})) == "node_shared"
+        assert proposal_refusal(vault, "f", vault.recover({"c": "f"})) == "node_shared"
         assert vault.judge("x", vault.recover({"c": "x"})).voter
         # The lost Main group gives its place up, so its members may be in the new one.
         assert vault.judge("a", vault.recover_into("main-2", "abx", 2)).voter
@@ -393,7 +399,7 @@ def test_r29_a_policy_may_want_each_node_in_one_group(tmp_path: Path) -> None:
         vault.members["f"].store.shares.add(ShareRecord.for_ceremony(context, VAULT, SPARE, FINAL))
         vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "vault-2", "main-9", FINAL))
         desk = vault.share_to(SIGNING, "fx", 2)
-        assert refusal_code(vault, "f", desk) == "node_shared"
+        assert proposal_refusal(vault, "f", desk) == "node_shared"
         assert vault.judge("x", desk).voter
         # Its own group is no other.
         assert vault.judge("f", vault.refresh(SPARE)).voter
@@ -416,7 +422,7 @@ def test_n09_a_threshold_below_the_local_floor(vault: VaultHistory, kind: str) -
     name, proposal = proposal_of_kind(vault, kind)
     if kind == "Reshare":
         proposal = vault.reshare("abx", 2)
-    assert refusal_code(vault, name, proposal, rules(minimum_threshold=3)) == "threshold_below_floor"
+    assert proposal_refusal(vault, name, proposal, rules(minimum_threshold=3)) == "threshold_below_floor"
 
 
 def test_n09_a_lower_threshold_is_never_automatic(vault: VaultHistory, tmp_path: Path) -> None:
@@ -424,10 +430,10 @@ def test_n09_a_lower_threshold_is_never_automatic(vault: VaultHistory, tmp_path:
     lowered = vault.reshare("abcx", 2)
     assert vault.judge("a", lowered).automatic is False
     refresh_only = rules(types=["Refresh"], action="auto")
-    assert refusal_code(vault, "a", lowered, refresh_only) == "no_rule"
+    assert proposal_refusal(vault, "a", lowered, refresh_only) == "no_rule"
     disguised = vault.refresh()
     disguised = disguised.with_manifest(replace(disguised.manifest, threshold=2))
-    assert refusal_code(vault, "a", disguised, refresh_only) == "threshold_changed"
+    assert proposal_refusal(vault, "a", disguised, refresh_only) == "threshold_changed"
 
 
 def test_r11_a_refresh_may_be_automatic(vault: VaultHistory) -> None:
@@ -446,7 +452,7 @@ def test_r12_a_type_that_the_policy_does_not_allow(vault: VaultHistory) -> None:
     vault.decrees.append(vault.decree(changed))
     assert changed.new_policy is not None
     vault.policy = changed.new_policy
-    assert refusal_code(vault, "a", vault.refresh()) == "type_not_in_policy"
+    assert proposal_refusal(vault, "a", vault.refresh()) == "type_not_in_policy"
 
 
 def test_r12_a_robot_where_the_policy_wants_a_member(vault: VaultHistory) -> None:
@@ -454,7 +460,7 @@ def test_r12_a_robot_where_the_policy_wants_a_member(vault: VaultHistory) -> Non
     vault.decrees.append(vault.decree(changed))
     assert changed.new_policy is not None
     vault.policy = changed.new_policy
-    assert refusal_code(vault, "a", vault.refresh()) == "requester_not_in_policy"
+    assert proposal_refusal(vault, "a", vault.refresh()) == "requester_not_in_policy"
     member = replace(vault.refresh().intent.requester, kind="member")
     assert vault.judge("a", vault.refresh().but(requester=member)).voter
 
@@ -462,31 +468,33 @@ def test_r12_a_robot_where_the_policy_wants_a_member(vault: VaultHistory) -> Non
 def test_n23_newer_software_is_asked_for(vault: VaultHistory) -> None:
     for kind in EVERY:
         name, proposal = proposal_of_kind(vault, kind)
-        assert refusal_code(vault, name, proposal.but(min_software="99.0.0")) == "software_too_old", kind
+        assert proposal_refusal(vault, name, proposal.but(min_software="99.0.0")) == "software_too_old", kind
     assert vault.judge("a", vault.refresh().but(min_software=__version__)).voter
 
 
 @pytest.mark.parametrize("kind", ["KeyGenFromKeyGroup", "Refresh"])
 def test_the_protocol_follows_from_the_type(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
-    assert refusal_code(vault, name, proposal.but(protocol="keygen/1")) == "unknown_protocol"
+    assert proposal_refusal(vault, name, proposal.but(protocol="keygen/1")) == "unknown_protocol"
 
 
 def test_p08_whoever_has_no_vote_has_no_say(vault: VaultHistory) -> None:
     """A member of another group, and one who may not deal."""
-    assert refusal_code(vault, "d", vault.refresh()) == "not_a_member"
-    assert refusal_code(vault, "d", vault.share_to("signing-2", "xy", 2)) == "not_a_member"
+    assert proposal_refusal(vault, "d", vault.refresh()) == "not_a_member"
+    assert proposal_refusal(vault, "d", vault.share_to("signing-2", "xy", 2)) == "not_a_member"
     two = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
-    assert refusal_code(vault, "c", two) == "not_a_member"
+    assert proposal_refusal(vault, "c", two) == "not_a_member"
 
 
 def test_documents_that_do_not_belong_to_the_type(vault: VaultHistory, tmp_path: Path) -> None:
     text = vault.policy.encode().decode()
-    assert refusal_code(vault, "a", vault.refresh(), new_policy=text) == "unexpected_document"
+    assert proposal_refusal(vault, "a", vault.refresh(), new_policy=text) == "unexpected_document"
     other = VaultHistory(tmp_path / "v", "ab")
     try:
         manifest = other.manifest("g", "ab", 2, "main", 1).encode().decode()
-        code = refusal(lambda: other.judge("a", other.key_gen("ab"), source_manifest=manifest))
+        code = refusal_code(
+            RefusalError, lambda: other.judge("a", other.key_gen("ab"), source_manifest=manifest)
+        )
         assert code == "unexpected_document"
     finally:
         other.close()
@@ -497,7 +505,7 @@ def test_r26_a_holder_that_missed_a_set_is_shown_what_is_retired(vault: VaultHis
     vault.run(vault.refresh(), "ab", unseen="a")
     proposal = vault.recover_into("main-2", "axy", 2)
     without = tuple(each.encode() for each in vault.certificates[:-1])
-    assert refusal_code(vault, "a", proposal, certificates=without) == "bad_retires"
+    assert proposal_refusal(vault, "a", proposal, certificates=without) == "bad_retires"
     assert vault.judge("a", proposal).voter
 
 
@@ -511,10 +519,10 @@ def test_r26_no_set_of_another_group_passes_for_the_retired_one(vault: VaultHist
         return asked.but(retires=(RetiredSets(MAIN, 2, theirs.hash()),))
 
     a.store.anchors.trust(theirs, VAULT, a.data_key, group_id=SIGNING)
-    assert refusal_code(vault, "a", proposal()) == "bad_retires"
+    assert proposal_refusal(vault, "a", proposal()) == "bad_retires"
     # Node b does not know whose it is, but which set Main has of that epoch.
     vault.run(vault.refresh(), "ab")
-    assert refusal_code(vault, "b", proposal()) == "bad_retires"
+    assert proposal_refusal(vault, "b", proposal()) == "bad_retires"
 
 
 def test_r26_a_vault_that_has_a_key_gets_no_other(vault: VaultHistory) -> None:
@@ -523,5 +531,5 @@ def test_r26_a_vault_that_has_a_key_gets_no_other(vault: VaultHistory) -> None:
     manifest = replace(again.manifest, group_id="main-2")
     other = again.with_manifest(manifest)
     other = other.but(target=replace(fresh, manifest_hash=manifest.hash()))
-    assert refusal_code(vault, "a", other) == "vault_has_key"
+    assert proposal_refusal(vault, "a", other) == "vault_has_key"
     assert other.intent.vault_id == VAULT

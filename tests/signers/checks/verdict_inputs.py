@@ -15,7 +15,8 @@ from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import ASK, OPERATOR, PEER, RequestRecord
 from signers.store.tables.signed_requests import SignedRequestRecord
 from tests.chains.evm_builders import ETH, PAYEE, transaction
-from tests.signers.vault_history import DAY, Member, now_ms
+from tests.signers.builders import now_ms
+from tests.signers.vault_history import DAY, Member
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import EXPECTED, GROUPS, VAULT, approval, card, intent, policy, rosters
 from wire.intents.intent import REQUEST_TYPES, Intent

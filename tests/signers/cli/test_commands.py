@@ -405,7 +405,7 @@ def test_run_serves_until_stopped_and_only_once_per_folder(folder: Path, number:
         store.close()
         process = subprocess.Popen(command(folder, "run"), cwd=ROOT, stderr=subprocess.PIPE, text=True)
         try:
-            wait_for(lambda: bool(seen))
+            wait_for(lambda: bool(seen), seconds=20)
             assert int((folder / "node.pid").read_text()) == process.pid
             second = subprocess.run(
                 command(folder, "run"), cwd=ROOT, capture_output=True, text=True, timeout=30, check=False

@@ -85,7 +85,7 @@ def test_the_lines_of_the_units_run_and_back_up_a_node(folder: Path) -> None:
         # Somewhere else, with nothing of this shell's: as systemd starts it.
         node = subprocess.Popen(command(to / UNITS[2]), cwd="/", env={"PATH": os.environ["PATH"]})
         try:
-            wait_for(lambda: bool(seen), 60)
+            wait_for(lambda: bool(seen), seconds=60)
             backup = subprocess.run(
                 command(to / UNITS[0]), cwd="/", env={}, capture_output=True, text=True, check=False
             )

@@ -5,22 +5,13 @@ Its browser and its systemctl are scripts that only record their arguments.
 
 import os
 import subprocess
-import time
 
 from quickstart.processes import ROOT, python_command
 from tests.services.server import free_port
+from tests.waiting import wait_for
 
 _PATIENCE_S = 120
 _EXAMPLE_PASSWORD = "quorate-backup-7GQ2-M0XD-94KT-HB1W-ZE5R-C8NA-3VJ6"
-
-
-def wait_for(probe):
-    """Poll until `probe` returns something true, and return that."""
-    deadline = time.monotonic() + _PATIENCE_S
-    while not (result := probe()):
-        assert time.monotonic() < deadline, "waited too long"
-        time.sleep(0.1)
-    return result
 
 
 def take_password(page):
@@ -60,7 +51,7 @@ class Computer:
         """Start the app as a double click does, and return the address that it gives to the browser."""
         before = len(self.calls("browser"))
         self.run(python_command("-m", "signers", "app", "--port", str(self.port)))
-        return wait_for(lambda: self.calls("browser")[before:])[0]
+        return wait_for(lambda: self.calls("browser")[before:], "the browser", _PATIENCE_S)[0]
 
     def close(self):
         """Cut the power."""

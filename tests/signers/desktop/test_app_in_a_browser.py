@@ -11,8 +11,9 @@ from signers.backups.password import generate_password
 from signers.store.engine import encryption
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
-from tests.signers.desktop.computer import Computer, take_password, wait_for
+from tests.signers.desktop.computer import Computer, take_password
 from tests.signers.http_server import enrolment_handler, reply, server
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.story]
 
@@ -52,7 +53,7 @@ def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coord
     assert not computer.state.exists()
     join(at, f"{coordinator}/#node=code")
     see(at, "You have joined")
-    wait_for(lambda: "Your node is offline" in at.page.reload().text())
+    wait_for(lambda: "Your node is offline" in at.page.reload().text(), seconds=120)
     at.keep_all("app-passkey")
     press(at, "Skip")
     see(at, "Set up notifications")
@@ -74,7 +75,7 @@ def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coord
     assert computer.calls("systemctl") == [f"--user enable {unit.name}"]
     computer.run(shlex.split(re.search(r"ExecStart=(.*)", unit.read_text())[1]))
     log = computer.state.with_suffix(".app") / "app.log"
-    wait_for(lambda: log.read_text().count("event=started") == 2)
+    wait_for(lambda: log.read_text().count("event=started") == 2, seconds=120)
     at.page.goto(f"{at.origin}/app")
     see(at, "starts when you log in")
     at.keep_all("app-this-computer")
@@ -122,7 +123,9 @@ def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coo
         see(at, result)
     press(at, "Skip")
     see(at, "No requests are waiting")
-    (automatic,) = wait_for(lambda: list(computer.state.with_suffix(".backups").glob("*.quorate")))
+    (automatic,) = wait_for(
+        lambda: list(computer.state.with_suffix(".backups").glob("*.quorate")), seconds=120
+    )
     assert list(backup_restore.verify_backup(file_format.read(automatic), secret).sets()) == list(
         original.sets()
     )

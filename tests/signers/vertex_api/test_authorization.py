@@ -75,7 +75,7 @@ VALUES: dict[str, Any] = {
 }
 
 
-def refusal(api: VertexApp, endpoint: VertexEndpoint, api_key: str, key_id: str) -> dict[str, str]:
+def error_body(api: VertexApp, endpoint: VertexEndpoint, api_key: str, key_id: str) -> dict[str, str]:
     """How the call is refused, {} where it is not; a batch says it of each part."""
     values = VALUES | {"key_id": key_id}
     if endpoint.scheme:
@@ -125,7 +125,7 @@ def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
     for endpoint in api.endpoints:
         usual = {"admin"} if endpoint.path.startswith("/admin/") else {"user"}
         for kind, key in keys.items():
-            refused = refusal(api, endpoint, key, "none").get("err_type")
+            refused = error_body(api, endpoint, key, "none").get("err_type")
             opened = refused not in ("access_denied", "you_have_to_be_admin")
             assert opened == (kind in OPENED_BY.get(endpoint.path, usual)), (endpoint.path, kind)
 
@@ -144,7 +144,7 @@ def test_every_call_needs_its_right(service: VertexService) -> None:
         key = keys.update(key, share=keys.seal(key, "share", share.encode()))
         keys.activate(key, run.certificate)
         right = RIGHT_FOR[suffix(endpoint)]
-        refused = refusal(api, endpoint, without.get(right, nothing), key.key_id).get("err_msg", "")
+        refused = error_body(api, endpoint, without.get(right, nothing), key.key_id).get("err_msg", "")
         assert refused.startswith("This API key does not have the") == bool(right), (endpoint.path, refused)
         assert not right or refused.endswith(f"`{right}` right."), (endpoint.path, refused)
 
@@ -176,7 +176,7 @@ def test_keys_of_others_are_refused_in_the_words_for_none(service: VertexService
         other_scheme = "ed25519" if endpoint.scheme.name == "ecdsa" else "ecdsa"
         foreign = service.keys.create(endpoint.scheme.name, ann, 0).key_id
         own = service.keys.create(other_scheme, bob, 0).key_id
-        answers = [refusal(api, endpoint, bobs, key_id) for key_id in ("none", foreign, own)]
+        answers = [error_body(api, endpoint, bobs, key_id) for key_id in ("none", foreign, own)]
         assert answers[0]["err_type"] == "key_id_not_exists", (endpoint.path, answers[0])
         assert answers == [answers[0]] * 3, endpoint.path
         asked += 1

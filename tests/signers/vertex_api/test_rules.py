@@ -327,8 +327,8 @@ def test_a_key_that_may_only_sign_neither_takes_a_share_out_nor_destroys_it(tmp_
         ("/ecdsa/delete-key-share/{key_id}", key, ""),
     ):
         endpoint = next(each for each in api.endpoints if each.path == path)
-        assert refusal(api, endpoint, given, signs) == "policy_validation_failed"
-        assert refusal(api, endpoint, given, all_rights) == otherwise
+        assert error_type(api, endpoint, given, signs) == "policy_validation_failed"
+        assert error_type(api, endpoint, given, all_rights) == otherwise
     service.database.close()
 
 
@@ -346,7 +346,7 @@ def test_r25_a_key_is_superseded_once_its_successor_is_usable(tmp_path: Path) ->
     service.database.close()
 
 
-def refusal(api: VertexApp, endpoint: VertexEndpoint, given: dict[str, Any], key: str) -> str:
+def error_type(api: VertexApp, endpoint: VertexEndpoint, given: dict[str, Any], key: str) -> str:
     """The type of the error that a call gets, "" for none."""
     try:
         api._dispatch(endpoint, given, key, wait=True)

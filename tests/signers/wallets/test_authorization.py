@@ -22,6 +22,7 @@ from signers.wallets.device import DeviceParams, WalletDevice
 from signers.wallets.records import WalletRecords
 from signers.wallets.rules import load_rules
 from signers.wallets.sync_messages import WalletCeremonyRequest
+from tests.refusals import refusal_code
 from tests.signers.wallets.sample_rules import ENVIRONMENT, KEY, SET, STRANGER, WALLET, rules_text
 from wire.wallets.wallet_order import DOMAIN, RoomInvitation, WalletOperation, WalletOrder
 
@@ -185,7 +186,7 @@ def phone(tmp_path: Path, messages_shown: list[str]) -> tuple[LyingCoordinator, 
     return site, WalletDevice(keys, site, 1, messages_shown.append)
 
 
-def refusal_code(
+def join_refusal(
     phone: tuple[LyingCoordinator, WalletDevice],
     wanted: WalletOrder | str,
     wish: DeviceParams,
@@ -196,20 +197,18 @@ def refusal_code(
         RoomInvitation(wanted, server_ids).encode().decode() if isinstance(wanted, WalletOrder) else wanted
     )
     room = wanted.room_id if isinstance(wanted, WalletOrder) else "room"
-    with pytest.raises(NodeError) as found:
-        device.join(room, wish)
-    return found.value.code
+    return refusal_code(NodeError, device.join, room, wish)
 
 
 def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
-    assert refusal_code(phone, sign_order("all my money"), DeviceParams()) == "message_missing"
-    assert refusal_code(phone, sign_order("all my money"), DeviceParams("hello")) == "other_message"
+    assert join_refusal(phone, sign_order("all my money"), DeviceParams()) == "message_missing"
+    assert join_refusal(phone, sign_order("all my money"), DeviceParams("hello")) == "other_message"
     assert (
-        refusal_code(phone, sign_order("ab" * 32, formatted=True), DeviceParams("ab" * 32)) == "other_message"
+        join_refusal(phone, sign_order("ab" * 32, formatted=True), DeviceParams("ab" * 32)) == "other_message"
     )
-    assert refusal_code(phone, order(), DeviceParams("hello")) == "other_purpose"
-    assert refusal_code(phone, "", DeviceParams()) == "no_invitation"
-    assert refusal_code(phone, "{}", DeviceParams()) == "bad_invitation"
+    assert join_refusal(phone, order(), DeviceParams("hello")) == "other_purpose"
+    assert join_refusal(phone, "", DeviceParams()) == "no_invitation"
+    assert join_refusal(phone, "{}", DeviceParams()) == "bad_invitation"
 
 
 def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
@@ -217,14 +216,14 @@ def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordin
     _, device = phone
     (own,) = device.create_parties(1)
     crowd = order(WalletOperation.CREATE, client_ids=(own, "site 1"), server_shares=1)
-    assert refusal_code(phone, crowd, DeviceParams(), "site 2") == "too_many_others"
+    assert join_refusal(phone, crowd, DeviceParams(), "site 2") == "too_many_others"
     crowd = order(WalletOperation.CREATE, client_ids=(own,), server_shares=1)
-    assert refusal_code(phone, crowd, DeviceParams(), "site 1", "site 2") == "too_many_others"
+    assert join_refusal(phone, crowd, DeviceParams(), "site 1", "site 2") == "too_many_others"
     # With the user's word for the other device it goes on, and finds no relay here.
     mine = order(WalletOperation.CREATE, client_ids=(own, "laptop"), server_shares=1)
-    assert refusal_code(phone, mine, DeviceParams(own=("laptop",)), "server") == "timed_out"
+    assert join_refusal(phone, mine, DeviceParams(own=("laptop",)), "server") == "timed_out"
     assert (
-        refusal_code(phone, order(WalletOperation.CREATE, client_ids=("site 1",)), DeviceParams(), "site 2")
+        join_refusal(phone, order(WalletOperation.CREATE, client_ids=("site 1",)), DeviceParams(), "site 2")
         == "not_invited"
     )
 
@@ -236,11 +235,11 @@ def test_the_device_shows_the_address_before_a_key_comes_in(
     wish = DeviceParams(
         private_key="xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8"
     )
-    assert (refusal_code(phone, wanted, wish), messages_shown) == ("bad_private_key", [])
-    assert refusal_code(phone, wanted, DeviceParams(private_key=f"{1:064x}")) == "not_invited"
+    assert (join_refusal(phone, wanted, wish), messages_shown) == ("bad_private_key", [])
+    assert join_refusal(phone, wanted, DeviceParams(private_key=f"{1:064x}")) == "not_invited"
     assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in messages_shown[0]
 
 
 def test_an_export_is_for_this_device_and_asked_for(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
     wanted = order(WalletOperation.EXPORT, recipient="site")
-    assert refusal_code(phone, wanted, DeviceParams(export=True)) == "no_share"
+    assert join_refusal(phone, wanted, DeviceParams(export=True)) == "no_share"

@@ -2,9 +2,12 @@
 
 import re
 import threading
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection, HTTPResponse
 from urllib.parse import urlencode
+
+import pytest
 
 from signers.web.app import PageApp
 from signers.web.server import PageServer
@@ -66,3 +69,10 @@ class Browser:
         text = response.read().decode()
         connection.close()
         return response, text
+
+
+@pytest.fixture
+def browser(world: World) -> Iterator[Browser]:
+    made = Browser(world)
+    yield made
+    made.close()

@@ -5,7 +5,6 @@ A13).
 import re
 import signal
 import subprocess
-from collections.abc import Iterator
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlencode
@@ -18,17 +17,12 @@ from signers.workflow import request_status
 from tests.signers.cli.running import run_ok
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import own_decision
-from tests.signers.web.page_client import Browser, hidden_fields
+from tests.signers.web.page_client import Browser, browser, hidden_fields
 from tests.signers.world import World
 
+__all__ = ["browser"]
+
 HOSTILE = "<script>alert(1)</script>\u202e\u202dlive evil p\u0430yment"
-
-
-@pytest.fixture
-def browser(world: World) -> Iterator[Browser]:
-    made = Browser(world)
-    yield made
-    made.close()
 
 
 @pytest.fixture

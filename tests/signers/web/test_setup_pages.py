@@ -1,27 +1,19 @@
 """Tests of a node's setup pages: pins of other holders, passkeys and notifications (R5, R7, R33)."""
 
 import json
-from collections.abc import Iterator
 from contextlib import closing
 from urllib.parse import quote
-
-import pytest
 
 from signers.store.identity import NodeIdentity
 from signers.web import sessions
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply
 from tests.signers.http_server import peers, reply, server
-from tests.signers.web.page_client import Browser, hidden_fields
+from tests.signers.web.page_client import Browser, browser, hidden_fields
 from tests.signers.world import World
 from wire.holders.fingerprint import grouped_code
 
-
-@pytest.fixture
-def browser(world: World) -> Iterator[Browser]:
-    made = Browser(world)
-    yield made
-    made.close()
+__all__ = ["browser"]
 
 
 def test_r5_only_a_node_whose_fingerprint_was_shown_is_pinned(world: World, browser: Browser) -> None:

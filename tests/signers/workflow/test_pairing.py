@@ -14,6 +14,7 @@ from signers.errors import NodeError
 from signers.workflow import pairing
 from signers.workflow.node import SignerNode
 from signers.workflow.pairing import PairingRun
+from tests.refusals import refusal_code
 from tests.signers.builders import DAY
 from tests.signers.fake_coordinator import MailboxTransport
 from tests.signers.pairing_relay import (
@@ -44,12 +45,6 @@ def run_to_code(world, *others, **options):
     run = PairingRun(world.nodes["a"], propose(world, *others, **options))
     run.advance()
     return run
-
-
-def refusal(action, *arguments, **options):
-    with pytest.raises(NodeError) as caught:
-        action(*arguments, **options)
-    return caught.value.code
 
 
 def pinned(world):
@@ -109,15 +104,15 @@ def test_r37_all_entries_are_pinned_at_once_and_existing_pins_stay(world):
     assert len(world.mailbox.setup_reports[world.node_id("a")].trusted) == 4
     assert set(before) < set(world.store("a").pins.all())
     assert world.store("a").vault_names.all() == {VAULT: "Our treasury"}
-    assert refusal(run.confirm, [2, 3, 4], 0, "Again", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, [2, 3, 4], 0, "Again", "ann") == "pairing_stopped"
 
 
 @pytest.mark.parametrize("ticked", [[], [2], [3], [1, 2, 3]])
 def test_r37_an_unclaimed_entry_ends_the_run_for_good(world, ticked):
     run = run_to_code(world, DORA, SERVICE)
-    assert refusal(run.confirm, ticked, 0, "Treasury", "ann") == "pairing_stopped"
-    assert refusal(run.confirm, [2, 3], 0, "Treasury", "ann") == "pairing_stopped"
-    assert refusal(run.advance) == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, ticked, 0, "Treasury", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, [2, 3], 0, "Treasury", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.advance) == "pairing_stopped"
     assert pinned(world) == {}
 
 
@@ -129,7 +124,7 @@ def test_r37_the_nonce_stays_secret_until_all_commitments_are_known(world):
     relay.sent[DORA.node_id] = PairingMessage(proposal.commitment(DORA.node_id, EARLY_NONCE))
     run.advance()
     assert (len(relay.sent[world.node_id("a")].nonce), run.code) == (32, "")
-    assert refusal(run.confirm, [2], 0, "Treasury", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, [2], 0, "Treasury", "ann") == "pairing_stopped"
 
 
 @pytest.mark.parametrize("attack", ["late nonce", "late commitment", "own slot", "reflection", "short list"])
@@ -149,7 +144,7 @@ def test_r37_an_altered_message_gives_no_code(world, attack):
             messages.pop()
 
     world.mailbox.pairing.tamper = tamper
-    assert refusal(run_to_code, world, DORA) == "pairing_stopped"
+    assert refusal_code(NodeError, run_to_code, world, DORA) == "pairing_stopped"
 
 
 def test_a_lost_response_neither_ends_the_run_nor_counts_twice(world):
@@ -158,7 +153,7 @@ def test_a_lost_response_neither_ends_the_run_nor_counts_twice(world):
             raise TransportError("unreachable", "lost")
 
     run, world.mailbox.pairing.tamper = PairingRun(world.nodes["a"], propose(world, DORA)), lose
-    assert {refusal(run.advance) for _ in range(12)} == {"unreachable"}
+    assert {refusal_code(NodeError, run.advance) for _ in range(12)} == {"unreachable"}
     world.mailbox.pairing.tamper = None
     run.advance()
     code, world.mailbox.pairing.tamper = run.code, lose
@@ -171,9 +166,9 @@ def test_r37_ten_runs_a_day_are_the_limit_also_after_a_restart_and_in_parallel(w
     assert len({run_to_code(world, DORA).code for _ in range(9)}) == 9
     parallel = PairingRun(world.restart("a"), propose(world, DORA))
     run_to_code(world, DORA)
-    assert refusal(parallel.advance) == "too_many_pairings"
+    assert refusal_code(NodeError, parallel.advance) == "too_many_pairings"
     assert world.mailbox.pairing.sent[world.node_id("a")].nonce == b""
-    assert refusal(PairingRun, world.nodes["a"], propose(world, DORA)) == "too_many_pairings"
+    assert refusal_code(NodeError, PairingRun, world.nodes["a"], propose(world, DORA)) == "too_many_pairings"
     let_time_pass(monkeypatch, DAY)
     assert run_to_code(world, DORA).code
 
@@ -184,7 +179,7 @@ def test_r37_a_code_expires_after_an_hour(world, monkeypatch):
     let_time_pass(monkeypatch, DAY // 24)
     run.advance()
     let_time_pass(monkeypatch, 1)
-    assert refusal(run.confirm, [2], 0, "Treasury", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, [2], 0, "Treasury", "ann") == "pairing_stopped"
 
 
 @pytest.mark.slow
@@ -217,18 +212,21 @@ def test_r37_a_list_needs_this_node_and_another_person(world):
         [DORA, stranger("E"), replace(own, kind="service")],
         [own, SERVICE],
     ):
-        assert refusal(PairingRun, node, with_entries(propose(world), *entries)) == "pairing_refused"
+        assert (
+            refusal_code(NodeError, PairingRun, node, with_entries(propose(world), *entries))
+            == "pairing_refused"
+        )
 
 
 def test_r37_a_service_signer_does_not_pair_even_if_it_is_listed_as_a_person(make_world):
     world = make_world("a", kinds={"a": "service"})
     proposal = with_entries(propose(world), replace(entry_of("a", world.card("a")), kind="api"), DORA)
-    assert refusal(PairingRun, world.nodes["a"], proposal) == "pairing_refused"
+    assert refusal_code(NodeError, PairingRun, world.nodes["a"], proposal) == "pairing_refused"
 
 
 def test_r1_service_signers_must_stay_below_the_threshold(world):
     others = DORA, SERVICE, stranger("Second", "service")
-    assert refusal(run_to_code, world, *others) == "service_has_threshold"
+    assert refusal_code(NodeError, run_to_code, world, *others) == "service_has_threshold"
     assert run_to_code(world, *others, threshold=3).code
 
 
@@ -246,7 +244,7 @@ def test_r37_pairing_restores_no_node_and_changes_no_kind(world, change, during_
     attempt = (
         (run.confirm, [2, 3], 0, "Treasury", "ann") if during_the_call else (run_to_code, world, *others)
     )
-    assert refusal(*attempt) == ("pin_mismatch" if change == "kind" else "revoked_node")
+    assert refusal_code(NodeError, *attempt) == ("pin_mismatch" if change == "kind" else "revoked_node")
     assert (pinned(world), store.vault_names.all()) == ({}, {})
 
 
@@ -260,7 +258,7 @@ def test_a_replacement_in_another_vault_does_not_block_nodes_that_are_already_tr
 def test_a_vault_cannot_take_the_name_of_another_and_the_name_can_be_corrected(world, name):
     world.store("a").vault_names.set("other", "Treasury")
     run = run_to_code(world, DORA)
-    assert refusal(run.confirm, [2], 0, name, "ann") == "bad_vault_name"
+    assert refusal_code(NodeError, run.confirm, [2], 0, name, "ann") == "bad_vault_name"
     assert pinned(world) == {}
     run.confirm([2], 0, "Payroll", "ann")
     world.store("a").vault_names.set(VAULT, "PAYROLL")
@@ -286,17 +284,17 @@ def test_r6_only_a_node_with_a_share_vouches(keyed, newcomer, key):
 @pytest.mark.parametrize("voucher", [0, 1, 3, 4], ids=["nobody", "itself", "service signer", "no entry"])
 def test_r6_an_anchor_needs_a_person_who_vouches(newcomer, key, voucher):
     run = run_to_code(newcomer, DORA, SERVICE, key=key)
-    assert refusal(run.confirm, [2, 3], voucher, "Treasury", "ann") == "pairing_stopped"
+    assert refusal_code(NodeError, run.confirm, [2, 3], voucher, "Treasury", "ann") == "pairing_stopped"
     assert (pinned(newcomer), newcomer.store("a").anchors.all()) == ({}, [])
 
 
 def test_r6_the_anchor_must_be_the_one_that_the_code_covers(newcomer):
-    assert refusal(run_to_code, newcomer, DORA, key=bytes(32)) == "bad_anchor"
+    assert refusal_code(NodeError, run_to_code, newcomer, DORA, key=bytes(32)) == "bad_anchor"
 
 
 @pytest.mark.parametrize("shown", [b"", bytes(32)])
 def test_r6_a_known_vault_cannot_be_shown_with_another_key_or_none(keyed, shown):
-    assert refusal(run_to_code, keyed, DORA, key=shown) == "anchor_known"
+    assert refusal_code(NodeError, run_to_code, keyed, DORA, key=shown) == "anchor_known"
 
 
 def test_r6_an_anchor_that_was_pinned_during_the_call_stays(keyed, newcomer, key):
@@ -313,7 +311,7 @@ def test_only_a_missing_endpoint_counts_as_no_proposals(world, monkeypatch):
     statuses = [503, 404]
     monkeypatch.setattr(MailboxTransport, "pairing_proposals", fail)
     assert pairing.fetch_proposals(world.nodes["a"]) == []
-    assert refusal(pairing.fetch_proposals, world.nodes["a"]) == "bad_answer"
+    assert refusal_code(NodeError, pairing.fetch_proposals, world.nodes["a"]) == "bad_answer"
 
 
 @pytest.mark.parametrize(

@@ -10,12 +10,14 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import CheckedRequest
+from signers.errors import RefusalError
 from signers.store.engine.cache import RevisionCache
 from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.shares import Quarantine
+from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import add_freeze
-from tests.signers.vault_history import MAIN, VAULT, VaultHistory, refusal
+from tests.signers.vault_history import MAIN, VAULT, VaultHistory
 
 pytestmark = pytest.mark.slow
 
@@ -61,7 +63,7 @@ def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: VaultHistor
         CHANGES[code](vault, command_line)
     finally:
         command_line.close()
-    assert refusal(lambda: vault.judge("a", proposal, **vars(documents))) == code
+    assert refusal_code(RefusalError, lambda: vault.judge("a", proposal, **vars(documents))) == code
 
 
 @pytest.mark.parametrize(
@@ -84,7 +86,7 @@ def test_r5_r6_r12_it_counts_for_signatures_too(vault: VaultHistory, code: str) 
     if code == "quarantined":
         assert not judge().by_code
     else:
-        assert refusal(judge) == code
+        assert refusal_code(RefusalError, judge) == code
 
 
 def test_nothing_is_kept_that_rests_on_what_was_taken_back(vault: VaultHistory) -> None:

@@ -4,6 +4,7 @@ import pytest
 from pytest_django import Settings
 
 from tests.fixture_cache import cached_setup
+from tests.tss.request_helpers import from_main
 from tests.tss.sign_requests import submit_refusal
 from tests.tss.simulation import SimulatedCoordinator, drive_ceremony, reload_request, submit_envelope
 from tss import services
@@ -28,10 +29,6 @@ def keyed(db: None) -> SimulatedCoordinator:
 @pytest.fixture
 def side_group(keyed: SimulatedCoordinator) -> Group:
     return keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-
-
-def from_main(site: SimulatedCoordinator) -> dict[str, str]:
-    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
 
 
 def time_out(ceremony: Ceremony, settings: Settings) -> TssRequest:

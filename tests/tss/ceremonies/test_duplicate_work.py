@@ -15,6 +15,7 @@ from django.db.models import F
 from django.utils import timezone
 
 from tests.tss.consistency import assert_records_agree
+from tests.tss.request_helpers import from_main
 from tests.tss.simulation import SimulatedCoordinator, closing_connection, drive_ceremony, reload_request
 from tss import job_queue, tasks
 from tss.ceremonies import certificates, driver, publish, startup, supervisor
@@ -83,7 +84,7 @@ def test_t03_drive_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
 def test_t03_sweep_task_twice_at_once(coordinator: SimulatedCoordinator) -> None:
     """It expires, and asks for the Refresh that is due, once."""
     for number in range(1, 1 + TIMES):
-        late = coordinator.request(coordinator.new_group(type="SigningGroup"), **_from_main(coordinator))
+        late = coordinator.request(coordinator.new_group(type="SigningGroup"), **from_main(coordinator))
         TssRequest.objects.filter(pk=late.pk).update(expires_at=timezone.now())
         Group.objects.filter(pk=coordinator.group.pk).update(
             refresh_every=timedelta(days=1), next_refresh_at=timezone.now()
@@ -152,10 +153,6 @@ def test_t04_worker_that_slept_past_its_turn_leaves_nothing(
     assert not sleeping
     assert transitions(ceremony.request, "Succeeded") == 1
     assert_records_agree(ceremony.request)
-
-
-def _from_main(site: SimulatedCoordinator) -> dict[str, str]:
-    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
 
 
 class Killed(BaseException):

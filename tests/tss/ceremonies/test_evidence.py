@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from foundation.audit.sequencer import current_rows
+from tests.refusals import refusal_code
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.ceremonies import evidence
 from tss.errors import ItemRefused
@@ -24,11 +25,10 @@ def evidence_item(ceremony: Ceremony, kind: str, first: bytes, second: bytes) ->
     return {"session_id": ceremony.session_id, "kind": kind, **pair}
 
 
-def refusal_code(signer: SimulatedSigner, value: dict[str, str]) -> str:
-    with pytest.raises(ItemRefused) as caught:
-        evidence.accept_evidence(node=signer.row, value=value)
+def evidence_refusal(signer: SimulatedSigner, value: dict[str, str]) -> str:
+    code = refusal_code(ItemRefused, evidence.accept_evidence, node=signer.row, value=value)
     assert not Evidence.objects.exists()
-    return caught.value.code
+    return code
 
 
 @pytest.mark.parametrize("round", range(4))
@@ -77,7 +77,7 @@ def test_n05_message_of_another_ceremony_is_no_evidence(
     alice.abort(ceremony, 0, code="restarted", message="the node was restarted")
     second = coordinator.started()
     own, replayed = alice.envelope(second, 0, b"hello"), bob.envelope(ceremony, 0, b"hello")
-    assert refusal_code(alice, evidence_item(second, "split_view", own, replayed)) == "no_evidence"
+    assert evidence_refusal(alice, evidence_item(second, "split_view", own, replayed)) == "no_evidence"
 
 
 def test_what_an_honest_sender_can_have_signed_is_no_evidence(
@@ -105,7 +105,7 @@ def test_what_an_honest_sender_can_have_signed_is_no_evidence(
         ("split_view", made(bob, 1, echo), made(stranger, 1, echo, session_id=b"\x07" * 32)),
     ]
     for kind, first, second in pairs:
-        assert refusal_code(alice, evidence_item(ceremony, kind, first, second)) == "no_evidence"
+        assert evidence_refusal(alice, evidence_item(ceremony, kind, first, second)) == "no_evidence"
     # Who makes such things up leaves one row a minute.
     assert current_rows().filter(act="denied").count() == 1
 
@@ -114,7 +114,7 @@ def test_only_participants_report(coordinator: SimulatedCoordinator, ceremony: C
     [outsider] = coordinator.join("Outsider")
     bob = coordinator.signers[1]
     pair = bob.envelope(ceremony, 0, b"one"), bob.envelope(ceremony, 0, b"two")
-    assert refusal_code(outsider, evidence_item(ceremony, "equivocation", *pair)) == "unknown_session"
+    assert evidence_refusal(outsider, evidence_item(ceremony, "equivocation", *pair)) == "unknown_session"
 
 
 def test_malformed_evidence(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
@@ -148,4 +148,4 @@ def test_n03_rounds_that_the_protocol_does_not_have_fill_no_table(
     alice = coordinator.signers[0]
     for round in (4, 255):
         pair = alice.envelope(ceremony, round, b"one"), alice.envelope(ceremony, round, b"two")
-        assert refusal_code(alice, evidence_item(ceremony, "equivocation", *pair)) == "no_evidence"
+        assert evidence_refusal(alice, evidence_item(ceremony, "equivocation", *pair)) == "no_evidence"

@@ -11,6 +11,7 @@ import pytest
 
 from foundation.audit.sequencer import current_rows
 from mpc.ecdsa_messages import SIGNED_SIZE
+from tests.refusals import refusal_code
 from tests.tss.simulation import (
     SimulatedCoordinator,
     SimulatedSigner,
@@ -31,12 +32,10 @@ def ceremony(coordinator: SimulatedCoordinator) -> Ceremony:
     return coordinator.started()
 
 
-def refusal_code(signer: SimulatedSigner, data: bytes) -> str:
+def envelope_refusal(signer: SimulatedSigner, data: bytes) -> str:
     before = Message.objects.count()
-    with pytest.raises((ItemRefused, EnvelopeError)) as caught:
-        submit_envelope(node=signer.row, data=data)
+    code = refusal_code((ItemRefused, EnvelopeError), submit_envelope, node=signer.row, data=data)
     assert Message.objects.count() == before
-    code: str = caught.value.code  # type: ignore[attr-defined]
     return code
 
 
@@ -50,27 +49,28 @@ def altered(data: bytes, **changes: Any) -> bytes:
 def test_1_wrong_signature(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     mallory = SimulatedSigner("Mallory", index=1)
-    assert refusal_code(alice, mallory.envelope(ceremony, 0, b"hello")) == "bad_signature"
+    assert envelope_refusal(alice, mallory.envelope(ceremony, 0, b"hello")) == "bad_signature"
     assert (
-        refusal_code(alice, altered(alice.envelope(ceremony, 0, b"hello"), body=b"other")) == "bad_signature"
+        envelope_refusal(alice, altered(alice.envelope(ceremony, 0, b"hello"), body=b"other"))
+        == "bad_signature"
     )
 
 
 def test_2_9_signer_outside_the_roster(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     outsider = SimulatedSigner("Outsider", index=1)
     outsider.enrol(coordinator.organisation)
-    assert refusal_code(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
+    assert envelope_refusal(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
 def test_3_altered_header_field(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
-    assert refusal_code(alice, altered(data, type=ABORT)) == "bad_signature"
-    assert refusal_code(alice, altered(data, round=1)) == "bad_signature"
-    assert refusal_code(alice, altered(data, recipient=2)) == "bad_signature"
-    assert refusal_code(alice, altered(data, protocol="keygen/2")) == "bad_signature"
-    assert refusal_code(alice, altered(data, sender=2)) == "foreign_sender"
-    assert refusal_code(alice, altered(data, session_id=bytes(32))) == "unknown_session"
+    assert envelope_refusal(alice, altered(data, type=ABORT)) == "bad_signature"
+    assert envelope_refusal(alice, altered(data, round=1)) == "bad_signature"
+    assert envelope_refusal(alice, altered(data, recipient=2)) == "bad_signature"
+    assert envelope_refusal(alice, altered(data, protocol="keygen/2")) == "bad_signature"
+    assert envelope_refusal(alice, altered(data, sender=2)) == "foreign_sender"
+    assert envelope_refusal(alice, altered(data, session_id=bytes(32))) == "unknown_session"
 
 
 def test_6_11_repeat_is_idempotent(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
@@ -113,9 +113,9 @@ def test_7_message_of_another_session(coordinator: SimulatedCoordinator, ceremon
     alice = coordinator.signers[0]
     old = alice.envelope(ceremony, 0, b"hello")
     Ceremony.objects.update(state="failed")
-    assert refusal_code(alice, old) == "closed"
+    assert envelope_refusal(alice, old) == "closed"
     assert (
-        refusal_code(alice, alice.envelope(ceremony, 0, b"hello", session_id=b"\x01" * 32))
+        envelope_refusal(alice, alice.envelope(ceremony, 0, b"hello", session_id=b"\x01" * 32))
         == "unknown_session"
     )
 
@@ -124,17 +124,19 @@ def test_7_message_of_another_protocol_or_round(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice = coordinator.signers[0]
-    assert refusal_code(alice, alice.envelope(ceremony, 0, b"x", protocol="reshare/1")) == "wrong_protocol"
-    assert refusal_code(alice, alice.envelope(ceremony, ceremony.rounds, b"x")) == "wrong_round"
-    assert refusal_code(alice, alice.envelope(ceremony, 0, b"x", recipient=2)) == "wrong_recipient"
+    assert (
+        envelope_refusal(alice, alice.envelope(ceremony, 0, b"x", protocol="reshare/1")) == "wrong_protocol"
+    )
+    assert envelope_refusal(alice, alice.envelope(ceremony, ceremony.rounds, b"x")) == "wrong_round"
+    assert envelope_refusal(alice, alice.envelope(ceremony, 0, b"x", recipient=2)) == "wrong_recipient"
 
 
 def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_in(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice, bob = coordinator.signers[:2]
-    assert refusal_code(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
-    assert refusal_code(bob, bob.envelope(ceremony, 0, b"hello", sender=1)) == "foreign_sender"
+    assert envelope_refusal(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
+    assert envelope_refusal(bob, bob.envelope(ceremony, 0, b"hello", sender=1)) == "foreign_sender"
     row = current_rows().get(act="denied")
     assert (row.actor, row.detail) == (
         f"node:{bob.node_id}",
@@ -146,8 +148,8 @@ def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_
 def test_8_reflected_message(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     """A node submits another node's message, and a message that is addressed to its own sender."""
     alice, bob = coordinator.signers[:2]
-    assert refusal_code(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
-    assert refusal_code(alice, alice.envelope(ceremony, 0, b"hello", recipient=1)) == "malformed"
+    assert envelope_refusal(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
+    assert envelope_refusal(alice, alice.envelope(ceremony, 0, b"hello", recipient=1)) == "malformed"
 
 
 def test_10_two_messages_in_one_slot_blame_the_sender(
@@ -155,7 +157,7 @@ def test_10_two_messages_in_one_slot_blame_the_sender(
 ) -> None:
     bob = coordinator.signers[1]
     bob.send(ceremony, 0, b"for Alice")
-    assert refusal_code(bob, bob.envelope(ceremony, 0, b"for Carol")) == "equivocation"
+    assert envelope_refusal(bob, bob.envelope(ceremony, 0, b"for Carol")) == "equivocation"
     stored = reload_request(ceremony.request)
     assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id])
     assert stored.state_reason == "Holder B signed two different messages for round 1"
@@ -193,8 +195,8 @@ def test_10_a_large_message_also_fills_its_slot_once_and_only_while_the_ceremony
     stored = [Envelope.parse(bytes(row.envelope)).body for row in Message.objects.all()]
     assert stored == [body] * len(coordinator.signers)
     assert Ceremony.objects.get().round == 1
-    assert refusal_code(bob, bob.envelope(ceremony, 0, body[::-1])) == "equivocation"
-    assert refusal_code(alice, alice.envelope(ceremony, 1, body)) == "closed"
+    assert envelope_refusal(bob, bob.envelope(ceremony, 0, body[::-1])) == "equivocation"
+    assert envelope_refusal(alice, alice.envelope(ceremony, 1, body)) == "closed"
 
 
 def test_11_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
@@ -207,17 +209,17 @@ def test_11_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, 
 def test_14_oversize(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     alice.send(ceremony, 0, bytes(MAX_BODY))
-    assert refusal_code(alice, bytes(MAX_ENVELOPE + 1)) == "too_large"
+    assert envelope_refusal(alice, bytes(MAX_ENVELOPE + 1)) == "too_large"
 
 
 def test_15_anything_but_the_one_encoding(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
-    assert refusal_code(alice, b"") == "malformed"
-    assert refusal_code(alice, data[:-1]) == "malformed"
-    assert refusal_code(alice, data + b"\x00") == "malformed"
-    assert refusal_code(alice, b"\x02" + data[1:]) == "unknown_version"
-    assert refusal_code(alice, data[:1] + b"\x07" + data[2:]) == "unknown_type"
+    assert envelope_refusal(alice, b"") == "malformed"
+    assert envelope_refusal(alice, data[:-1]) == "malformed"
+    assert envelope_refusal(alice, data + b"\x00") == "malformed"
+    assert envelope_refusal(alice, b"\x02" + data[1:]) == "unknown_version"
+    assert envelope_refusal(alice, data[:1] + b"\x07" + data[2:]) == "unknown_type"
 
 
 def test_roster_is_the_manifest_and_not_the_rows(
@@ -227,7 +229,7 @@ def test_roster_is_the_manifest_and_not_the_rows(
     outsider = SimulatedSigner("Outsider", index=3)
     outsider.enrol(coordinator.organisation)
     coordinator.group.holders.filter(index=3).update(node=outsider.row)
-    assert refusal_code(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
+    assert envelope_refusal(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
 def test_abort_ends_the_ceremony_in_the_leavers_words(

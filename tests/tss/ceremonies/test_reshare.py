@@ -4,6 +4,7 @@ import pytest
 
 from foundation.audit import services as audit
 from mpc.certificate import Certificate
+from tests.tss.request_helpers import from_main
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, drive_ceremony, reload_request
 from tss import proofs
 from tss.documents import get_dealing_context, parse_intent, parse_manifest
@@ -25,24 +26,20 @@ def share_keys(group: Group) -> dict[str, str]:
     return dict(rows.values_list("curve", "root_extended_public_key"))
 
 
-def from_main(site: SimulatedCoordinator, group: Group) -> dict[str, str]:
-    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
-
-
 def active_share_set(group: Group) -> ShareSet:
     return ShareSet.objects.get(group=group, active=True)
 
 
 def recovery_group(site: SimulatedCoordinator) -> Group:
     group = site.new_group(type="RecoveryGroup", signers=site.join("Vault E", "Vault F", "Vault G"))
-    site.succeeded(group, **from_main(site, group))
+    site.succeeded(group, **from_main(site))
     return group
 
 
 def test_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
     before = root_keys(keyed)
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-    ceremony = keyed.started(group, **from_main(keyed, group))
+    ceremony = keyed.started(group, **from_main(keyed))
     context = get_dealing_context(ceremony)
     # Two of the three Main holders deal, the two new ones receive, and all four sign.
     assert (len(ceremony.dealers), context.receivers, context.pure_dealers) == (2, 2, 2)
@@ -148,9 +145,9 @@ def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: Simulat
 
 def test_47_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-    waiting = keyed.request(group, **from_main(keyed, group))
+    waiting = keyed.request(group, **from_main(keyed))
     approved_group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk 2", "Server 2"))
-    approved = keyed.approved(approved_group, **from_main(keyed, approved_group))
+    approved = keyed.approved(approved_group, **from_main(keyed))
     keyed.succeeded(type="Refresh")
     for request in (waiting, approved):
         stored = reload_request(request)
@@ -196,7 +193,7 @@ class Defector(SimulatedSigner):
 
 def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-    ceremony = keyed.started(group, **from_main(keyed, group))
+    ceremony = keyed.started(group, **from_main(keyed))
     bad = next(each for each in keyed.signers if each.node_id == ceremony.dealers[0])
     turned = Defector(bad.name, bad.signing, bad.encryption, shares=bad.shares)
     keyed.signers[keyed.signers.index(bad)] = turned
@@ -217,7 +214,7 @@ def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
     source = recovery_group(keyed)
     keyed.succeeded(type="Refresh")
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
-    keyed.succeeded(side, **from_main(keyed, side))
+    keyed.succeeded(side, **from_main(keyed))
     request = keyed.request(type="Refresh")
     encoded = proofs.load_certificates_for([parse_intent(request.intent)])
     chain = [Certificate.parse(each) for each in encoded]

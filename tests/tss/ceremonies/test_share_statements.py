@@ -3,6 +3,7 @@
 import pytest
 
 from foundation.audit.sequencer import current_rows
+from tests.refusals import refusal_code
 from tests.tss.simulation import SimulatedCoordinator
 from tss.ceremonies import share_statements
 from tss.errors import ItemRefused
@@ -37,17 +38,16 @@ def test_later_statement_of_a_kind_changes_nothing(
 
 def test_r26_share_in_use_is_not_erased(keyed: SimulatedCoordinator, superseded_key_gen: Ceremony) -> None:
     current = Ceremony.objects.select_related("request").get(request__type="Refresh")
-    assert refusal_code(keyed, current, "erased") == "not_superseded"
-    assert refusal_code(keyed, current, "abandoned") == "activated"
+    assert statement_refusal(keyed, current, "erased") == "not_superseded"
+    assert statement_refusal(keyed, current, "abandoned") == "activated"
 
 
-def refusal_code(site: SimulatedCoordinator, ceremony: Ceremony, state: str, **changes: object) -> str:
+def statement_refusal(site: SimulatedCoordinator, ceremony: Ceremony, state: str, **changes: object) -> str:
     alice = site.signers[0]
     before = SetStatement.objects.count()
-    with pytest.raises(ItemRefused) as caught:
-        alice.state(ceremony, state, **changes)
+    code = refusal_code(ItemRefused, alice.state, ceremony, state, **changes)
     assert SetStatement.objects.count() == before
-    return caught.value.code
+    return code
 
 
 def test_r26_left_over_share_of_a_failed_attempt(keyed: SimulatedCoordinator) -> None:
@@ -57,7 +57,7 @@ def test_r26_left_over_share_of_a_failed_attempt(keyed: SimulatedCoordinator) ->
     keyed.play(failed, rounds=1)
     alice.receive(failed)
     keyed.signers[1].abort(failed, 2, code="operator", message="stopped")
-    assert refusal_code(keyed, failed, "erased") == "not_superseded"
+    assert statement_refusal(keyed, failed, "erased") == "not_superseded"
     keyed.succeeded(type="Refresh")
     alice.state(failed, "erased")
     assert SetStatement.objects.get().ceremony_id == failed.session_id
@@ -78,11 +78,11 @@ def test_statement_is_its_own_nodes_about_its_own_set(
     keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
 ) -> None:
     alice, bob, _ = keyed.signers
-    assert refusal_code(keyed, superseded_key_gen, "erased", epoch=2) == "other_set"
-    assert refusal_code(keyed, superseded_key_gen, "erased", group_id=str(keyed.vault.id)) == "other_set"
-    assert refusal_code(keyed, superseded_key_gen, "erased", vault_id=str(keyed.group.id)) == "other_set"
-    assert refusal_code(keyed, superseded_key_gen, "erased", session_id=bytes(32)) == "unknown_session"
-    assert refusal_code(keyed, superseded_key_gen, "erased", node_id=bob.node_id) == "foreign_node"
+    assert statement_refusal(keyed, superseded_key_gen, "erased", epoch=2) == "other_set"
+    assert statement_refusal(keyed, superseded_key_gen, "erased", group_id=str(keyed.vault.id)) == "other_set"
+    assert statement_refusal(keyed, superseded_key_gen, "erased", vault_id=str(keyed.group.id)) == "other_set"
+    assert statement_refusal(keyed, superseded_key_gen, "erased", session_id=bytes(32)) == "unknown_session"
+    assert statement_refusal(keyed, superseded_key_gen, "erased", node_id=bob.node_id) == "foreign_node"
     forged = {**alice.statement(superseded_key_gen, "erased"), "time": 7}
     with pytest.raises(ItemRefused) as caught:
         share_statements.accept_share_statement(node=alice.row, value=forged)

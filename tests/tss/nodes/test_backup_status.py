@@ -1,7 +1,6 @@
 """The backup status that nodes report and users see. The D06 warning appears before a backup is needed."""
 
 import re
-import time
 from datetime import timedelta
 
 import pytest
@@ -14,6 +13,7 @@ from django.utils.html import strip_tags
 from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
 from tests.quorate.dashboard.conftest import browser_of
+from tests.signers.builders import now_ms
 from tests.tss.node_api_client import sync
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner
@@ -28,10 +28,6 @@ DAY_MS = 24 * 3600 * 1000
 BACKUP_ACTS = ["node.backed_up", "node.drilled"]
 
 
-def now() -> int:
-    return time.time_ns() // 1_000_000
-
-
 def active_set_hash(group: Group) -> str:
     return ShareSet.objects.get(group=group, active=True).certificate_hash
 
@@ -42,7 +38,7 @@ def report_backup(
     """Send the node's next sync request with this backup status, however soon after the last."""
     throttle.reset()
     drill = None if drilled is None else {"time": drilled, "sets": hashes}
-    sync(signer, backups={"backup": {"time": made or now(), "sets": hashes}, "drill": drill})
+    sync(signer, backups={"backup": {"time": made or now_ms(), "sets": hashes}, "drill": drill})
 
 
 def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: SimulatedCoordinator) -> None:
@@ -62,7 +58,7 @@ def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Sim
 
 def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: SimulatedCoordinator) -> None:
     first, second, third = keyed.signers
-    made = now() - 9 * DAY_MS
+    made = now_ms() - 9 * DAY_MS
     before = active_set_hash(keyed.group)
     report_backup(first, [before], made=made, drilled=made)
     report_backup(second, [before], made=made)
@@ -88,7 +84,7 @@ def test_only_a_holder_can_say_so_and_only_of_sets_that_exist(keyed: SimulatedCo
 
 
 def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> None:
-    signer, made = keyed.signers[0], now()
+    signer, made = keyed.signers[0], now_ms()
     for _ in range(3):
         report_backup(signer, [active_set_hash(keyed.group)], made=made, drilled=made)
     acts = current_rows().filter(subject=f"node:{signer.node_id}", act__in=("node.backed_up", "node.drilled"))
@@ -98,7 +94,7 @@ def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> N
 def test_a_backup_from_the_future_is_none(keyed: SimulatedCoordinator) -> None:
     """A clock that ran ahead must not make it look fresh for years."""
     report_backup(
-        keyed.signers[0], [active_set_hash(keyed.group)], made=now() + DAY_MS, drilled=now() + DAY_MS
+        keyed.signers[0], [active_set_hash(keyed.group)], made=now_ms() + DAY_MS, drilled=now_ms() + DAY_MS
     )
     assert not ShareBackup.objects.exists()
 
@@ -113,7 +109,7 @@ def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: Simula
     assert page("nodes").count("1 share not backed up") == 3
     assert page("nodes").count("never tested") == 3
     for signer in keyed.signers:
-        report_backup(signer, [active_set_hash(keyed.group)], drilled=now())
+        report_backup(signer, [active_set_hash(keyed.group)], drilled=now_ms())
     assert "not backed up" not in page("nodes")
     assert "overdue" not in page("nodes")
     assert "never tested" not in page("nodes")
@@ -137,7 +133,7 @@ def test_the_page_of_nodes_tells_the_age_of_each_newest_backup(keyed: SimulatedC
         cells = re.findall(r'data-column="Last backup">(.+?)</td>', page)
         return sorted(" ".join(strip_tags(cell).replace("\xa0", " ").split()) for cell in cells)
 
-    before, first = now(), active_set_hash(keyed.group)
+    before, first = now_ms(), active_set_hash(keyed.group)
     report_backup(keyed.signers[0], [first], made=before - 9 * DAY_MS)
     report_backup(keyed.signers[0], [first], made=before - 3 * DAY_MS)
     report_backup(keyed.signers[1], [first], made=before - 5 * DAY_MS)
@@ -157,7 +153,7 @@ def test_metrics_say_what_is_missing(keyed: SimulatedCoordinator) -> None:
     assert (before["quorate_vaults yes"], before["quorate_vaults no"]) == (0, 1)
     assert (before["quorate_shares_without_backup"], before["quorate_drills_overdue"]) == (3, 3)
     for signer in keyed.signers[:2]:
-        report_backup(signer, [active_set_hash(keyed.group)], drilled=now())
+        report_backup(signer, [active_set_hash(keyed.group)], drilled=now_ms())
     after = figures()
     assert (after["quorate_vaults yes"], after["quorate_vaults no"]) == (1, 0)
     assert (after["quorate_shares_without_backup"], after["quorate_drills_overdue"]) == (1, 1)

@@ -8,7 +8,7 @@ from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
 from mpc.certificate import Certificate
 from mpc.succession import check_succession
-from tests.tss.request_helpers import replace_holder
+from tests.tss.request_helpers import active_set_hash, replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet
 from tss.nodes import sync_response
@@ -29,10 +29,6 @@ def certificates_sent(signer: SimulatedSigner, epochs: dict[str, int]) -> list[C
     for certificate, predecessor in zip(path[1:], path, strict=False):
         check_succession(certificate, predecessor)
     return path
-
-
-def active_set_hash(group: Group) -> bytes:
-    return bytes.fromhex(ShareSet.objects.get(group=group, active=True).certificate_hash)
 
 
 def test_n07_node_that_went_back_is_shown_the_set_in_use(keyed: SimulatedCoordinator) -> None:

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 LETTING = DEMO_POLICY.replace("demo = true", 'demo = true\nintroductions = ["*"]')
 
 
-def refusal_code(node: SignerNode, request: TssRequest) -> str:
+def stored_refusal(node: SignerNode, request: TssRequest) -> str:
     record = node.store.requests.get(request.digest)
     assert record is not None
     return record.code if record.verdict == REFUSED else ""
@@ -39,14 +39,14 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     request = site.ask("KeyGenFromKeyGroup", group, source_group_id=main)
     for _ in range(2):
         site.step(request)
-    assert [refusal_code(node, request) for node in (alice, bob, carol)] == ["unpinned_node"] * 3
+    assert [stored_refusal(node, request) for node in (alice, bob, carol)] == ["unpinned_node"] * 3
     # That a request names it makes nobody introduce it.
     assert not Introduction.objects.exists()
-    assert refusal_code(dave, request) == ""
+    assert stored_refusal(dave, request) == ""
     site.pin("Alice", "Dave")
     for _ in range(2):
         site.step(request)
-    assert [refusal_code(node, request) for node in (alice, bob, carol)] == [
+    assert [stored_refusal(node, request) for node in (alice, bob, carol)] == [
         "",
         "unpinned_node",
         "unpinned_node",

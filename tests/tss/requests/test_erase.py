@@ -20,6 +20,7 @@ from signers.store.tables.shares import ERASED, FINAL
 from signers.workflow import request_status as node_standing
 from tests import fixture_cache
 from tests.quorate.dashboard.conftest import browser_of
+from tests.refusals import refusal_code
 from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
@@ -122,13 +123,11 @@ def complete_undelivered(site: CoordinatorWithRealNodes, target: Group) -> Shown
     )
 
 
-def refusal_code(site: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
+def erasure_refusal(site: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
     node = site.nodes[name]
     assert not node.erase_handler.handle([shown])
     assert not any(each.erase_at for each in node.store.shares.all())
-    with pytest.raises(RefusalError) as caught:
-        node.checks.check_erasure(shown)
-    return caught.value.code
+    return refusal_code(RefusalError, node.checks.check_erasure, shown)
 
 
 def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> None:
@@ -209,33 +208,34 @@ def test_r16_a_hostile_coordinator_erases_nothing(coordinator, monkeypatch):
     documents, proof, intent = good.documents, good.proof, parse_intent(good.documents.intent)
     flipped = [proof[:at] + bytes([proof[at] ^ 1]) + proof[at + 1 :] for at in (40, 100)]
     for forged in (b"", proof[:65], proof + b"\0", other.proof, proof[:65] + other.proof[65:], *flipped):
-        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
+        assert erasure_refusal(coordinator, replace(good, proof=forged)) == "bad_key_proof"
 
     def shown(**changes) -> ShownErasure:
         return replace(good, documents=replace(documents, **changes))
 
     for decisions in ((), documents.decisions[:1], documents.decisions[:1] * 2, other.documents.decisions):
-        assert refusal_code(coordinator, shown(decisions=decisions)) == "missing_approval"
+        assert erasure_refusal(coordinator, shown(decisions=decisions)) == "missing_approval"
     theirs = parse_intent(other.documents.intent)
     moved = replace(intent, target=theirs.target, retires=theirs.retires).encode().decode()
     assert (
-        refusal_code(coordinator, shown(intent=moved, manifest=other.documents.manifest)) == "bad_key_proof"
+        erasure_refusal(coordinator, shown(intent=moved, manifest=other.documents.manifest))
+        == "bad_key_proof"
     )
-    assert refusal_code(coordinator, shown(manifest=other.documents.manifest)) == "manifest_hash_mismatch"
+    assert erasure_refusal(coordinator, shown(manifest=other.documents.manifest)) == "manifest_hash_mismatch"
     refresh = RequestDocuments.from_json(
         proofs.build_documents(coordinator.ask("Refresh", current_main_group(coordinator)))
     )
-    assert refusal_code(coordinator, ShownErasure(refresh, proof)) == "not_an_erase"
+    assert erasure_refusal(coordinator, ShownErasure(refresh, proof)) == "not_an_erase"
 
     erin = coordinator.nodes["Erin"]
     freeze = SignedFreeze(str(coordinator.vault.id), erin.store.card(), now_ms(), "").signed_by(
         erin.identity.sign
     )
     erin.store.freezes.add(freeze)
-    assert refusal_code(coordinator, good, "Erin") == "frozen"
+    assert erasure_refusal(coordinator, good, "Erin") == "frozen"
     assert coordinator.nodes["Dora"].checks.check_erasure(good)
     advance_node_clocks(monkeypatch, intent.expires - intent.not_before + PROOF_LIFETIME_MS)
-    assert refusal_code(coordinator, good) == "key_proof_expired"
+    assert erasure_refusal(coordinator, good) == "key_proof_expired"
 
 
 def test_r16_a_sign_request_does_not_give_the_proof(coordinator):
@@ -254,7 +254,7 @@ def test_r16_a_sign_request_does_not_give_the_proof(coordinator):
     )
     for each in signatures.serialize_signatures(request):
         forged = good.proof[:65] + bytes.fromhex(each["signature"])
-        assert refusal_code(coordinator, replace(good, proof=forged)) == "bad_key_proof"
+        assert erasure_refusal(coordinator, replace(good, proof=forged)) == "bad_key_proof"
     assert len(signatures.serialize_signatures(request)) == 2
 
 
@@ -266,10 +266,10 @@ def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordina
     transaction.savepoint_rollback(dump)
     promotion = coordinator.ask("RoleChange", group(), original_main="retired")
     coordinator.nodes["Dora"].sync_once(0)
-    assert refusal_code(coordinator, shown) == "may_be_main"
+    assert erasure_refusal(coordinator, shown) == "may_be_main"
     coordinator.run(promotion)
     coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
-    assert refusal_code(coordinator, shown) == "source_retired"
+    assert erasure_refusal(coordinator, shown) == "source_retired"
 
 
 @pytest.mark.story

@@ -10,6 +10,7 @@ from django.contrib.auth.models import User
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
+from tests.tss.request_helpers import request_error
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request, run_job
 from tss import job_queue, selectors, services, tasks
 from tss.documents import parse_intent, parse_manifest
@@ -25,14 +26,6 @@ from vaults.models import Group, Node
 from wire.policy.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.embedded
-
-
-def creation_error(site: SimulatedCoordinator, **changes: object) -> ServiceError:
-    before = TssRequest.objects.count()
-    with pytest.raises(ServiceError) as caught:
-        site.request(**changes)  # type: ignore[arg-type]
-    assert TssRequest.objects.count() == before
-    return caught.value
 
 
 def test_new_request(coordinator: SimulatedCoordinator) -> None:
@@ -79,7 +72,7 @@ def test_new_request(coordinator: SimulatedCoordinator) -> None:
 def test_bad_input_names_the_field(
     coordinator: SimulatedCoordinator, changes: dict[str, object], code: ErrorCode, field: str
 ) -> None:
-    error = creation_error(coordinator, **changes)
+    error = request_error(coordinator, **changes)
     assert (error.code, error.field) == (code, field)
 
 
@@ -87,17 +80,17 @@ def test_group_of_another_vault_is_unknown(coordinator: SimulatedCoordinator) ->
     other = vaults.create_vault(
         actor=coordinator.actor, organisation=coordinator.organisation, name="Other", type="Org-Controlled"
     )
-    assert creation_error(coordinator, vault=other).code is ErrorCode.NOT_FOUND
+    assert request_error(coordinator, vault=other).code is ErrorCode.NOT_FOUND
 
 
 def test_key_gen_needs_a_main_group(coordinator: SimulatedCoordinator) -> None:
     group = coordinator.new_group(type="SigningGroup")
-    assert creation_error(coordinator, group=group).code is ErrorCode.INVALID
+    assert request_error(coordinator, group=group).code is ErrorCode.INVALID
 
 
 def test_second_open_request_of_a_group(coordinator: SimulatedCoordinator) -> None:
     coordinator.request()
-    error = creation_error(coordinator)
+    error = request_error(coordinator)
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, "target_key_share_holder_group_id")
 
 
@@ -142,8 +135,8 @@ class _Clock:
 def test_vault_with_an_active_main_group(coordinator: SimulatedCoordinator) -> None:
     second = coordinator.new_group()
     Group.objects.filter(pk=coordinator.group.pk).update(status="Valid")
-    assert creation_error(coordinator, group=second).code is ErrorCode.WRONG_STATE
-    assert creation_error(coordinator).code is ErrorCode.WRONG_STATE
+    assert request_error(coordinator, group=second).code is ErrorCode.WRONG_STATE
+    assert request_error(coordinator).code is ErrorCode.WRONG_STATE
 
 
 def test_r14_requester_who_owns_every_holder(coordinator: SimulatedCoordinator) -> None:
@@ -153,7 +146,7 @@ def test_r14_requester_who_owns_every_holder(coordinator: SimulatedCoordinator) 
     )
     Node.objects.update(owner=alice)
     actor = Actor.of_member(alice)
-    assert creation_error(coordinator, actor=actor).code is ErrorCode.FORBIDDEN
+    assert request_error(coordinator, actor=actor).code is ErrorCode.FORBIDDEN
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(owner=None)
     assert coordinator.request(actor=actor).requester_member == alice
 
@@ -166,14 +159,14 @@ def test_r14_the_services_own_signer_is_no_other_person(coordinator: SimulatedCo
     Node.objects.update(owner=alice)
     service = coordinator.signers[0].node_id
     Node.objects.filter(pk=service).update(owner=None, organisation=None, kind="Cobo")
-    assert creation_error(coordinator, actor=Actor.of_member(alice)).code is ErrorCode.FORBIDDEN
+    assert request_error(coordinator, actor=Actor.of_member(alice)).code is ErrorCode.FORBIDDEN
     assert coordinator.request().id
 
 
 def test_service_signer_that_was_disabled(coordinator: SimulatedCoordinator) -> None:
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(organisation=None, kind="Cobo")
     vaults.set_service_signer(actor=SYSTEM, organisation=coordinator.organisation, enabled=False)
-    assert creation_error(coordinator).code is ErrorCode.FORBIDDEN
+    assert request_error(coordinator).code is ErrorCode.FORBIDDEN
     vaults.set_service_signer(actor=SYSTEM, organisation=coordinator.organisation, enabled=True)
     assert coordinator.request().id
 

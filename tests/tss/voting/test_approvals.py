@@ -10,6 +10,7 @@ from django.utils import timezone
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
 from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
+from tests.tss.voting.refused_decisions import decision_refusal
 from tss import job_queue
 from tss.errors import ItemRefused
 from tss.job_queue import JobKind
@@ -19,19 +20,6 @@ from tss.voting import node_decisions
 from wire.codec.fields import WireError
 
 pytestmark = pytest.mark.embedded
-
-
-def refusal_code(site: SimulatedCoordinator, signer: SimulatedSigner, value: dict[str, Any]) -> str:
-    """Return the error code for the decision, after checking that nothing changed."""
-    before = (Approval.objects.count(), RequestEvent.objects.count(), TssRequest.objects.get().version)
-    with pytest.raises(ItemRefused) as caught:
-        submit_decision(node=signer.row, value=value)
-    assert (
-        Approval.objects.count(),
-        RequestEvent.objects.count(),
-        TssRequest.objects.get().version,
-    ) == before
-    return caught.value.code
 
 
 def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:
@@ -68,9 +56,9 @@ def test_second_different_decision_is_refused(coordinator: SimulatedCoordinator)
     request = coordinator.request()
     alice = coordinator.signers[0]
     alice.decide(request)
-    assert refusal_code(coordinator, alice, alice.decision(request, "reject")) == "already_decided"
+    assert decision_refusal(alice, alice.decision(request, "reject")) == "already_decided"
     later = alice.decision(request, time=milliseconds(request.created_at) + 2)
-    assert refusal_code(coordinator, alice, later) == "already_decided"
+    assert decision_refusal(alice, later) == "already_decided"
 
 
 def test_an_approval_and_its_withdrawal_in_one_call(coordinator: SimulatedCoordinator) -> None:
@@ -91,10 +79,7 @@ def test_one_rejection_ends_the_request(coordinator: SimulatedCoordinator) -> No
     coordinator.signers[1].decide(request, "reject", reason="not today", time=time)
     stored = reload_request(request)
     assert (stored.state, stored.state_reason) == ("Rejected", "rejected by Holder B: not today")
-    assert (
-        refusal_code(coordinator, coordinator.signers[2], coordinator.signers[2].decision(request))
-        == "closed"
-    )
+    assert decision_refusal(coordinator.signers[2], coordinator.signers[2].decision(request)) == "closed"
     assert job_queue.count_open_jobs() == 0
 
 
@@ -103,7 +88,7 @@ def test_r9_forged_signature_is_refused_and_audited(coordinator: SimulatedCoordi
     alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory")
     forged = mallory.decision(request, node_id=alice.node_id)
     audited = current_rows().count()
-    assert refusal_code(coordinator, alice, forged) == "bad_signature"
+    assert decision_refusal(alice, forged) == "bad_signature"
     assert current_rows().count() == audited + 1
     assert current_rows().order_by("-sequence")[0].act == "denied"
 
@@ -133,16 +118,13 @@ def test_node_key_swapped_at_the_coordinator_does_not_count(coordinator: Simulat
     row.signing_key = bytes(mallory.signing.verify_key).hex()
     row.holder_card = mallory.card.to_json()
     row.save()
-    assert (
-        refusal_code(coordinator, alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
-    )
+    assert decision_refusal(alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
 
 
 def test_decision_of_another_holder_is_refused(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     assert (
-        refusal_code(coordinator, coordinator.signers[0], coordinator.signers[1].decision(request))
-        == "foreign_node"
+        decision_refusal(coordinator.signers[0], coordinator.signers[1].decision(request)) == "foreign_node"
     )
 
 
@@ -150,16 +132,14 @@ def test_node_outside_the_group_learns_nothing(coordinator: SimulatedCoordinator
     request = coordinator.request()
     outsider = SimulatedSigner("Outsider")
     outsider.enrol(coordinator.organisation)
-    assert refusal_code(coordinator, outsider, outsider.decision(request)) == "unknown_digest"
-    assert (
-        refusal_code(coordinator, outsider, outsider.decision(request, digest=bytes(32))) == "unknown_digest"
-    )
+    assert decision_refusal(outsider, outsider.decision(request)) == "unknown_digest"
+    assert decision_refusal(outsider, outsider.decision(request, digest=bytes(32))) == "unknown_digest"
 
 
 def test_wrong_digest_is_refused(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
-    assert refusal_code(coordinator, alice, alice.decision(request, digest=bytes(32))) == "unknown_digest"
+    assert decision_refusal(alice, alice.decision(request, digest=bytes(32))) == "unknown_digest"
 
 
 def test_approval_after_expiry_expires_the_request(coordinator: SimulatedCoordinator) -> None:
@@ -177,7 +157,7 @@ def test_time_outside_the_request(coordinator: SimulatedCoordinator, shift: int)
     request = coordinator.request()
     alice = coordinator.signers[0]
     time = milliseconds(request.created_at) + shift
-    assert refusal_code(coordinator, alice, alice.decision(request, time=time)) == "bad_time"
+    assert decision_refusal(alice, alice.decision(request, time=time)) == "bad_time"
 
 
 @pytest.mark.parametrize("shift", [-60_000, 60_000], ids=["slow", "fast"])
@@ -238,10 +218,7 @@ def test_changing_refusals_do_not_fill_the_log(coordinator: SimulatedCoordinator
     # Denials of one node are rationed as well.
     mallory = SimulatedSigner("Mallory")
     for _ in range(3):
-        assert (
-            refusal_code(coordinator, alice, mallory.decision(request, node_id=alice.node_id))
-            == "bad_signature"
-        )
+        assert decision_refusal(alice, mallory.decision(request, node_id=alice.node_id)) == "bad_signature"
     assert current_rows().count() == audited + 21
 
 

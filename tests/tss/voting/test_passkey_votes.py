@@ -12,6 +12,7 @@ from foundation.audit.sequencer import current_rows
 from foundation.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.quorate.accounts.authenticator import PRESENT, Authenticator
+from tests.refusals import refusal_code
 from tests.tss.node_api_client import non_empty_fields, sync
 from tests.tss.request_helpers import assign_nodes, create_member, sync_response_for
 from tests.tss.simulation import (
@@ -50,13 +51,12 @@ def keyed(coordinator: SimulatedCoordinator) -> SimulatedCoordinator:
     return coordinator
 
 
-def refusal_code(signer: SimulatedSigner, value: dict[str, Any]) -> str:
+def vote_refusal(signer: SimulatedSigner, value: dict[str, Any]) -> str:
     """Return the error code for the vote, after checking that it was not stored."""
     before = Approval.objects.count()
-    with pytest.raises(ItemRefused) as caught:
-        signer.hand_in_vote(value)
+    code = refusal_code(ItemRefused, signer.hand_in_vote, value)
     assert Approval.objects.count() == before
-    return caught.value.code
+    return code
 
 
 def approved_by(request: TssRequest) -> list[str]:
@@ -156,7 +156,7 @@ def test_p02_a_vote_for_another_request_is_refused_and_raises_an_alarm(
     request, other = coordinator.request(), coordinator.request(coordinator.new_group())
     alice = coordinator.signers[0]
     moved = replace(alice.passkey_vote(request), digest=bytes.fromhex(other.digest))
-    assert refusal_code(alice, moved.to_json()) == "digest_mismatch"
+    assert vote_refusal(alice, moved.to_json()) == "digest_mismatch"
     row = current_rows().order_by("-sequence")[0]
     assert row.act == "alarm"
     assert request.id in row.detail
@@ -171,16 +171,16 @@ def test_p03_a_holder_votes_once_whatever_the_device(coordinator: SimulatedCoord
     request = coordinator.request()
     alice.touch(request)
     vote = alice.passkey_vote(request, by=second)
-    assert refusal_code(alice, vote.to_json()) == "already_decided"
-    assert refusal_code(alice, alice.passkey_vote(request, "reject").to_json()) == "already_decided"
+    assert vote_refusal(alice, vote.to_json()) == "already_decided"
+    assert vote_refusal(alice, alice.passkey_vote(request, "reject").to_json()) == "already_decided"
 
 
 def test_p05_after_the_expiry_nothing_counts(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     vote = alice.passkey_vote(request, time=10**15)
-    assert refusal_code(alice, vote.to_json()) == "passkey_out_of_time"
+    assert vote_refusal(alice, vote.to_json()) == "passkey_out_of_time"
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
-    assert refusal_code(alice, alice.passkey_vote(request).to_json()) == "closed"
+    assert vote_refusal(alice, alice.passkey_vote(request).to_json()) == "closed"
     assert reload_request(request).state == "Expired"
 
 
@@ -188,9 +188,9 @@ def test_p08_strangers_and_other_holders_are_refused(coordinator: SimulatedCoord
     request, (alice, bob, _) = coordinator.request(), coordinator.signers
     outsider = SimulatedSigner("Outsider", passkey=alice.passkey)
     outsider.enrol(coordinator.organisation)
-    assert refusal_code(outsider, outsider.passkey_vote(request).to_json()) == "unknown_digest"
-    assert refusal_code(bob, alice.passkey_vote(request).to_json()) == "foreign_node"
-    assert refusal_code(bob, bob.passkey_vote(request, by=alice.passkey).to_json()) == "unknown_credential"
+    assert vote_refusal(outsider, outsider.passkey_vote(request).to_json()) == "unknown_digest"
+    assert vote_refusal(bob, alice.passkey_vote(request).to_json()) == "foreign_node"
+    assert vote_refusal(bob, bob.passkey_vote(request, by=alice.passkey).to_json()) == "unknown_credential"
 
 
 def test_p08_r14_the_requesters_own_vote_does_not_count_among_source_holders(
@@ -199,7 +199,7 @@ def test_p08_r14_the_requesters_own_vote_does_not_count_among_source_holders(
     requester, alice = create_member(keyed, "rita"), keyed.signers[0]
     assign_nodes(requester, alice)
     request = keyed.request(actor=Actor.of_member(requester), type="KeyGenFromKeyGroup", **_signing(keyed))
-    assert refusal_code(alice, alice.passkey_vote(request).to_json()) == "own_request"
+    assert vote_refusal(alice, alice.passkey_vote(request).to_json()) == "own_request"
 
 
 @pytest.mark.parametrize(
@@ -217,7 +217,7 @@ def test_p11_what_is_no_valid_assertion_is_refused_and_audited(
     coordinator: SimulatedCoordinator, code: str, changes: dict[str, Any]
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
-    assert refusal_code(alice, alice.passkey_vote(request, **changes).to_json()) == code
+    assert vote_refusal(alice, alice.passkey_vote(request, **changes).to_json()) == code
     row = current_rows().order_by("-sequence")[0]
     assert (row.act, code in row.detail) == ("denied", True)
 
@@ -228,8 +228,8 @@ def test_p11_a_passkey_that_was_taken_off_the_card_counts_no_more(keyed: Simulat
     stolen = alice.passkey
     alice.new_card("both", Authenticator())
     request = keyed.request(type="KeyGenFromKeyGroup", **_signing(keyed))
-    assert refusal_code(alice, alice.passkey_vote(request, by=stolen).to_json()) == "former_credential"
-    assert refusal_code(alice, alice.passkey_vote(request).to_json()) == "unknown_credential"
+    assert vote_refusal(alice, alice.passkey_vote(request, by=stolen).to_json()) == "former_credential"
+    assert vote_refusal(alice, alice.passkey_vote(request).to_json()) == "unknown_credential"
     # The next change of the group's roster brings the new card into it.
     assert keyed.succeeded(type="Refresh").state == "Succeeded"
     keyed.group.refresh_from_db()
@@ -333,12 +333,12 @@ def test_p10_a_forged_row_is_shown_and_not_believed(coordinator: SimulatedCoordi
         request=request, node=alice.row, kind="passkey", decision="approve", signed=forged
     )
     assert sync_response_for(coordinator.signers[1]).requests[0]["documents"]["decisions"] == [forged]
-    assert refusal_code(alice, forged) == "unknown_credential"
+    assert vote_refusal(alice, forged) == "unknown_credential"
 
 
 def test_a_refused_decision_of_the_node_is_no_vote(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     services.cancel_request(actor=coordinator.actor, request=request)
-    assert refusal_code(alice, alice.passkey_vote(request).to_json()) == "closed"
+    assert vote_refusal(alice, alice.passkey_vote(request).to_json()) == "closed"
     with pytest.raises(ItemRefused):
         submit_decision(node=alice.row, value=alice.decision(request))

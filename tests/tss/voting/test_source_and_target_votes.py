@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from foundation.audit.sequencer import current_rows
 from tests.tss.consistency import assert_records_agree
 from tests.tss.request_helpers import assign_nodes, create_member, replace_holder
-from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
+from tests.tss.simulation import SimulatedCoordinator, reload_request, submit_decision
+from tests.tss.voting.refused_decisions import decision_refusal
 from tss import job_queue
 from tss.documents import parse_intent
-from tss.errors import ItemRefused
 from tss.job_queue import JobKind
 from tss.models import Approval, TssRequest
 from tss.representation import serialize_request
@@ -38,15 +38,6 @@ def request_(keyed: SimulatedCoordinator) -> TssRequest:
 
 def state(request: TssRequest) -> str:
     return reload_request(request).state
-
-
-def refusal_code(signer: SimulatedSigner, value: dict[str, Any]) -> str:
-    """Return the error code for the decision, after checking that nothing was stored."""
-    before = list(Approval.objects.order_by("pk").values())
-    with pytest.raises(ItemRefused) as caught:
-        submit_decision(node=signer.row, value=value)
-    assert list(Approval.objects.order_by("pk").values()) == before
-    return caught.value.code
 
 
 def test_both_votes_must_be_won(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
@@ -86,9 +77,9 @@ def test_r21_source_holder_may_approve_between_two_attempts(
     for signer in (a, c, dora, erin):
         signer.decide(request_)
     a.abort(keyed.start(reload_request(request_)), 0, code="restarted", message="the node was restarted")
-    assert refusal_code(b, b.decision(request_, "reject")) == "closed"
+    assert decision_refusal(b, b.decision(request_, "reject")) == "closed"
     TssRequest.objects.update(retryable=False)
-    assert refusal_code(b, b.decision(request_)) == "closed"
+    assert decision_refusal(b, b.decision(request_)) == "closed"
     TssRequest.objects.update(retryable=True)
     b.decide(request_)
     assert state(request_) == "Failed"
@@ -119,7 +110,7 @@ def test_p02_approval_of_another_request_is_refused_with_an_alarm(
     other = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     a = keyed.signers[0]
     audited = current_rows().count()
-    assert refusal_code(a, a.decision(request_) | {"digest": other.digest}) == "digest_mismatch"
+    assert decision_refusal(a, a.decision(request_) | {"digest": other.digest}) == "digest_mismatch"
     (alarm,) = current_rows().order_by("sequence")[audited:]
     assert (alarm.act, alarm.subject) == ("alarm", f"tss_request:{other.id}")
     assert request_.id in alarm.detail
@@ -129,8 +120,10 @@ def test_p02_approval_of_another_request_is_refused_with_an_alarm(
 def test_p03_one_vote_a_holder(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     a = keyed.signers[0]
     a.decide(request_)
-    assert refusal_code(a, a.decision(request_, time=a.decision(request_)["time"] + 1)) == "already_decided"
-    assert refusal_code(a, a.decision(request_, "reject")) == "already_decided"
+    assert (
+        decision_refusal(a, a.decision(request_, time=a.decision(request_)["time"] + 1)) == "already_decided"
+    )
+    assert decision_refusal(a, a.decision(request_, "reject")) == "already_decided"
     assert serialize_request(reload_request(request_))["approvals"]["received"] == 1
 
 
@@ -140,7 +133,7 @@ def test_p05_decision_after_the_expiry(
 ) -> None:
     keyed.signers[0].decide(request_)
     TssRequest.objects.filter(pk=request_.pk).update(expires_at=timezone.now() - timedelta(milliseconds=1))
-    assert refusal_code(keyed.signers[1], keyed.signers[1].decision(request_, decision)) == "closed"
+    assert decision_refusal(keyed.signers[1], keyed.signers[1].decision(request_, decision)) == "closed"
     assert state(request_) == "Expired"
 
 
@@ -157,15 +150,15 @@ def test_p08_who_has_no_vote(
     (stranger,) = keyed.join("Stranger")
     other_group = next(signer for signer in keyed.others if signer.name == "Frida")
     for signer in (stranger, other_group):
-        assert refusal_code(signer, signer.decision(request_)) == "unknown_digest"
+        assert decision_refusal(signer, signer.decision(request_)) == "unknown_digest"
     # A former member: Holder B, whose place goes to the stranger; of the Recovery itself it is told.
     former = keyed.signers[1]
     replace_holder(keyed, former, stranger)
     recovery = keyed.request(type="Recovery", source_group_id=str(recovery_group.id))
-    assert refusal_code(former, former.decision(recovery)) == "no_vote"
+    assert decision_refusal(former, former.decision(recovery)) == "no_vote"
     keyed.finish(keyed.start(keyed.approve(recovery)))
     refresh = keyed.request(type="Refresh")
-    assert refusal_code(former, former.decision(refresh)) == "unknown_digest"
+    assert decision_refusal(former, former.decision(refresh)) == "unknown_digest"
 
 
 def test_p08_r14_requesters_own_source_vote(keyed: SimulatedCoordinator) -> None:
@@ -179,7 +172,7 @@ def test_p08_r14_requesters_own_source_vote(keyed: SimulatedCoordinator) -> None
         type="KeyGenFromKeyGroup",
         source_group_id=str(keyed.group.id),
     )
-    assert refusal_code(a, a.decision(request)) == "own_request"
+    assert decision_refusal(a, a.decision(request)) == "own_request"
     for signer in (*keyed.others, b):
         signer.decide(request)
     assert state(request) == "AwaitingApproval"
@@ -216,7 +209,7 @@ def test_p15_withdrawal_takes_an_approval_back(keyed: SimulatedCoordinator, requ
     assert stored.state == "AwaitingApproval"
     assert serialize_request(stored)["approvals"]["received"] == 0
     # R13: for this digest it binds for ever.
-    assert refusal_code(a, a.decision(request_)) == "already_decided"
+    assert decision_refusal(a, a.decision(request_)) == "already_decided"
     for signer in (b, c, *keyed.others):
         signer.decide(request_)
     assert state(request_) == "Approved"
@@ -279,7 +272,7 @@ def test_p15_withdrawal_after_the_start(keyed: SimulatedCoordinator, request_: T
     keyed.start(reload_request(request_))
     for decision in ("withdraw", "reject"):
         signer = keyed.signers[0] if decision == "withdraw" else keyed.signers[2]
-        assert refusal_code(signer, signer.decision(request_, decision)) == "closed"
+        assert decision_refusal(signer, signer.decision(request_, decision)) == "closed"
     assert state(request_) == "Running"
 
 
@@ -349,7 +342,7 @@ def test_p18_another_encoding_of_a_signature_is_no_signature(
         "small-order R": bytes([1]) + bytes(31) + signature[32:],
         "flipped bit": bytes([signature[0] ^ 1]) + signature[1:],
     }[part]
-    assert refusal_code(a, value | {"signature": forged.hex()}) == "bad_signature"
+    assert decision_refusal(a, value | {"signature": forged.hex()}) == "bad_signature"
     with pytest.raises(WireError, match="lower-case hex"):
         submit_decision(node=a.row, value=value | {"signature": value["signature"].upper()})
 
@@ -361,5 +354,5 @@ def test_p18_second_valid_signature_is_not_counted_again(
     a = keyed.signers[0]
     a.decide(request_)
     again = a.decision(request_, reason="once more")
-    assert refusal_code(a, again) == "already_decided"
+    assert decision_refusal(a, again) == "already_decided"
     assert serialize_request(reload_request(request_))["approvals"]["votes"][0]["received"] == 1

@@ -102,3 +102,7 @@ def with_unknown_ids(path: str) -> str:
 @pytest.fixture
 def policy_path(tenant: Tenant) -> str:
     return f"/vaults/{tenant.vault()}/policy"
+
+
+def groups_path(vault_id: str) -> str:
+    return f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"

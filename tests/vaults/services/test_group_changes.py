@@ -7,6 +7,7 @@ import pytest
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
 from tests.vaults.api.callers import in_parallel
+from tests.vaults.api.endpoints import groups_path
 from tests.vaults.client import ApiReply
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tss.models import TssRequest
@@ -18,10 +19,6 @@ from vaults.models import Group, GroupStatus, Holder, Node
 pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
-
-
-def groups_path(vault_id: str) -> str:
-    return f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
 
 
 def native_group_path(vault_id: str, group_id: str) -> str:

@@ -5,14 +5,11 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from foundation.events.models import OutboxEvent
+from tests.vaults.api.endpoints import groups_path
 from tests.vaults.conftest import Tenant, enrol
 from vaults import representation, selectors
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organisation, Vault
 from wire.holders.manifest import Manifest
-
-
-def groups_path(vault_id: str) -> str:
-    return f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
 
 
 def test_group_shape_and_manifest(tenant: Tenant) -> None:

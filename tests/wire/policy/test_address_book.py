@@ -2,6 +2,7 @@
 (R35).
 """
 
+from functools import partial
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from chains.decoders.effects import AllowanceEffect, Asset, PaymentEffect, TextE
 from chains.decoders.registry import decode_effects
 from mpc.base58 import b58encode_check
 from mpc.bech32 import is_segwit_address, segwit_address
+from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.evm_builders import (
     BOOK,
     PAYEE,
@@ -23,18 +25,17 @@ from tests.chains.evm_builders import (
 from wire.codec.fields import WireError
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient, NamedToken
 from wire.policy.spending import total_spent
-from wire.summaries.effects import describe_effect, summarize_effects
+from wire.summaries.effects import summarize_effects
 
 FEE = "Pay a fee of at most 0.004 ETH."
 BITCOIN = segwit_address("bc", 0, PAYEE)
 
 
-def effect_sentences(message: bytes, book: AddressBook = BOOK) -> list[str]:
-    return [describe_effect(each, book) for each in decode_effects("ecdsa", "keccak256", message)]
+named_sentences = partial(effect_sentences, book=BOOK)
 
 
 def test_a_payment_is_said_with_its_names_and_the_whole_address() -> None:
-    assert effect_sentences(usdc_transfer()) == [
+    assert named_sentences(usdc_transfer()) == [
         f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum.",
         FEE,
     ]
@@ -44,13 +45,13 @@ def test_a_payment_is_said_with_its_names_and_the_whole_address() -> None:
     # The same address and contract are others on another chain.
     elsewhere = transaction(USDC, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 5), chain=137)
     assert (
-        effect_sentences(elsewhere)[0] == f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Polygon."
+        named_sentences(elsewhere)[0] == f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Polygon."
     )
 
 
 def test_an_allowance_of_a_known_token_is_no_item_of_a_collection() -> None:
     allow = abi_call("approve(address,uint256)", int.from_bytes(PAYEE), 2**256 - 1)
-    assert effect_sentences(transaction(USDC, allow))[0] == (
+    assert named_sentences(transaction(USDC, allow))[0] == (
         f"Allow payroll ({PAYEE_TEXT}) to spend an unlimited amount of USDC on Ethereum, with no expiry."
     )
 
@@ -58,7 +59,7 @@ def test_an_allowance_of_a_known_token_is_no_item_of_a_collection() -> None:
 def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
     book = AddressBook(tokens=(NamedToken("chain 777", "", "ETH", 18),))
     payment = transaction(PAYEE, value=10**18, chain=777)
-    assert effect_sentences(payment, book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 777.", FEE]
+    assert named_sentences(payment, book=book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 777.", FEE]
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ from wire.votes.webauthn_assertion import PasskeyError
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
-def refusal_code(given: PasskeyApproval, device: Authenticator | None = None) -> str:
+def assertion_refusal(given: PasskeyApproval, device: Authenticator | None = None) -> str:
     with pytest.raises(PasskeyError) as caught:
         given.verify((device or authenticator()).credential())
     assert str(caught.value) == caught.value.message
@@ -124,7 +124,7 @@ def test_a_decision_of_a_node_is_told_from_a_passkeys() -> None:
     ],
 )
 def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: dict[str, Any]) -> None:
-    assert refusal_code(vote(**changes)) == code
+    assert assertion_refusal(vote(**changes)) == code
 
 
 @pytest.mark.parametrize(
@@ -138,26 +138,26 @@ def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: d
     ],
 )
 def test_p09_r9_every_field_of_a_vote_is_in_the_challenge(field: str, value: Any) -> None:
-    assert refusal_code(replace(vote(), **{field: value})) == "wrong_challenge"
+    assert assertion_refusal(replace(vote(), **{field: value})) == "wrong_challenge"
 
 
 def test_p11_another_credential_or_algorithm_is_refused() -> None:
     other = authenticator("bob")
-    assert refusal_code(vote(other)) == "unknown_credential"
-    assert refusal_code(replace(vote(other), credential_id=authenticator().id)) == "wrong_challenge"
+    assert assertion_refusal(vote(other)) == "unknown_credential"
+    assert assertion_refusal(replace(vote(other), credential_id=authenticator().id)) == "wrong_challenge"
     mixed = authenticator(algorithm=EDDSA)
-    assert refusal_code(vote(), mixed) == refusal_code(vote(mixed)) == "forged_passkey"
+    assert assertion_refusal(vote(), mixed) == assertion_refusal(vote(mixed)) == "forged_passkey"
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b"{", b'{"type":"a","type":"webauthn.get"}', b"\xff"])
 def test_p11_client_data_has_one_reading(data: bytes) -> None:
-    assert refusal_code(replace(vote(), client_data=data)) in ("bad_client_data", "wrong_type")
+    assert assertion_refusal(replace(vote(), client_data=data)) in ("bad_client_data", "wrong_type")
 
 
 def test_p11_authenticator_data_has_one_length() -> None:
     given = vote()
     for data in (b"", given.authenticator_data[:-1], given.authenticator_data + b"\x00"):
-        assert refusal_code(replace(given, authenticator_data=data)) == "bad_authenticator_data"
+        assert assertion_refusal(replace(given, authenticator_data=data)) == "bad_authenticator_data"
 
 
 def test_older_browsers_say_nothing_of_frames_and_some_keys_add_extensions() -> None:
@@ -184,7 +184,7 @@ def test_p18_the_other_s_says_the_same_and_other_der_nothing() -> None:
     padded = bytes([0x30, given.signature[1] + 1, 2, r_size + 1, 0]) + given.signature[4:]
     long_form = b"\x30\x81" + given.signature[1:]
     for bad in (padded, long_form, given.signature + b"\x00", b"", bytes(70)):
-        assert refusal_code(replace(given, signature=bad)) == "forged_passkey"
+        assert assertion_refusal(replace(given, signature=bad)) == "forged_passkey"
 
 
 def test_p18_ed25519_is_strict() -> None:
@@ -193,7 +193,7 @@ def test_p18_ed25519_is_strict() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
     s = int.from_bytes(given.signature[32:], "little") + order
     bad = given.signature[:32] + s.to_bytes(32, "little")
-    assert refusal_code(replace(given, signature=bad), device) == "forged_passkey"
+    assert assertion_refusal(replace(given, signature=bad), device) == "forged_passkey"
 
 
 def test_rs256_has_one_form_and_no_short_keys() -> None:
@@ -207,7 +207,7 @@ def test_rs256_has_one_form_and_no_short_keys() -> None:
         assert caught.value.field == "credential.public_key"
     given = vote(device)
     for signature in (given.signature[:-1], given.signature + b"\x00", bytes(256), b"\x00" + given.signature):
-        assert refusal_code(replace(given, signature=signature), device) == "forged_passkey"
+        assert assertion_refusal(replace(given, signature=signature), device) == "forged_passkey"
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
+from tests.refusals import refusal_code
 from wire.codec.canonical_json import CanonicalError, canonical_bytes, parse_json
 from wire.codec.fields import WireError
 from wire.wallets.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
@@ -43,10 +44,8 @@ ISSUERS = (
 )
 
 
-def refusal_code(text: str, now: int = NOW) -> str:
-    with pytest.raises(TokenError) as refused:
-        verify(text, ISSUERS, now=now)
-    return refused.value.code
+def token_refusal(text: str, now: int = NOW) -> str:
+    return refusal_code(TokenError, verify, text, ISSUERS, now=now)
 
 
 def token(key: Any = EC_KEY, algorithm: str = "ES256", **changes: Any) -> str:
@@ -65,40 +64,40 @@ def test_times_in_milliseconds_are_read_as_that() -> None:
     """As an issuer writes them that forgets to divide: the token must expire none the later."""
     written = token(exp=1000 * (NOW + 60), iat=1000 * NOW)
     assert verify(written, ISSUERS, now=NOW).expires == NOW + 60
-    assert refusal_code(written, NOW + 60) == "expired"
+    assert token_refusal(written, NOW + 60) == "expired"
 
 
 def test_tokens_that_say_nothing() -> None:
-    assert refusal_code(token(), NOW + 60) == "expired"
-    assert refusal_code(token(iat=NOW + 61)) == refusal_code(token(nbf=NOW + 61)) == "not_yet_valid"
-    assert refusal_code(token(iss="bank")) == "unknown_issuer"
-    assert refusal_code(token(ec.generate_private_key(ec.SECP256R1()))) == "bad_signature"
-    assert refusal_code(token(RSA_KEY, "RS256", aud="others")) == "bad_signature"
+    assert token_refusal(token(), NOW + 60) == "expired"
+    assert token_refusal(token(iat=NOW + 61)) == token_refusal(token(nbf=NOW + 61)) == "not_yet_valid"
+    assert token_refusal(token(iss="bank")) == "unknown_issuer"
+    assert token_refusal(token(ec.generate_private_key(ec.SECP256R1()))) == "bad_signature"
+    assert token_refusal(token(RSA_KEY, "RS256", aud="others")) == "bad_signature"
     # The issuer's algorithm counts, not the one that a token asks for (RFC 8725, 3.1).
-    assert refusal_code(token("x" * 64, "HS256")) == "bad_signature"
+    assert token_refusal(token("x" * 64, "HS256")) == "bad_signature"
     for name in ("sub", "jti", "exp", "environment_id"):
         missing: dict[str, Any] = {name: None}
-        assert refusal_code(token(**missing)) == "malformed"
+        assert token_refusal(token(**missing)) == "malformed"
     assert (
-        refusal_code(token(exp="soon"))
-        == refusal_code(token(sub="x" * 201))
-        == refusal_code(token(sub="a\nb"))
+        token_refusal(token(exp="soon"))
+        == token_refusal(token(sub="x" * 201))
+        == token_refusal(token(sub="a\nb"))
         == "malformed"
     )
-    assert refusal_code(token(environment_id=1)) == refusal_code(token(sub="")) == "malformed"
+    assert token_refusal(token(environment_id=1)) == token_refusal(token(sub="")) == "malformed"
     for exp in (True, -1, 2**53, float("inf")):
-        assert refusal_code(token(exp=exp)) == "malformed", exp
+        assert token_refusal(token(exp=exp)) == "malformed", exp
 
 
 def test_texts_that_are_no_tokens() -> None:
     assert (
-        refusal_code(token(more="x" * MAX_TOKEN))
-        == refusal_code("e30")
-        == refusal_code(token() + ".")
+        token_refusal(token(more="x" * MAX_TOKEN))
+        == token_refusal("e30")
+        == token_refusal(token() + ".")
         == "malformed"
     )
     for claims in (b"[]", b"{", b"\xff", b"[" * 6000):
-        assert refusal_code(f"e30.{urlsafe_b64encode(claims).decode()}.") == "malformed", claims[:9]
+        assert token_refusal(f"e30.{urlsafe_b64encode(claims).decode()}.") == "malformed", claims[:9]
 
 
 def test_times_are_those_of_the_callers_clock() -> None:

@@ -17,6 +17,7 @@ from signers.store.engine.encryption import AssociatedData, DataKey, KdfCost, Ke
 from signers.store.identity import NodeIdentity
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.shares import share_associated_data
+from tests.refusals import refusal_code
 from tests.signers.platforms.helpers import has_mode, set_mode
 from tests.signers.world import CHEAP, SECRET, World
 
@@ -26,12 +27,6 @@ PLACE = AssociatedData("share", "node-1", "vault", "vault-1", "group-1", 1, "ses
 @pytest.fixture
 def data_key() -> DataKey:
     return DataKey(bytes(range(32)))
-
-
-def code_of(call: object, *arguments: object) -> str:
-    with pytest.raises(NodeError) as caught:
-        call(*arguments)  # type: ignore[operator]
-    return caught.value.code
 
 
 def test_what_is_sealed_opens_again(data_key: DataKey) -> None:
@@ -57,7 +52,7 @@ def test_equal_plaintexts_are_sealed_differently(data_key: DataKey) -> None:
 def test_n15_a_record_copied_elsewhere_says_so(data_key: DataKey, part: str, value: object) -> None:
     record = data_key.seal(PLACE, b"secret")
     elsewhere = replace(PLACE, **{part: value})  # type: ignore[arg-type]
-    assert code_of(data_key.open, elsewhere, record) == f"sealed_for_another_{part}"
+    assert refusal_code(NodeError, data_key.open, elsewhere, record) == f"sealed_for_another_{part}"
 
 
 def test_n15_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) -> None:
@@ -65,7 +60,7 @@ def test_n15_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) 
     elsewhere = replace(PLACE, vault_id="vault-2")
     forged = record.replace(b"vault-1", b"vault-2")
     assert forged != record
-    assert code_of(data_key.open, elsewhere, forged) == "sealed_corrupt"
+    assert refusal_code(NodeError, data_key.open, elsewhere, forged) == "sealed_corrupt"
 
 
 def test_n15_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
@@ -79,24 +74,27 @@ def test_n15_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
 def test_n15_truncated_and_extended_records_are_malformed(data_key: DataKey) -> None:
     record = data_key.seal(PLACE, b"secret")
     for damaged in (b"", record[:-1], record + b"\0", os.urandom(64)):
-        assert code_of(data_key.open, PLACE, damaged) == "sealed_malformed"
+        assert refusal_code(NodeError, data_key.open, PLACE, damaged) == "sealed_malformed"
 
 
 def test_n15_the_wrong_password_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
-    assert code_of(keyring.unlock, UnlockSecret("password", b"another password")) == "wrong_password"
-    assert code_of(keyring.unlock, UnlockSecret("key-file", b"k" * 32)) == "wrong_secret_kind"
+    assert (
+        refusal_code(NodeError, keyring.unlock, UnlockSecret("password", b"another password"))
+        == "wrong_password"
+    )
+    assert refusal_code(NodeError, keyring.unlock, UnlockSecret("key-file", b"k" * 32)) == "wrong_secret_kind"
 
 
 def test_n15_the_wrong_key_file_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(UnlockSecret("key-file", b"a" * 32))
-    assert code_of(keyring.unlock, UnlockSecret("key-file", b"b" * 32)) == "wrong_key_file"
+    assert refusal_code(NodeError, keyring.unlock, UnlockSecret("key-file", b"b" * 32)) == "wrong_key_file"
 
 
 def test_n15_a_damaged_keyring_is_not_called_a_wrong_password() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
     damaged = replace(keyring, sealed_key=keyring.sealed_key[:-1] + bytes([keyring.sealed_key[-1] ^ 1]))
-    assert code_of(damaged.unlock, SECRET) == "keyring_corrupt"
+    assert refusal_code(NodeError, damaged.unlock, SECRET) == "keyring_corrupt"
 
 
 def test_the_default_cost_is_argon2id_moderate_and_is_stored() -> None:
@@ -105,7 +103,7 @@ def test_the_default_cost_is_argon2id_moderate_and_is_stored() -> None:
 
 
 def test_a_short_password_is_refused() -> None:
-    assert code_of(encryption.parse_password, "eleven char") == "password_too_short"
+    assert refusal_code(NodeError, encryption.parse_password, "eleven char") == "password_too_short"
     assert encryption.parse_password("twelve chars").kind == "password"
 
 
@@ -115,8 +113,8 @@ def test_a_key_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -
     encryption.make_key_file(path)
     assert has_mode(path, 0o600)
     set_mode(path, mode)
-    assert code_of(encryption.read_key_file, path) == "file_not_private"
-    assert code_of(encryption.read_password_file, path) == "file_not_private"
+    assert refusal_code(NodeError, encryption.read_key_file, path) == "file_not_private"
+    assert refusal_code(NodeError, encryption.read_password_file, path) == "file_not_private"
 
 
 @pytest.mark.parametrize("content", ["", "abcd", "zz" * 32, "ab" * 33])
@@ -124,7 +122,7 @@ def test_a_key_file_must_hold_32_bytes(tmp_path: Path, content: str) -> None:
     path = tmp_path / "key"
     path.write_text(content)
     path.chmod(0o600)
-    assert code_of(encryption.read_key_file, path) == "bad_key_file"
+    assert refusal_code(NodeError, encryption.read_key_file, path) == "bad_key_file"
 
 
 def test_an_existing_key_file_is_never_overwritten(tmp_path: Path) -> None:
@@ -136,7 +134,7 @@ def test_changing_the_password_keeps_everything(world: World) -> None:
     store = world.store("a")
     new = UnlockSecret("key-file", b"n" * 32)
     store.save_keyring(store.keyring().reseal(SECRET, new))
-    assert code_of(store.keyring().unlock, SECRET) == "wrong_secret_kind"
+    assert refusal_code(NodeError, store.keyring().unlock, SECRET) == "wrong_secret_kind"
     identity = NodeIdentity.open(store.keyring().unlock(new), *store.sealed_identity())
     assert identity.node_id == world.node_id("a")
 
@@ -155,7 +153,7 @@ def copy_share(world: World, **changes: str) -> str:
     database = world.store("a").database
     for column, value in changes.items():
         database.execute(f"UPDATE share_sets SET {column} = ?", (value,))  # noqa: S608
-    return code_of(world.nodes["a"].keys)
+    return refusal_code(NodeError, world.nodes["a"].keys)
 
 
 @pytest.mark.many
@@ -171,11 +169,13 @@ def test_n15_a_share_copied_to_another_node_does_not_open(world: World) -> None:
     thief = world.nodes["a"]
     # Node a does not have b's data key; even with it, the place would be another.
     assert (
-        code_of(thief.data_key.open, share_associated_data(stolen, world.node_id("b")), stolen.sealed)
+        refusal_code(
+            NodeError, thief.data_key.open, share_associated_data(stolen, world.node_id("b")), stolen.sealed
+        )
         == "sealed_corrupt"
     )
     own_place = share_associated_data(stolen, thief.identity.node_id)
-    code = code_of(world.nodes["b"].data_key.open, own_place, stolen.sealed)
+    code = refusal_code(NodeError, world.nodes["b"].data_key.open, own_place, stolen.sealed)
     assert code == "sealed_for_another_node_id"
 
 
@@ -186,7 +186,7 @@ def test_n15_a_certificate_of_another_key_is_noticed(make_world: object) -> None
     second.keygen()
     foreign = second.store("a").shares.final()[0].certificate
     first.store("a").database.execute("UPDATE share_sets SET certificate = ?", (foreign,))
-    assert code_of(first.nodes["a"].keys) == "bad_share_set"
+    assert refusal_code(NodeError, first.nodes["a"].keys) == "bad_share_set"
 
 
 @pytest.mark.slow
@@ -196,7 +196,7 @@ def test_a_share_opens_only_with_a_verified_certificate_of_its_own_set(world: Wo
     certificate = Certificate.parse(record.certificate)
     unsigned = replace(record, certificate=replace(certificate, activated=certificate.prepared).encode())
     open_unsigned = partial(open_share, unsigned, node.identity.node_id, node.data_key)
-    assert code_of(open_unsigned) == "bad_share_set"
+    assert refusal_code(NodeError, open_unsigned) == "bad_share_set"
     assert open_unsigned(verified=certificate).statement == certificate.statement
     other_set = replace(certificate, statement=replace(certificate.statement, ssid=bytes(32)))
-    assert code_of(partial(open_unsigned, verified=other_set)) == "bad_share_set"
+    assert refusal_code(NodeError, partial(open_unsigned, verified=other_set)) == "bad_share_set"

@@ -17,7 +17,7 @@ from tests.waiting import wait_for
 KEY = bytes(range(32)).hex()
 
 
-def code_of(command: str) -> tuple[str, str]:
+def command_failure(command: str) -> tuple[str, str]:
     with pytest.raises(NodeError) as caught:
         run_key_command(command)
     assert KEY not in str(caught.value)
@@ -46,7 +46,7 @@ def test_a_program_gives_the_key(key_program: str) -> None:
 def test_nothing_is_expanded(tmp_path: Path) -> None:
     """No shell: what an argument says is what the program gets."""
     seen = tmp_path / "seen"
-    code_of(
+    command_failure(
         f"{sys.executable} -c 'import sys; open(sys.argv[1], \"w\").write(sys.argv[2])' {seen} '$HOME;*`id`'"
     )
     assert seen.read_text() == "$HOME;*`id`"
@@ -76,7 +76,7 @@ def test_nothing_is_expanded(tmp_path: Path) -> None:
     ],
 )
 def test_each_fault_is_told_and_quotes_no_key(command: str, code: str, says: str) -> None:
-    found, message = code_of(command)
+    found, message = command_failure(command)
     assert found == code
     assert says in message
 
@@ -88,8 +88,8 @@ def test_a_program_that_does_not_end_is_ended(
 ) -> None:
     monkeypatch.setattr(external_key_command, "TIMEOUT_S", 0.5)
     pid = tmp_path / "pid"
-    assert code_of(script(f"echo $$ > {pid}; {command}"))[0] == "key_command_failed"
-    wait_for(lambda: not is_group_alive(pid.read_text().strip()))
+    assert command_failure(script(f"echo $$ > {pid}; {command}"))[0] == "key_command_failed"
+    wait_for(lambda: not is_group_alive(pid.read_text().strip()), seconds=20)
 
 
 def is_group_alive(group: str) -> bool:
