@@ -22,8 +22,8 @@ from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFil
 from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
-from signers.backups import backup_restore as backups
-from signers.store.engine.encryption import KdfCost
+from signers.backups import file_format
+from signers.store.engine import encryption
 from tests import fixture_cache
 from tests.scheduling import Scheduling, sort_key
 from wire.ceremonies import ceremony_context
@@ -42,13 +42,16 @@ _ALLOWED = [HealthCheck.too_slow, HealthCheck.function_scoped_fixture]
 hypothesis_settings.register_profile("quorate", deadline=None, suppress_health_check=_ALLOWED)
 hypothesis_settings.load_profile("quorate")
 
+_REAL_PASSWORD_HASHERS = settings.PASSWORD_HASHERS
+_REAL_KDF_COST = encryption.DEFAULT_KDF_COST
+_REAL_SCRYPT_COST = file_format.SCRYPT_COST
+
 
 def pytest_configure() -> None:
     """Make password hashing and middleware startup cheap. Real password hashing takes a second per call."""
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-    # Make the passwords of nodes and backups cheap too, unless a test sets the cost.
-    KdfCost.__init__.__defaults__ = 1, 8192
-    backups.create_backup.__defaults__ = (10,)
+    encryption.DEFAULT_KDF_COST = encryption.KdfCost(operations=1, memory=8192)
+    file_format.SCRYPT_COST = 10
     # Every test client instantiates the middleware again, which would search for static files each time.
     AsyncStaticFilesMiddleware.add_files_from_finders = _add_cached_static_files
 
@@ -155,6 +158,14 @@ def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any)
 
 
 @pytest.fixture
+def real_password_costs(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Restore the costs of password hashing that `pytest_configure` has lowered."""
+    settings.PASSWORD_HASHERS = _REAL_PASSWORD_HASHERS
+    monkeypatch.setattr(encryption, "DEFAULT_KDF_COST", _REAL_KDF_COST)
+    monkeypatch.setattr(file_format, "SCRYPT_COST", _REAL_SCRYPT_COST)
+
+
+@pytest.fixture
 def isolated_rate_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give the test its own rate limit counters, because user ids repeat between tests."""
     monkeypatch.setattr(rate_limiter, "_local", rate_limiter._LocalBuckets())
@@ -163,7 +174,7 @@ def isolated_rate_limits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="session")
 def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the folder in which `RealSite.keyed` creates its template nodes once per session."""
+    """Return the folder where `CoordinatorWithRealNodes.keyed` creates its template nodes once."""
     return tmp_path_factory.mktemp("keyed") / "nodes"
 
 

@@ -38,9 +38,7 @@ from signers.workflow.outbox import CARD_DELIVERED
 from wire.intents.intent import MAX_LIFETIME_MS
 
 
-def create_backup(
-    node: SignerNode, path: Path, secret: UnlockSecret, cost: int = file_format.SCRYPT_COST
-) -> BackupFile:
+def create_backup(node: SignerNode, path: Path, secret: UnlockSecret) -> BackupFile:
     """Write a backup of `node` to `path`, and return it.
 
     The file appears at `path` only after it has been read back and verified. Raises NodeError.
@@ -50,7 +48,7 @@ def create_backup(
         parts = split_into_parts(snapshot.shares(), snapshot.certificates, snapshot.rows())
         first = replace(state, **vars(next(parts)))
         plain = ((part.sets(), part.encode()) for part in chain([first], parts))
-        data = file_format.encode(state.card.node_id, state.made_at, plain, secret, cost)
+        data = file_format.encode(state.card.node_id, state.made_at, plain, secret, file_format.SCRYPT_COST)
         file_format.write(path, data, lambda written: verify_backup(written, secret))
         hashes = _vault_certificate_hashes(snapshot.vault_shares)
     backup_records.record_backup_event(node.store, backup_records.BACKUP, hashes, state.made_at)

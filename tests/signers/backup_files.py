@@ -23,8 +23,6 @@ from verifier import quorate_recover
 _CONTEXT = replace(make_context(2, 2, curves=("secp256k1",)), domain="wallet")
 _SIGNERS = signer(1), signer(2)
 PASSWORD = parse_password("a password for backups")
-# The cheapest that a file may say: these tests are not about the cost of guessing.
-CHEAP_SCRYPT_COST = 10
 
 
 def encode_backup(label, contents, secret):
@@ -106,7 +104,7 @@ def hash_wallets(folder):
 
 def back_up(world: World, name: str = "a") -> Path:
     path = world.folder / f"{name}.quorate"
-    backup_restore.create_backup(world.nodes[name], path, PASSWORD, CHEAP_SCRYPT_COST)
+    backup_restore.create_backup(world.nodes[name], path, PASSWORD)
     return path
 
 

@@ -378,7 +378,7 @@ def test_a_backup_fills_an_empty_database_again(world: ServiceWorld) -> None:
     path, password = world.folder / "s.quorate", encryption.parse_password("a password for backups")
     node, state = world.nodes["s"], world.state("s")
     keys = node.keys()
-    backup_restore.create_backup(node, path, password, 10)
+    backup_restore.create_backup(node, path, password)
     backup_restore.run_restore_test(node, file_format.read(path), password)
     node.store.close()
     with psycopg.connect(world.url, autocommit=True) as connection:

@@ -31,7 +31,6 @@ from verifier.quorate_recover import BackupFile, PrivateKey, best_share_sets, ch
 
 pytestmark = pytest.mark.slow
 
-CHEAP = 10
 Run = subprocess.CompletedProcess[str]
 
 
@@ -48,7 +47,7 @@ class OfflineMachine:
     def keep(self, world: World, name: str, path: str = "") -> None:
         """A backup of the node, under a password of its own."""
         place = self.folder / (path or name)
-        backup_restore.create_backup(world.nodes[name], place, parse_password(f"password of {name}"), CHEAP)
+        backup_restore.create_backup(world.nodes[name], place, parse_password(f"password of {name}"))
         contents = BackupContents.parse(decrypt_backup(place, parse_password(f"password of {name}")), name)
         self.secrets[f"identity of {name}"] = contents.identity[:32]
         for saved in contents.shares:

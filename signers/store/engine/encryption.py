@@ -40,8 +40,11 @@ class KdfCost:
     later.
     """
 
-    operations: int = argon2id.OPSLIMIT_MODERATE
-    memory: int = argon2id.MEMLIMIT_MODERATE
+    operations: int
+    memory: int
+
+
+DEFAULT_KDF_COST = KdfCost(argon2id.OPSLIMIT_MODERATE, argon2id.MEMLIMIT_MODERATE)
 
 
 @dataclass(frozen=True)
@@ -168,7 +171,7 @@ class Keyring:
         cls, secret: UnlockSecret, data_key: bytes | None = None, cost: KdfCost | None = None
     ) -> "Keyring":
         """Encrypt `data_key` (32 bytes), or a new random key if it is None, under `secret`."""
-        cost = cost or KdfCost()
+        cost = cost or DEFAULT_KDF_COST
         salt = random(argon2id.SALTBYTES)
         key = _derive_key(secret.kind, secret.value, salt, cost)
         nonce = random(_NONCE_SIZE)

@@ -1,4 +1,4 @@
-"""No password is hashed inside a transaction, which would hold its locks for seconds on a busy host."""
+"""Password hashing is slow, and never runs inside a transaction, whose locks it would hold for seconds."""
 
 from io import StringIO
 
@@ -61,3 +61,10 @@ def test_an_invitation_hashes_no_password(coordinator, open_transactions):
     browser.post(reverse("desk:invite", args=[coordinator.organisation.id]), form)
     assert User.objects.filter(username="ben").exists()
     assert open_transactions == []
+
+
+def test_a_password_is_stored_with_at_least_a_million_rounds_of_pbkdf2(db, real_password_costs):
+    user = services.create_user(actor=ACTOR, username="ann", password=PASSWORD)
+    algorithm, rounds, *_ = user.password.split("$")
+    assert algorithm == "pbkdf2_sha256"
+    assert int(rounds) >= 1_000_000

@@ -219,3 +219,7 @@ def test_no_secret_is_in_a_repr(keyed: World) -> None:
         assert secret.hex() not in printed
         assert repr(secret) not in printed
     assert GROUP in printed
+
+
+def test_a_guess_at_a_backup_password_takes_128_mib(world: World, real_password_costs: None) -> None:
+    assert 2 ** file_format.read(back_up(world)).cost * 8 * 128 == 128 << 20

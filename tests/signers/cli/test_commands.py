@@ -18,7 +18,8 @@ from product import ROOT
 from quickstart.processes import python_command
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store.engine.encryption import KdfCost, Keyring
+from signers.store.engine import encryption
+from signers.store.engine.encryption import Keyring
 from signers.workflow.node import open_store
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.cli.running import as_key_file, run, run_ok
@@ -441,7 +442,7 @@ def test_default_cost_is_used_by_init(tmp_path: Path) -> None:
     store = open_store(tmp_path / "n")
     keyring: Keyring = store.keyring()
     store.close()
-    assert keyring.cost == KdfCost()
+    assert keyring.cost == encryption.DEFAULT_KDF_COST
 
 
 def test_r7_a_passkey_goes_onto_the_card_and_off_again(folder: Path, tmp_path: Path) -> None:

@@ -64,7 +64,7 @@ def test_a_restored_node_signs_for_its_users_under_the_same_key_id(
     keys = key_gen(group, relay, role="ed25519", curves=ED25519)
     files = [tmp_path / f"{holder.folder.name}.quorate" for holder in group]
     for holder, path in zip(group, files, strict=True):
-        backup_restore.create_backup(holder.node, path, PASSWORD, 10)
+        backup_restore.create_backup(holder.node, path, PASSWORD)
     backup_restore.run_restore_test(group[0].node, file_format.read(files[0]), PASSWORD)
     told = backup_records.load_backup_status(group[0].node.store)
     assert (told["backup"]["sets"], told["drill"]["sets"]) == ([], [])
@@ -89,7 +89,7 @@ def test_a_restored_nodes_policies_still_bind_its_users(group: list[NodeHolder],
     """No policy allows everything: none may get lost on the way."""
     database, path = group[0].node.store.database, tmp_path / "a.quorate"
     database.execute("INSERT INTO api_key_policies VALUES ('a party', 'a policy')")
-    backup_restore.create_backup(group[0].node, path, PASSWORD, 10)
+    backup_restore.create_backup(group[0].node, path, PASSWORD)
     restored = group[0].start_from(path).node.store.database
     assert restored.rows("SELECT * FROM api_key_policies") == [("a party", "a policy")]
 
@@ -99,7 +99,7 @@ def test_a_key_that_was_made_since_is_missed_by_the_drill(
     group: list[NodeHolder], relay: HttpRelay, tmp_path: Path
 ) -> None:
     path = tmp_path / "a.quorate"
-    backup_restore.create_backup(group[0].node, path, PASSWORD, 10)
+    backup_restore.create_backup(group[0].node, path, PASSWORD)
     key_gen(group, relay, role="ed25519", curves=ED25519)
     with pytest.raises(NodeError, match="lacks the ed25519 share of epoch 1 in vault local:"):
         backup_restore.run_restore_test(group[0].node, file_format.read(path), PASSWORD)

@@ -62,9 +62,7 @@ def restore_from_backup(site, name, *, with_attachments=False):
     if not with_attachments:
         site.nodes[name].store.database.execute("DELETE FROM attachments")
     path, folder = site.folder / "backup", site.folder / name
-    backup_restore.create_backup(
-        site.nodes[name], path, backup_files.PASSWORD, backup_files.CHEAP_SCRYPT_COST
-    )
+    backup_restore.create_backup(site.nodes[name], path, backup_files.PASSWORD)
     site.nodes[name].store.close()
     shutil.rmtree(folder)
     store = open_store(folder)

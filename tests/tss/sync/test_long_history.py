@@ -131,7 +131,7 @@ def sign(site: CoordinatorWithRealNodes, *names: str) -> str:
 
 def back_up(site: CoordinatorWithRealNodes, name: str) -> Path:
     path = site.folder / f"{name}.quorate"
-    backup_restore.create_backup(site.nodes[name], path, PASSWORD, cost=10)
+    backup_restore.create_backup(site.nodes[name], path, PASSWORD)
     return path
 
 

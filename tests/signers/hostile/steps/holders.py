@@ -26,7 +26,7 @@ from tests.signers.hostile.steps.choices import (
 )
 from tests.signers.world import CHEAP, SECRET
 
-_PASSWORD, _LOWEST_COST = parse_password("a password for backups"), 10
+_PASSWORD = parse_password("a password for backups")
 _FEWEST_DAYS_TO_KEEP = 7
 
 
@@ -90,7 +90,7 @@ def back_up(scene: Scene, names: str) -> None:
     for name in names:
         scene.coordinator.deliver(name)
         path = scene.world.folder / f"{name}-{scene.tick()}.quorate"
-        backup_restore.create_backup(scene.world.nodes[name], path, _PASSWORD, _LOWEST_COST)
+        backup_restore.create_backup(scene.world.nodes[name], path, _PASSWORD)
         saved = set(scene.real.sets) - scene.hidden - scene.lost[name]
         scene.backups[name] = path, scene.model.nodes[name].backup(), saved
 

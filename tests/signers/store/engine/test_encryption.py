@@ -97,8 +97,10 @@ def test_n15_a_damaged_keyring_is_not_called_a_wrong_password() -> None:
     assert refusal_code(NodeError, damaged.unlock, SECRET) == "keyring_corrupt"
 
 
-def test_the_default_cost_is_argon2id_moderate_and_is_stored() -> None:
-    assert (KdfCost.operations, KdfCost.memory) == (argon2id.OPSLIMIT_MODERATE, argon2id.MEMLIMIT_MODERATE)
+def test_the_default_cost_is_argon2id_moderate_and_is_stored(real_password_costs: None) -> None:
+    keyring = Keyring.create(SECRET)
+    assert keyring.cost == KdfCost(argon2id.OPSLIMIT_MODERATE, argon2id.MEMLIMIT_MODERATE)
+    keyring.unlock(SECRET)
     assert Keyring.create(SECRET, cost=CHEAP).cost == CHEAP
 
 
