@@ -88,7 +88,7 @@ def _save_console_pages(at, vault_id):
 
 
 def _save(page, name, height=850):
-    """Save the page without the site's header, cut off at `height` pixels."""
+    """Save the page without the console's header, cut off at `height` pixels."""
     box = page.locator("#content").bounding_box()
     box["y"] += page.evaluate("window.scrollY")
     box["height"] = min(box["height"], height)

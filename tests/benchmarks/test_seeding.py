@@ -31,18 +31,18 @@ def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:
 
 @pytest.mark.django_db(transaction=True)
 def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
-    site = SimulatedCoordinator.with_key()
-    like = site.sign(site.started(**sign_params()))
+    coordinator = SimulatedCoordinator.with_key()
+    like = coordinator.sign(coordinator.started(**sign_params()))
     indexes, messages = names_of_indexes(), Message.objects.count()
     seed_signs(like=like, requests=365)
-    signs = list(TssRequest.objects.filter(type="Sign", target_group=site.group).order_by("pk"))
+    signs = list(TssRequest.objects.filter(type="Sign", target_group=coordinator.group).order_by("pk"))
     assert [(like.created_at - each.created_at).days for each in signs] == list(range(365, -1, -1))
     assert related_rows(signs[0]) == related_rows(signs[-2]) == related_rows(like)
     # A coordinator keeps the messages of a successful signature only for minutes.
     assert Message.objects.count() == messages
     assert (job_queue.count_open_jobs(), retention.prune()["messages"]) == (0, 0)
     assert names_of_indexes() == indexes
-    assert site.sign(site.started(**sign_params())).state == "Succeeded"
+    assert coordinator.sign(coordinator.started(**sign_params())).state == "Succeeded"
 
 
 def related_rows(request: TssRequest) -> list[object]:

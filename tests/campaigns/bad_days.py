@@ -19,7 +19,7 @@ from tests.campaigns import infrastructure_faults
 from tests.campaigns.kill_matrix import SETTINGS
 from tests.live.stack import Stack, running_stack
 
-SITE = ("site", "worker", "sweeper")
+COORDINATOR_PROCESSES = ("site", "worker", "sweeper")
 HOLDERS = ["alice", "bob", "carol"]
 # An idle node polls again after 25 s, and a node whose request failed waits up to 30 s.
 _PATIENCE_S = 180.0
@@ -36,7 +36,7 @@ def restore_older_dump(stack: Stack) -> str:
     desk = stack.group(vault_id, ["alice", "dave"], 2, "SigningGroup")
     _assert_succeeds(stack, vault_id, stack.reshare("KeyGenFromKeyGroup", vault_id, desk, main))
 
-    for name in SITE:
+    for name in COORDINATOR_PROCESSES:
         stack.kill(name)
     stack.shell(_documented_commands("pg_restore"))
     assert stack.sql("SELECT count(*) FROM tss_shareset") == [(1,)]

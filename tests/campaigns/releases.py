@@ -189,21 +189,23 @@ class Installation:
         found: dict[str, Any] = json.loads((self.folder / "setup.json").read_text())
         return found
 
-    def make_site(self, program: Program) -> None:
+    def make_coordinator(self, program: Program) -> None:
         """Create the coordinator's database, an organisation, an API key and enrolment codes for the
         nodes.
         """
-        (self.folder / "setup.json").write_text(self.run_on_site(program, "-m", "quickstart.site_setup"))
+        (self.folder / "setup.json").write_text(
+            self.run_on_coordinator(program, "-m", "quickstart.site_setup")
+        )
 
-    def run_on_site(self, program: Program, *arguments: str) -> str:
+    def run_on_coordinator(self, program: Program, *arguments: str) -> str:
         """Run Python with the coordinator's environment variables, and return its output."""
         return program.run(*arguments, environment=self.environment)
 
-    def start_site(self, program: Program, client: Program | None = None, **settings: str) -> None:
+    def start_coordinator(self, program: Program, client: Program | None = None, **settings: str) -> None:
         """Migrate and restart the coordinator as `program`. `client` selects whose API client is used."""
         for name in ("site", "worker", "beat"):
             self._end(name)
-        self.run_on_site(program, "manage.py", "migrate", "--no-input")
+        self.run_on_coordinator(program, "manage.py", "migrate", "--no-input")
         environment = self.environment | settings
         web = ("uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port))
         self.processes.start("site", program.argv("-m", *web, "--no-access-log"), environment)
@@ -233,7 +235,7 @@ class Installation:
         result.
         """
         for app, target in documented_downgrade_steps(before.version):
-            self.run_on_site(now, "manage.py", "migrate", app, target)
+            self.run_on_coordinator(now, "manage.py", "migrate", app, target)
         applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
         # Releases from 0.3.0 on run on every later schema.
         expected = (now if parse_version(before.version) >= parse_version("0.3.0") else before).migrations()
@@ -299,7 +301,7 @@ class Installation:
         assert (made["wallet_id"], len(made["signature"])) == (wallet["wallet_id"], 128), made
 
     def _manage(self, *arguments: str) -> dict[str, Any]:
-        answer: dict[str, Any] = json.loads(self.run_on_site(TODAY, "manage.py", *arguments))
+        answer: dict[str, Any] = json.loads(self.run_on_coordinator(TODAY, "manage.py", *arguments))
         return answer
 
     def _end(self, name: str) -> None:

@@ -96,13 +96,13 @@ class Upgrade:
     def run(self) -> None:
         for step in (
             self.everything_is_released,
-            self.the_site_goes_first,
+            self.upgrade_the_coordinator_first,
             self.the_nodes_follow,
             self.older_nodes_are_left_out,
             self.new_features_are_used,
             self.requests_are_compacted,
             self.a_node_goes_back,
-            self.the_site_goes_back,
+            self.roll_back_the_coordinator,
             self.everything_is_upgraded_again,
         ):
             began = time.monotonic()
@@ -112,8 +112,8 @@ class Upgrade:
     def everything_is_released(self) -> None:
         """the release alone: makes a key, signs"""
         at = self._at
-        at.make_site(self._before)
-        at.start_site(self._before)
+        at.make_coordinator(self._before)
+        at.start_coordinator(self._before)
         at.make_nodes(self._before, HOLDERS)
         at.start_nodes(self._before, *HOLDERS)
         self._vault_id, self._group_id = at.key_gen("of the released version", HOLDERS, 2)
@@ -123,11 +123,11 @@ class Upgrade:
         if parse_version(self._before.version) >= parse_version("0.3.0"):
             self._pay_as_listed_requester(TODAY)
 
-    def the_site_goes_first(self) -> None:
+    def upgrade_the_coordinator_first(self) -> None:
         """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
         at = self._at
-        at.start_site(TODAY, client=self._before)
-        at.run_on_site(TODAY, "manage.py", "upgrade", "finish")
+        at.start_coordinator(TODAY, client=self._before)
+        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
         self._all_of_it("old nodes", self._released_ecdsa)
         # Old nodes parse strictly, so they must not be sent the signed request that this field brings.
         at.sign(self._vault_id, schemes=("ed25519",), external_id="with old nodes")
@@ -152,7 +152,7 @@ class Upgrade:
     def older_nodes_are_left_out(self) -> None:
         """MIN_SOFTWARE: who is needed and too old is named, the others sign"""
         at, newest = self._at, TODAY.version
-        at.start_site(TODAY, MIN_SOFTWARE=newest)
+        at.start_coordinator(TODAY, MIN_SOFTWARE=newest)
         self._sign(SIGN_ECDSA)
         named = rf"software_too_old: .* {newest} .* carol \({self._before.version}\)\.$"
         with pytest.raises(Exception, match=named):
@@ -163,7 +163,7 @@ class Upgrade:
     def new_features_are_used(self) -> None:
         """a signed request and an Erase; then Erase is taken out of the policy and the rules again"""
         at, vault_id, voters = self._at, self._vault_id, HOLDERS[:2]
-        at.start_site(TODAY)
+        at.start_coordinator(TODAY)
         at.sign(vault_id, schemes=("ed25519",), external_id="with new nodes")
         self._pay_as_listed_requester(TODAY, version=4)
         if parse_version(self._before.version) >= parse_version("0.3.0"):
@@ -186,7 +186,7 @@ class Upgrade:
         at = self._at
         signs = "SELECT id FROM tss_tssrequest WHERE type = 'Sign' AND state = 'Succeeded'"
         self._records = {request_id: self._read_record(request_id) for (request_id,) in at.sql(signs)}
-        at.run_on_site(TODAY, "-c", _COMPACT_COORDINATOR)
+        at.run_on_coordinator(TODAY, "-c", _COMPACT_COORDINATOR)
         assert at.sql(f"{signs} AND archive = ''") == []
         self._check_records()
         assert "event=compacted" in TODAY.run("-c", _COMPACT_NODE, str(at.folder / "nodes" / "alice"))
@@ -215,21 +215,21 @@ class Upgrade:
         assert [each["code"] for each in refusals] == ["protocol_downgrade"], refusals
         at.api.post(f"/requests/{request_id}/cancel")
 
-    def the_site_goes_back(self) -> None:
+    def roll_back_the_coordinator(self) -> None:
         """all nodes released again, the database rolled back: every request is shown, all of it works"""
         at = self._at
-        at.run_on_site(TODAY, "manage.py", "upgrade", "reopen")
+        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen")
         at.start_nodes(self._before, "bob", "carol")
         at.take_migrations_back(self._before, TODAY)
-        at.start_site(self._before)
+        at.start_coordinator(self._before)
         self._read_every_request()
-        at.run_on_site(self._before, "manage.py", "audit", "verify")
+        at.run_on_coordinator(self._before, "manage.py", "audit", "verify")
         self._all_of_it("gone back", self._released_ecdsa)
 
     def everything_is_upgraded_again(self) -> None:
         """today's coordinator and nodes once more: Refresh, signatures"""
-        self._at.start_site(TODAY)
-        self._at.run_on_site(TODAY, "manage.py", "upgrade", "finish")
+        self._at.start_coordinator(TODAY)
+        self._at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
         self._start(TODAY, *HOLDERS)
         self._read_every_request()
         self._check_records()
@@ -288,7 +288,7 @@ class Upgrade:
         """Check that the compacted requests read as they did before, and verify the audit chain."""
         for request_id, record in self._records.items():
             assert self._read_record(request_id) == record, f"request {request_id} has changed"
-        self._at.run_on_site(TODAY, "manage.py", "audit", "verify")
+        self._at.run_on_coordinator(TODAY, "manage.py", "audit", "verify")
 
     def _start(self, program: Program, *names: str) -> None:
         """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
@@ -325,7 +325,7 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
     record = json.loads((folder / "quickstart.json").read_text())
     vault_id = record["vault_id"]
     with closing(Installation(folder)) as at:
-        at.start_site(TODAY)
+        at.start_coordinator(TODAY)
         at.start_nodes(TODAY, "alice", "carol", "dave", "service")
         root_keys = at.root_keys(vault_id)
         made = {each["curve"]: each["root_pubkey"] for each in record["results"][0]["root_pubkeys"]}
@@ -351,8 +351,8 @@ def save_state(before: Program, archive: Path) -> None:
     """
     with tempfile.TemporaryDirectory(prefix="quorate-state-") as folder:
         with closing(Installation(Path(folder))) as at:
-            at.make_site(before)
-            at.start_site(before)
+            at.make_coordinator(before)
+            at.start_coordinator(before)
             at.make_nodes(before, HOLDERS[:2])
             at.start_nodes(before, *HOLDERS[:2])
             vault_id, group_id = at.key_gen("Treasury", HOLDERS[:2], 2)

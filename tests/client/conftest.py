@@ -28,7 +28,7 @@ class ClientWorld:
     `seen` records all requests.
     """
 
-    site: SimulatedCoordinator
+    coordinator: SimulatedCoordinator
     secret: str
     faults: list[Callable[[Callable[[], httpx2.Response]], httpx2.Response]] = field(default_factory=list)
     seen: list[httpx2.Request] = field(default_factory=list)
@@ -39,21 +39,21 @@ class ClientWorld:
         return Quorate("http://127.0.0.1", **keys, http=http)
 
     def _answer(self, request: httpx2.Request) -> httpx2.Response:
-        def site() -> httpx2.Response:
+        def forward() -> httpx2.Response:
             path, _, query = request.url.raw_path.decode().partition("?")
             headers = {name: value for name, value in request.headers.items() if name.startswith(PASSED_ON)}
             reply = send(SignedApiRequest(request.method, path, query, request.content, headers))
             return httpx2.Response(reply.status, headers=reply.headers, content=reply.body)
 
         self.seen.append(request)
-        return self.faults.pop(0)(site) if self.faults else site()
+        return self.faults.pop(0)(forward) if self.faults else forward()
 
     def row(self, request: Any) -> TssRequest:
         return reload_request(TssRequest(pk=request.id))
 
     def decide(self, request: Any) -> None:
         """Let all holders approve the request, and let the nodes sign it."""
-        self.site.sign(self.site.start(self.site.approve(self.row(request))))
+        self.coordinator.sign(self.coordinator.start(self.coordinator.approve(self.row(request))))
 
 
 @pytest.fixture(autouse=True)
@@ -66,8 +66,8 @@ def _no_extra_lookups(monkeypatch: pytest.MonkeyPatch) -> None:
 def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> ClientWorld:
     throttle.reset()
     monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0.0)
-    site = cached_setup(SimulatedCoordinator.with_key)
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
     key = services.generate_api_key(
-        actor=SYSTEM, organisation=site.organisation, name="client", scopes=ALL_SCOPES
+        actor=SYSTEM, organisation=coordinator.organisation, name="client", scopes=ALL_SCOPES
     )
-    return ClientWorld(site, key.secret)
+    return ClientWorld(coordinator, key.secret)

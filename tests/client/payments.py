@@ -27,7 +27,7 @@ PAYMENT = {
 
 
 def build_psbt(world: ClientWorld, *kinds: str) -> PSBT:
-    xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    xpub = world.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     coins = [Coin(10**8, kind) for kind in kinds]
     return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
 

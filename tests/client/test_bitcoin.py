@@ -27,8 +27,8 @@ __all__ = ["command"]
 def with_approval(world: ClientWorld) -> Callable[[Callable[[], httpx2.Response]], httpx2.Response]:
     """Return a fault hook that lets the nodes sign whatever the next HTTP request asks for."""
 
-    def call(site: Callable[[], httpx2.Response]) -> httpx2.Response:
-        answer = site()
+    def call(forward: Callable[[], httpx2.Response]) -> httpx2.Response:
+        answer = forward()
         world.decide(latest_request())
         return answer
 
@@ -75,7 +75,7 @@ def test_core_has_all_kinds_of_coins_signed_in_one_call(world: ClientWorld, comm
 
     psbt = build_psbt(world, *PATHS)
     vault = world.client().vault("Treasury")
-    world.faults += [with_approval(world), lambda site: site(), with_approval(world)]
+    world.faults += [with_approval(world), lambda forward: forward(), with_approval(world)]
     signed = bitcoin_core.ExternalSigner(vault).signtx(psbt.to_base64())
     sent = finalize_psbt(PSBT.from_base64(signed["psbt"]))
     assert sent.vout[0].serialize() == psbt.tx.vout[0].serialize()

@@ -22,9 +22,9 @@ def test_a_second_signing_group_breaks_nothing_and_can_be_named(world, command, 
         assert "Awaiting approval" in error
         return error.splitlines()[0]
 
-    first = group_with_shares(world.site, "SigningGroup", "Desk", "Server")
+    first = group_with_shares(world.coordinator, "SigningGroup", "Desk", "Server")
     before = sign(note="before")
-    second = group_with_shares(world.site, "SigningGroup", "Carol", "Dave")
+    second = group_with_shares(world.coordinator, "SigningGroup", "Carol", "Dave")
     assert sign(note="before") == before
     assert sign(note="after") == sign(note="after")
     assert latest_request().target_group == first
@@ -39,13 +39,13 @@ def test_a_second_signing_group_breaks_nothing_and_can_be_named(world, command, 
     with (tmp_path / "client.toml").open("a") as file:
         file.write(f'group = "{second.id}"\n')
     assert (group_for_core(), group_for_core("--group", str(first.id))) == (second, first)
-    assert "This group cannot sign" in command("--group", str(world.site.group.id), "signtx", psbt)[2]
+    assert "This group cannot sign" in command("--group", str(world.coordinator.group.id), "signtx", psbt)[2]
 
 
 @pytest.mark.paired
 def test_change_to_each_descriptor_that_core_gets_is_not_a_payment(world):
     signer = bitcoin_core.ExternalSigner(world.client().vault("Treasury"))
-    xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    xpub = world.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     for descriptor in signer.getdescriptors()["internal"]:
         change = Coin(49 * 10**7 - 1500, bitcoin_core.TYPES[descriptor.partition("[")[0]], "1/0")
         psbt = payment(

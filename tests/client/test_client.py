@@ -20,17 +20,17 @@ from tss.models import TssRequest
 from vaults import services
 
 
-def lose_response(site: Any) -> httpx2.Response:
+def lose_response(forward: Any) -> httpx2.Response:
     """Let the coordinator handle the request, and then break the connection."""
-    site()
+    forward()
     raise httpx2.ReadError("gone")
 
 
-def bad_gateway(site: Any) -> httpx2.Response:
+def bad_gateway(forward: Any) -> httpx2.Response:
     return httpx2.Response(502, content=b"<html>")
 
 
-def service_unavailable(site: Any) -> httpx2.Response:
+def service_unavailable(forward: Any) -> httpx2.Response:
     return httpx2.Response(503, content=b"")
 
 
@@ -64,7 +64,7 @@ def _unsigned(payment: dict[str, Any]) -> str:
     ids=["typed", "text", "two", "named"],
 )
 def test_everything_that_can_be_asked_for(world: ClientWorld, wanted: dict[str, Any]) -> None:
-    vault = world.client().vault(str(world.site.vault.id))
+    vault = world.client().vault(str(world.coordinator.vault.id))
     first, second = (vault.sign(**wanted) for _ in range(2))
     assert first.state == "AwaitingApproval"
     assert (first.id == second.id) == ("idempotency_key" in wanted)
@@ -76,7 +76,7 @@ def test_it_says_what_a_request_waits_for_and_how_it_ended(world: ClientWorld) -
     with pytest.raises(StillWaiting, match="is waiting for approval from Holder A") as waiting:
         request.wait(timeout=0)
     assert request.url in str(waiting.value)
-    world.site.signers[0].decide(world.row(request), "reject")
+    world.coordinator.signers[0].decide(world.row(request), "reject")
     with pytest.raises(Rejected) as rejected:
         waiting.value.request.wait()
     assert rejected.value.request.state == "Rejected"
@@ -113,10 +113,13 @@ def test_errors_say_what_to_do(world: ClientWorld) -> None:
 
 
 def test_a_vault_is_found_on_any_page(world: ClientWorld) -> None:
-    site = world.site
+    coordinator = world.coordinator
     for number in range(60):
         services.create_vault(
-            actor=site.actor, organisation=site.organisation, name=f"Vault {number}", type="Org-Controlled"
+            actor=coordinator.actor,
+            organisation=coordinator.organisation,
+            name=f"Vault {number}",
+            type="Org-Controlled",
         )
     assert {world.client().vault(f"Vault {number}").name for number in (0, 59)} == {"Vault 0", "Vault 59"}
 
@@ -138,11 +141,11 @@ def test_both_clients_have_the_same_calls() -> None:
 def test_signed_asks_the_coordinator_to_wait_and_polls_if_it_does_not(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
 
-    def decided(site: Any) -> httpx2.Response:
+    def decided(forward: Any) -> httpx2.Response:
         world.decide(TssRequest.objects.get(type="Sign"))
-        return site()
+        return forward()
 
-    world.faults += [lambda site: site(), decided]
+    world.faults += [lambda forward: forward(), decided]
     world.seen.clear()
     assert vault.signed(text="I agree", timeout=7.9).signature
     made, read = world.seen

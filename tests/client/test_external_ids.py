@@ -36,12 +36,12 @@ def test_every_kind_of_request_has_a_verified_requester(world):
         {"typed": encode_document(permit()).decode()},
         {"text": "I agree"},
     ]
-    kinds.append({"solana": TRANSFER, "note": "cafe\u0301", "group": str(world.site.group.id)})
+    kinds.append({"solana": TRANSFER, "note": "cafe\u0301", "group": str(world.coordinator.group.id)})
     assert len({verify_forwarded_request(world, vault.sign(**each)).external_id for each in kinds}) == len(
         kinds
     )
 
-    xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    xpub = world.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     outputs = [(10**7, PAYEE), Coin(10**7, place="1/0")]
     psbt = payment(ExtendedPublicKey.parse(xpub, "secp256k1"), [Coin(2 * 10**7 + 1000)], outputs)
     # The coordinator and the nodes find the paths that this PSBT leaves out.
@@ -75,7 +75,7 @@ def test_only_the_same_key_with_the_same_external_id_is_the_requester_of_a_repla
         with pytest.raises(ApiError, match="external_id"):
             client.post(f"/vaults/{vault.id}/requests", {"type": "Sign", "external_id": bad})
     other = services.generate_api_key(
-        actor=SYSTEM, organisation=world.site.organisation, name="other", scopes=ALL_SCOPES
+        actor=SYSTEM, organisation=world.coordinator.organisation, name="other", scopes=ALL_SCOPES
     )
     replacement = world.client(key=other.secret).request(first.id).replace(external_id="inv-17")
     assert (replacement.external_id, verify_forwarded_request(world, replacement)) == ("inv-17", None)
@@ -101,7 +101,7 @@ def test_a_replacement_signs_what_the_client_sent_and_not_what_the_coordinator_r
 
 
 def test_an_external_id_keeps_its_group_and_a_new_one_follows_the_vault(world, monkeypatch):
-    vault, group, other = world.client().vault("Treasury"), str(world.site.group.id), str(uuid.uuid4())
+    vault, group, other = world.client().vault("Treasury"), str(world.coordinator.group.id), str(uuid.uuid4())
     first = vault.sign(text="I agree", idempotency_key="a")
     serialize = representation.vault_with_signing_group
     monkeypatch.setattr(

@@ -102,7 +102,7 @@ def test_amounts_are_exact_and_unknown_arguments_are_refused(world, vault):
 
 def test_nodes_can_verify_a_transfer_and_each_of_its_replacements(world, vault, pipeline):
     named = {"nonce": 0, "gas": 90_000, "max_fee_per_gas": 9 * 10**9, "max_priority_fee_per_gas": 10**9}
-    transfer = vault.transfer(**PAYMENT, **named, note="cafe\u0301", group=str(world.site.group.id))
+    transfer = vault.transfer(**PAYMENT, **named, note="cafe\u0301", group=str(world.coordinator.group.id))
 
     def replace_request(**changes):
         request = world.client().request(world.client().transfer(transfer.id).request_id)
@@ -227,7 +227,7 @@ def test_a_replacement_signs_only_the_external_id_that_the_caller_gave(world, va
 
 def test_a_transfer_names_its_group_outside_the_body_that_older_nodes_parse(world, vault, pipeline):
     transfer = vault.transfer(**PAYMENT)
-    assert dict(world.seen[-1].url.params) == {"expected_group_id": str(world.site.group.id)}
+    assert dict(world.seen[-1].url.params) == {"expected_group_id": str(world.coordinator.group.id)}
     assert json.loads(world.seen[-1].content).keys() == {*PAYMENT, "from"}
     assert verify_like_a_node(pipeline.newest_request()).is_complete
     pipeline.sign()

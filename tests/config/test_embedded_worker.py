@@ -29,21 +29,21 @@ def until(probe, what):
         assert time.monotonic() < end, what
         time.sleep(0.01)
 
-site = SimulatedCoordinator.make()
-request = site.approved()  # rung before anybody works, as before a crash
+coordinator = SimulatedCoordinator.make()
+request = coordinator.approved()  # rung before anybody works, as before a crash
 TssRequest.objects.update(look_at="2999-01-01T00:00:00Z")  # held by a process that is gone
 embedded_worker.start()
 embedded_worker.start()
 until(lambda: reload_request(request).state == "Running", "the first sweep starts what was left")
-site.signers[0].abort(request.ceremonies.get(), 0, code="operator", message="next")
+coordinator.signers[0].abort(request.ceremonies.get(), 0, code="operator", message="next")
 
 began = time.monotonic()
-second = site.approved()
+second = coordinator.approved()
 until(lambda: reload_request(second).state == "Running", "the last approval rings the worker")
 print("started after", round(time.monotonic() - began, 3))
 until(lambda: all(heartbeats.check_alive().values()), "worker, beat and sweeps show that they live")
 ceremony = second.ceremonies.get()
-site.run(ceremony)
+coordinator.run(ceremony)
 until(lambda: reload_request(second).state == "Succeeded", "the certificate rings the worker")
 
 began = time.monotonic()

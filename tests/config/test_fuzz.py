@@ -26,7 +26,7 @@ from tests.vaults.client import SignedApiRequest
 from tests.vaults.conftest import Tenant
 from tests.vaults.openapi_conformance import document
 
-SITE = "http://127.0.0.1"
+BASE_URL = "http://127.0.0.1"
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)
 # The same id under its names in bodies.
 IN_BODIES = {
@@ -84,7 +84,7 @@ class Fuzz:
 
 
 def _final(case: Any) -> dict[str, Any]:
-    kwargs = case.as_transport_kwargs(base_url=SITE)
+    kwargs = case.as_transport_kwargs(base_url=BASE_URL)
     return {
         name: value
         for name, value in kwargs.items()
@@ -105,7 +105,7 @@ def fuzz(tenant: Tenant, *, each: int, number: int, step: int = 1) -> Counter[in
     """Send `each` cases of every `step`-th operation in each mode, and count the responses by status."""
     runner = Fuzz(tenant)
     schema = schemathesis.openapi.from_dict(document())
-    schema.config.update(base_url=SITE)
+    schema.config.update(base_url=BASE_URL)
     for result in itertools.islice(schema.get_all_operations(), 0, None, step):
         assert isinstance(result, Ok), result
         operation = result.ok()

@@ -101,13 +101,13 @@ def test_the_commands_of_the_compose_file_make_a_key(machine):
     machine.everything_up()
     machine.make_a_key()
     machine.check_afterwards()
-    restart_the_site_and_wait_for_the_service_signer(machine)
+    restart_the_web_process_and_wait_for_the_service_signer(machine)
 
 
-def restart_the_site_and_wait_for_the_service_signer(machine):
-    site = machine.processes.children.pop("site").process
-    site.terminate()
-    site.wait()
+def restart_the_web_process_and_wait_for_the_service_signer(machine):
+    web = machine.processes.children.pop("site").process
+    web.terminate()
+    web.wait()
     with psycopg.connect((machine.secrets / "database_url").read_text()) as database:
         database.execute("UPDATE vaults_node SET last_seen_at = NULL")
     machine.up("site")

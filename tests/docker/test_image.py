@@ -30,5 +30,5 @@ def test_a_service_runs_as_the_compose_file_says():
 def test_no_service_sees_what_is_not_its_own():
     _, node = options("demo-alice")
     assert [word for word in node if "/run/secrets" in word] == []
-    _, site = options("site")
-    assert [word for word in site if "service_signer" in word or "/demo" in word] == []
+    _, web = options("site")
+    assert [word for word in web if "service_signer" in word or "/demo" in word] == []

@@ -30,13 +30,13 @@ def web(tmp_path_factory):
     folder, port = tmp_path_factory.mktemp("web"), free_port()
     (folder / "sitecustomize.py").write_text(BUSY_HOST)
     (folder / "empty.env").touch()
-    site = compose(QUORATE_GATEWAY=GATEWAY)["services"]["site"]
+    web = compose(QUORATE_GATEWAY=GATEWAY)["services"]["site"]
     environment = {
         "DJANGO_SETTINGS_MODULE": "config.settings.embedded",
         "QUORATE_STATE": str(folder),
         "QUORATE_ENV_FILE": str(folder / "empty.env"),
         "PYTHONPATH": str(folder),
-        "FORWARDED_ALLOW_IPS": site["environment"]["FORWARDED_ALLOW_IPS"],
+        "FORWARDED_ALLOW_IPS": web["environment"]["FORWARDED_ALLOW_IPS"],
     }
     subprocess.run(python_command("manage.py", "migrate", "-v0"), cwd=ROOT, env=environment, check=True)
     processes = ProcessSupervisor(folder / "logs")

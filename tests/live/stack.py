@@ -116,13 +116,13 @@ class Stack:
         )
         assert setup.returncode == 0, setup.stderr
         self.setup: dict[str, Any] = json.loads(setup.stdout)
-        site = python_command(
+        web = python_command(
             "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port)
         )
         many = ("--workers", str(self._web_processes)) if self._web_processes > 1 else ()
         self.processes.start(
             "site",
-            (*site, *many, "--no-access-log", "--timeout-graceful-shutdown", "2"),
+            (*web, *many, "--no-access-log", "--timeout-graceful-shutdown", "2"),
             self._environment_of("site"),
         )
         worker = python_command("-m", "celery", "-A", "config", "worker", "--loglevel", "INFO")

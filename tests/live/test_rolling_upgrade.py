@@ -46,8 +46,8 @@ def test_its_workers_know_every_task(previous):
 
 def test_it_makes_keys_signs_and_pays_on_the_new_schema(previous, tmp_path):
     with production_installation(tmp_path) as at:
-        at.make_site(previous)
-        at.start_site(previous)
+        at.make_coordinator(previous)
+        at.start_coordinator(previous)
         migrate_behind_a_long_transaction(at)
         at.make_nodes(previous, HOLDERS)
         at.start_nodes(previous, *HOLDERS)
@@ -67,7 +67,7 @@ def test_it_makes_keys_signs_and_pays_on_the_new_schema(previous, tmp_path):
         path = f"/transfers/{at.api.post(f'/vaults/{vault_id}/transfers', body)['transfer_id']}"
         at.wait_for("the signed transfer", lambda: at.api.get(path)["state"] == "Signed")
         with pytest.raises(AssertionError, match="may belong to another release"):
-            at.run_on_site(TODAY, "manage.py", "upgrade", "finish")
+            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "finish")
 
 
 def migrate_behind_a_long_transaction(at):

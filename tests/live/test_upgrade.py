@@ -34,7 +34,7 @@ def test_a_stored_key_signs(version: str, tmp_path: Path) -> None:
     unpack(STATES / f"{version}.tar.xz", folder)
     made = json.loads((folder / "made.json").read_text())
     with closing(Installation(folder)) as at:
-        at.start_site(TODAY)
+        at.start_coordinator(TODAY)
         at.start_nodes(TODAY, "alice", "bob")
         assert at.root_keys(made["vault_id"]) == made["root_keys"]
         at.sign(made["vault_id"])

@@ -88,9 +88,9 @@ def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
     for other in (2, 3):
         ceremony.deliver(other, 1)
     assert all_seeds_match({**ceremony.pairs, 1: PendingPairs.parse(stored).finish()})
-    for spoilt in (stored[:-1], stored + b"\0", b"\2" + stored[1:]):
+    for corrupted in (stored[:-1], stored + b"\0", b"\2" + stored[1:]):
         with pytest.raises(EncodingError):
-            PendingPairs.parse(spoilt)
+            PendingPairs.parse(corrupted)
 
 
 @pytest.mark.parametrize(("number", "back"), [(0, POINT_SIZE), (1, POINT_SIZE), (1, OFFER_SIZE)])

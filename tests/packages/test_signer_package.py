@@ -25,7 +25,7 @@ from tests.packages.building import (
 )
 from tests.waiting import wait_for
 
-# An environment, a site and its nodes.
+# An environment, a coordinator and its nodes.
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 

@@ -71,20 +71,22 @@ def test_the_client_is_there_and_nothing_beside_it(wheels):
 
 
 def test_they_ask_for_what_was_tested(wheels):
-    site, node, client = (metadata(wheels[name]) for name in FOLDERS)
+    coordinator, node, client = (metadata(wheels[name]) for name in FOLDERS)
     assert client["Version"] == product.VERSION
     asked_by_client = {line for line in client.get_all("Requires-Dist") if "extra ==" not in line}
-    assert asked_by_client <= set(site.get_all("Requires-Dist"))
-    for each in (site, node):
+    assert asked_by_client <= set(coordinator.get_all("Requires-Dist"))
+    for each in (coordinator, node):
         assert each["Version"] == product.VERSION
         # coincurve has no wheel for 3.14.
         assert set(each["Requires-Python"].split(",")) == {">=3.11", "<3.14"}
-    asked = {name: set(each.get_all("Requires-Dist")) for name, each in (("site", site), ("node", node))}
+    asked = {
+        name: set(each.get_all("Requires-Dist")) for name, each in (("site", coordinator), ("node", node))
+    }
     needed = {line for line in asked["node"] if "extra ==" not in line}
     assert needed < asked["site"]
     names = {re.match(r"[\w-]+", line)[0].lower() for line in needed}
     assert not names & {"django", "celery", "redis", "psycopg", "starlette", "uvicorn"}
-    # What a node may have besides comes in the versions that a site has.
+    # What a node may have besides comes in the versions that a coordinator has.
     extras = {line.partition(";")[0].strip() for line in asked["node"] - needed}
     # Only nodes need the notification library, so its version is the one that the tests use.
     tested = set((product.ROOT / "requirements" / "dev.in").read_text().splitlines())

@@ -53,23 +53,23 @@ def server(
         def log_message(self, format: str, *arguments: object) -> None:
             return
 
-    class Site(ThreadingHTTPServer):
+    class Listener(ThreadingHTTPServer):
         address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
 
-    site = Site((host, 0), Quiet)
-    site.daemon_threads = True
+    listener = Listener((host, 0), Quiet)
+    listener.daemon_threads = True
     if tls is not None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.configure_cert(context)
-        site.socket = context.wrap_socket(site.socket, server_side=True)
-    thread = threading.Thread(target=site.serve_forever, daemon=True)
+        listener.socket = context.wrap_socket(listener.socket, server_side=True)
+    thread = threading.Thread(target=listener.serve_forever, daemon=True)
     thread.start()
     try:
         name = f"[{host}]" if ":" in host else host
-        yield f"http{'s' if tls else ''}://{name}:{site.server_port}", seen
+        yield f"http{'s' if tls else ''}://{name}:{listener.server_port}", seen
     finally:
-        site.shutdown()
-        site.server_close()
+        listener.shutdown()
+        listener.server_close()
         thread.join()
 
 

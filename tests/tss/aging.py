@@ -52,36 +52,36 @@ def main_group() -> Group:
     return Group.objects.get(type="MainGroup")
 
 
-def refresh_quickly(site: CoordinatorWithRealNodes) -> None:
+def refresh_quickly(coordinator: CoordinatorWithRealNodes) -> None:
     """Complete a Refresh with real requests, votes and rows, but without dealing new shares."""
-    request, ceremony = _started(site, site.ask("Refresh", main_group()))
-    certificate = _certify(site, _active_certificate(), get_dealing_context(ceremony))
+    request, ceremony = _started(coordinator, coordinator.ask("Refresh", main_group()))
+    certificate = _certify(coordinator, _active_certificate(), get_dealing_context(ceremony))
     with patch.object(certificates, "build_certificate", return_value=certificate):
         drive_ceremony(ceremony)
     assert reload_request(request).state == State.SUCCEEDED
     for name in NAMES:
-        _store_share_set(site.nodes[name], request, certificate)
+        _store_share_set(coordinator.nodes[name], request, certificate)
 
 
-def change_policy_quickly(site: CoordinatorWithRealNodes, **policy: Any) -> None:
+def change_policy_quickly(coordinator: CoordinatorWithRealNodes, **policy: Any) -> None:
     """Complete a PolicyChange and write it into the nodes' stores, without any sync request."""
-    request = site.ask("PolicyChange", policy=policy)
-    _started(site, request)
+    request = coordinator.ask("PolicyChange", policy=policy)
+    _started(coordinator, request)
     assert reload_request(request).state == State.SUCCEEDED
     for name in NAMES:
-        node = site.nodes[name]
+        node = coordinator.nodes[name]
         with node.store.database.transaction():
             _mark_request_known(node, request)
             node.store.anchors.change_policy(Intent.parse(request.intent.encode()), node.data_key)
 
 
-def add_history(site: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
+def add_history(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
     """Add `refreshes` Refreshes with `changes` policy changes among them.
 
     They are newly signed copies of the latest results of `refresh_quickly` and `change_policy_quickly`,
     written directly into rows and stores.
     """
-    group, vault = main_group(), Vault.objects.get(pk=site.vault.pk)
+    group, vault = main_group(), Vault.objects.get(pk=coordinator.vault.pk)
     refresh = TssRequest.objects.filter(type="Refresh").latest("created_at")
     change = TssRequest.objects.filter(type="PolicyChange").latest("created_at")
     certificate, roster = _active_certificate(), Manifest.parse(group.manifest.encode())
@@ -102,7 +102,7 @@ def add_history(site: CoordinatorWithRealNodes, refreshes: int, changes: int) ->
             source = replace(intent.source, **held)
             intent = replace(intent, source=source, target=source, policy_hash=policy.hash())
             texts = {"manifest": roster, "source_manifest": roster, "policy": policy, "new_policy": new}
-            made = rows.copy(site, change, replace(intent, new_policy_hash=new.hash()), texts)
+            made = rows.copy(coordinator, change, replace(intent, new_policy_hash=new.hash()), texts)
             policy = new
             for name in NAMES:
                 rows.notes[name].append((made, None))
@@ -116,9 +116,9 @@ def add_history(site: CoordinatorWithRealNodes, refreshes: int, changes: int) ->
             policy_hash=policy.hash(),
         )
         texts = {"manifest": after, "source_manifest": roster, "policy": policy}
-        made = rows.copy(site, refresh, intent, texts)
-        certificate = _certify(site, certificate, get_dealing_context(rows.ceremonies[-1]))
-        rows.share_set(site, made, certificate)
+        made = rows.copy(coordinator, refresh, intent, texts)
+        certificate = _certify(coordinator, certificate, get_dealing_context(rows.ceremonies[-1]))
+        rows.share_set(coordinator, made, certificate)
         roster = after
         for name in NAMES:
             rows.notes[name].append((made, certificate))
@@ -130,7 +130,7 @@ def add_history(site: CoordinatorWithRealNodes, refreshes: int, changes: int) ->
     )
     Vault.objects.filter(pk=vault.pk).update(policy=_text(policy))
     for name, notes in rows.notes.items():
-        _store_history(site.nodes[name], notes)
+        _store_history(coordinator.nodes[name], notes)
 
 
 def _store_history(node: SignerNode, notes: list[tuple[TssRequest, Certificate | None]]) -> None:
@@ -152,20 +152,22 @@ def _store_history(node: SignerNode, notes: list[tuple[TssRequest, Certificate |
         _store_share_set(node, request, certificate)
 
 
-def _certify(site: CoordinatorWithRealNodes, before: Certificate, context: SessionContext) -> Certificate:
+def _certify(
+    coordinator: CoordinatorWithRealNodes, before: Certificate, context: SessionContext
+) -> Certificate:
     """Return a certificate that presents the same shares as the result of this ceremony."""
     statement = replace(before.statement, context=context, ssid=secrets.token_bytes(32))
-    members = [site.nodes[name].identity for name in NAMES]
+    members = [coordinator.nodes[name].identity for name in NAMES]
     prepared = tuple(each.sign(prepared_message(statement)) for each in members)
     activated = tuple(each.sign(activated_message(statement, prepared)) for each in members)
     return Certificate(statement, prepared, activated)
 
 
-def _started(site: CoordinatorWithRealNodes, request: TssRequest) -> tuple[TssRequest, Any]:
+def _started(coordinator: CoordinatorWithRealNodes, request: TssRequest) -> tuple[TssRequest, Any]:
     """Let all holders approve the request, and start it."""
     for name in NAMES:
         if reload_request(request).state == State.AWAITING_APPROVAL:
-            node = site.nodes[name]
+            node = coordinator.nodes[name]
             submit_decision(node=_row(node), value=_approval(node, request).to_json())
     run_job(JobKind.START_CEREMONY, request.id)
     return request, Ceremony.objects.select_related("request").filter(request=request).first()
@@ -249,7 +251,7 @@ class _HistoryRows:
         self.notes: dict[str, list[tuple[TssRequest, Certificate | None]]] = defaultdict(list)
 
     def copy(
-        self, site: CoordinatorWithRealNodes, of: TssRequest, intent: Intent, texts: dict[str, Any]
+        self, coordinator: CoordinatorWithRealNodes, of: TssRequest, intent: Intent, texts: dict[str, Any]
     ) -> TssRequest:
         """Copy the request `of` with a new intent, and sign its approvals again."""
         number = f"{of.id[:14]}{secrets.randbelow(10**18):018}"
@@ -268,7 +270,7 @@ class _HistoryRows:
             _copy(each, id=None, request_id=number, time=now) for each in of.events.all()
         ]
         for each in of.approvals.all():
-            [node] = [node for node in site.nodes.values() if node.identity.node_id == each.node_id]
+            [node] = [node for node in coordinator.nodes.values() if node.identity.node_id == each.node_id]
             signed = _approval(node, made).to_json()
             self.others[Approval] += [_copy(each, id=None, request_id=number, signed=signed)]
         for ceremony in of.ceremonies.all():
@@ -283,13 +285,13 @@ class _HistoryRows:
         return made
 
     def share_set(
-        self, site: CoordinatorWithRealNodes, request: TssRequest, certificate: Certificate
+        self, coordinator: CoordinatorWithRealNodes, request: TssRequest, certificate: Certificate
     ) -> None:
         """Add a share set, and the holders' statements that they erased the previous one."""
         context = certificate.statement.context
         for before in self.others[ShareSet][-1:]:
             for name in NAMES:
-                identity = site.nodes[name].identity
+                identity = coordinator.nodes[name].identity
                 statement = SignedStatement(
                     state="erased",
                     vault_id=str(request.vault_id),

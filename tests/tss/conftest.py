@@ -40,12 +40,14 @@ def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
 
 
 def _with_groups(*names: str) -> SimulatedCoordinator:
-    site = SimulatedCoordinator.with_key()
+    coordinator = SimulatedCoordinator.with_key()
     for name in names:
         type, joining, holder = _SHARED[name]
-        group = site.new_group(type=type, signers=[*site.join(*joining), site.signers[holder]])
-        site.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
-    return site
+        group = coordinator.new_group(
+            type=type, signers=[*coordinator.join(*joining), coordinator.signers[holder]]
+        )
+        coordinator.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))
+    return coordinator
 
 
 # For each fixture: the group's type, the holders who join for it, and the Main group's holder who is in it.
@@ -78,9 +80,9 @@ def push_network(
     db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[PushNetwork]:
     """The pushed events of a coordinator whose real nodes are up to date and no longer poll."""
-    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    site.succeed("Sign", batch=text_batch("first"))
-    post = PushNetwork(site)
+    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    coordinator.succeed("Sign", batch=text_batch("first"))
+    post = PushNetwork(coordinator)
     monkeypatch.setattr(pubsub, "publish", post.take)
     yield post
-    site.close()
+    coordinator.close()

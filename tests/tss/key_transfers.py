@@ -17,22 +17,22 @@ ALLOWED = {
 }
 
 
-def recipient(site: SimulatedCoordinator, signer: SimulatedSigner) -> ExportRecipient:
+def recipient(coordinator: SimulatedCoordinator, signer: SimulatedSigner) -> ExportRecipient:
     return ExportRecipient.sign(
         signer.sign,
-        vault_id=str(site.vault.id),
+        vault_id=str(coordinator.vault.id),
         signing_key=signer.card.signing_key,
         encryption_key=signer.card.encryption_key,
         key=public_key(FOR_ONE_EXPORT),
     )
 
 
-def export_params(site: SimulatedCoordinator, **changes: Any) -> dict[str, Any]:
+def export_params(coordinator: SimulatedCoordinator, **changes: Any) -> dict[str, Any]:
     """Return the arguments of `SimulatedCoordinator.request` for an Export to a recipient who is not a
     holder.
     """
-    (dave,) = site.join("Dave")
-    return {"type": "Export", "target_group_id": "", "recipient": recipient(site, dave)} | changes
+    (dave,) = coordinator.join("Dave")
+    return {"type": "Export", "target_group_id": "", "recipient": recipient(coordinator, dave)} | changes
 
 
 def import_params(importer: SimulatedSigner, **changes: Any) -> dict[str, Any]:

@@ -13,19 +13,19 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 class PushNetwork:
     """The pushed events in transit. `old` holds those that were delivered."""
 
-    def __init__(self, site: CoordinatorWithRealNodes) -> None:
-        self.site = site
+    def __init__(self, coordinator: CoordinatorWithRealNodes) -> None:
+        self.coordinator = coordinator
         self.waiting: defaultdict[str, list[str]] = defaultdict(list)
         self.old: list[tuple[SignerNode, str]] = []
 
     def take(self, events: dict[str, str]) -> None:
-        for node_id in events.keys() & {node.identity.node_id for node in self.site.nodes.values()}:
+        for node_id in events.keys() & {node.identity.node_id for node in self.coordinator.nodes.values()}:
             self.waiting[node_id].append(events[node_id])
 
     def deliver(self) -> None:
         """Deliver the waiting events, and those that they cause, until none is left."""
         while any(self.waiting.values()):
-            for node in self.site.nodes.values():
+            for node in self.coordinator.nodes.values():
                 events = self.waiting.pop(node.identity.node_id, [])
                 self.old += [(node, each) for each in events]
                 node.handle_events([parse_pushed_event(each) for each in events])

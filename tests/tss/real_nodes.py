@@ -65,7 +65,7 @@ class InProcessTransport:
     """A node transport that passes the same signed bytes as HTTP directly to the handlers.
 
     `refused` holds the errors for uploaded past requests. `carried` counts the bytes of `sync` requests and
-    responses, and `answer` is the latest response. `handed_in` holds the items of each submission.
+    responses, and `answer` is the latest response. `submitted` holds the items of each submission.
     """
 
     def __init__(self, identity: NodeIdentity) -> None:
@@ -74,7 +74,7 @@ class InProcessTransport:
         self.carried = 0
         self.fetched: list[bytes] = []
         self.answer = NodeSyncResponse()
-        self.handed_in: list[dict[str, Any]] = []
+        self.submitted: list[dict[str, Any]] = []
 
     def sync(self, body: dict[str, Json], wait_ms: int) -> NodeSyncResponse:
         call = self._call(SYNC_PATH, {**body, "wait_ms": wait_ms})
@@ -92,7 +92,7 @@ class InProcessTransport:
         return parse_missing_digests(answer)
 
     def submit(self, items: dict[str, Json]) -> NodeSyncResponse:
-        self.handed_in.append(items)
+        self.submitted.append(items)
         [taken] = handlers.handle_submissions([self._call(ITEMS_PATH, items)])
         if isinstance(taken, Exception):
             raise taken
@@ -157,12 +157,12 @@ class CoordinatorWithRealNodes:
         `template`.
         """
         template = template.with_suffix(".paired" if fixture_cache.PAIRED else "")
-        site = fixture_cache.cached_setup(_make_keyed, template)
+        coordinator = fixture_cache.cached_setup(_make_keyed, template)
         shutil.copytree(template, folder)
-        site.folder = folder
+        coordinator.folder = folder
         for name in NAMES:
-            site.open(name)
-        return site
+            coordinator.open(name)
+        return coordinator
 
     def join(self, name: str, *, pinned: bool = True) -> None:
         """Create and enrol a node. With `pinned`, it and all other nodes pin each other."""
@@ -252,10 +252,10 @@ class CoordinatorWithRealNodes:
 
 
 def _make_keyed(template: Path) -> CoordinatorWithRealNodes:
-    site = CoordinatorWithRealNodes(template)
+    coordinator = CoordinatorWithRealNodes(template)
     for name in NAMES:
-        site.join(name)
-    site.succeed("KeyGen", site.group(*NAMES))
-    site.close()
-    site.nodes = {}
-    return site
+        coordinator.join(name)
+    coordinator.succeed("KeyGen", coordinator.group(*NAMES))
+    coordinator.close()
+    coordinator.nodes = {}
+    return coordinator

@@ -15,27 +15,28 @@ SIGN = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
 
 
 @pytest.fixture
-def site(db, template, tmp_path):
+def coordinator(db, template, tmp_path):
+    """A coordinator with three real nodes that hold a key, 2 of 3."""
     throttle.reset()
     made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
 
 
-def record_on(site, name, request):
-    site.nodes[name].sync_once(0)
-    return site.nodes[name].store.requests.get(request.digest)
+def record_on(coordinator, name, request):
+    coordinator.nodes[name].sync_once(0)
+    return coordinator.nodes[name].store.requests.get(request.digest)
 
 
-def current_main_group(site: CoordinatorWithRealNodes) -> Group:
-    return Group.objects.get(vault=site.vault, type="MainGroup", status="Valid", retired_at=None)
+def current_main_group(coordinator: CoordinatorWithRealNodes) -> Group:
+    return Group.objects.get(vault=coordinator.vault, type="MainGroup", status="Valid", retired_at=None)
 
 
-def upload_history(site: CoordinatorWithRealNodes, *names: str) -> list[str]:
+def upload_history(coordinator: CoordinatorWithRealNodes, *names: str) -> list[str]:
     """Let the nodes compare histories, as after a failed request, and return the coordinator's errors."""
     refused = []
-    for name in names or site.nodes:
-        node = site.nodes[name]
+    for name in names or coordinator.nodes:
+        node = coordinator.nodes[name]
         node.restore_uploader.upload_missing(node.transport)
         refused += [error["code"] for error in node.transport.refused]
         node.transport.refused.clear()

@@ -29,10 +29,10 @@ SOURCE_NODES = "source_key_share_holder_group.tss_node_ids"
 TARGET = "target_key_share_holder_group_id"
 
 
-def request_error(site: SimulatedCoordinator, **changes: Any) -> ServiceError:
+def request_error(coordinator: SimulatedCoordinator, **changes: Any) -> ServiceError:
     before = TssRequest.objects.count()
     with pytest.raises(ServiceError) as caught:
-        site.request(**changes)
+        coordinator.request(**changes)
     assert TssRequest.objects.count() == before
     return caught.value
 
@@ -55,14 +55,14 @@ def voter_roles(request: TssRequest) -> dict[str, str]:
     return {row.name: "source" * row.source + "target" * row.target for row in rows}
 
 
-def replace_holder(site: SimulatedCoordinator, old: SimulatedSigner, new: SimulatedSigner) -> None:
-    holder = site.group.holders.select_related("group__vault").get(node=old.node_id)
-    guarded_group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=new.node_id)
+def replace_holder(coordinator: SimulatedCoordinator, old: SimulatedSigner, new: SimulatedSigner) -> None:
+    holder = coordinator.group.holders.select_related("group__vault").get(node=old.node_id)
+    guarded_group_changes.replace_holder(actor=coordinator.actor, holder=holder, new_tss_node_id=new.node_id)
 
 
-def overwrite_policy(site: SimulatedCoordinator, **changes: Any) -> None:
+def overwrite_policy(coordinator: SimulatedCoordinator, **changes: Any) -> None:
     """Change the vault's policy directly in the database, without a request."""
-    vault = Vault.objects.get(pk=site.vault.pk)
+    vault = Vault.objects.get(pk=coordinator.vault.pk)
     document = VaultPolicy.parse(vault.policy.encode()).to_json() | changes
     if "payees" in changes.get("book", {}) and not (book := AddressBook.from_json(changes["book"])).is_legacy:
         store_attachments(vault, [book.encode().decode()])
@@ -71,9 +71,11 @@ def overwrite_policy(site: SimulatedCoordinator, **changes: Any) -> None:
     vault.save()
 
 
-def create_member(site: SimulatedCoordinator, name: str, role: str = "operator") -> Member:
+def create_member(coordinator: SimulatedCoordinator, name: str, role: str = "operator") -> Member:
     user = User.objects.create(username=name)
-    return vaults.add_member(actor=SYSTEM, organisation=site.organisation, user=user, role=role, name=name)
+    return vaults.add_member(
+        actor=SYSTEM, organisation=coordinator.organisation, user=user, role=role, name=name
+    )
 
 
 def assign_nodes(person: Member, *signers: SimulatedSigner) -> None:
@@ -87,10 +89,10 @@ def go_offline(*node_ids: str, seconds: int = 3600) -> None:
     Approval.objects.filter(node__in=node_ids).update(received_at=then)
 
 
-def group_with_shares(site: SimulatedCoordinator, type: str, *names: str) -> Group:
+def group_with_shares(coordinator: SimulatedCoordinator, type: str, *names: str) -> Group:
     """A group of new nodes with shares of the key."""
-    group = site.new_group(type=type, signers=site.join(*names))
-    site.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
+    group = coordinator.new_group(type=type, signers=coordinator.join(*names))
+    coordinator.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))
     group.refresh_from_db()
     return group
 
@@ -103,8 +105,8 @@ def explanation_of(request: TssRequest) -> dict[str, Any]:
     return answer
 
 
-def apply_change(site: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
-    request = site.approved(group, **changes)
+def apply_change(coordinator: SimulatedCoordinator, group: Group | None = None, **changes: Any) -> TssRequest:
+    request = coordinator.approved(group, **changes)
     run_job(JobKind.START_CEREMONY, request.id)
     return reload_request(request)
 
@@ -134,5 +136,5 @@ def anchor_of(key_gen: TssRequest) -> str:
     return anchor.encode().decode()
 
 
-def from_main(site: SimulatedCoordinator) -> dict[str, str]:
-    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
+def from_main(coordinator: SimulatedCoordinator) -> dict[str, str]:
+    return {"type": "KeyGenFromKeyGroup", "source_group_id": str(coordinator.group.id)}

@@ -24,13 +24,13 @@ class RunningNodes:
     """
 
     def __init__(self, network, monkeypatch, round_trip_s=0.4):
-        self.network, self.site, self.round_trip_s = network, network.site, round_trip_s
+        self.network, self.coordinator, self.round_trip_s = network, network.coordinator, round_trip_s
         self.now = 0.0
         self.requests = defaultdict(list)
         self._arrived = defaultdict(list)
         self._loops = []
         monkeypatch.setattr(event_loop, "time", SimpleNamespace(monotonic=lambda: self.now))
-        for name, node in self.site.nodes.items():
+        for name, node in self.coordinator.nodes.items():
             monkeypatch.setattr(node.transport, "_call", partial(self._count, name, node.transport._call))
             loop = NodeEventLoop(node)
             loop._stream = SimpleNamespace(take_events=partial(self._take_events, node.identity.node_id))
@@ -73,6 +73,6 @@ class RunningNodes:
             self.tick()
             request.refresh_from_db()
             if request.state not in OPEN_STATES:
-                assert request.state == "Succeeded", (request.state_reason, self.site.logs())
+                assert request.state == "Succeeded", (request.state_reason, self.coordinator.logs())
                 return ticks
         raise AssertionError(f"the request is still {request.state}")

@@ -34,25 +34,29 @@ def submit_refusal(signer: SimulatedSigner, request: TssRequest, code: str) -> N
     node_decisions.accept_refusal(node=signer.row, value=value)
 
 
-def start_signing(site: SimulatedCoordinator, scheme: str = "bip340") -> tuple[Ceremony, SigningTranscript]:
-    request = site.request(**sign_params(scheme))
-    assert [vote(each, request) for each in site.signers[:2]] == [[], []]
+def start_signing(
+    coordinator: SimulatedCoordinator, scheme: str = "bip340"
+) -> tuple[Ceremony, SigningTranscript]:
+    request = coordinator.request(**sign_params(scheme))
+    assert [vote(each, request) for each in coordinator.signers[:2]] == [[], []]
     ceremony = request.ceremonies.get()
-    return ceremony, SigningTranscript.of(ceremony, site.participants(ceremony))
+    return ceremony, SigningTranscript.of(ceremony, coordinator.participants(ceremony))
 
 
-def signed_payment(site: SimulatedCoordinator, *messages: bytes) -> TssRequest:
+def signed_payment(coordinator: SimulatedCoordinator, *messages: bytes) -> TssRequest:
     """Return a payment request in the state that a successful ceremony leaves."""
     items = tuple(BatchItem(message, PATH) for message in messages)
-    request = site.request(type="Sign", batch=SignBatch("ecdsa", "keccak256", items), target_group_id="")
+    request = coordinator.request(
+        type="Sign", batch=SignBatch("ecdsa", "keccak256", items), target_group_id=""
+    )
     TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")
     return reload_request(request)
 
 
 def replace_payment(
-    site: SimulatedCoordinator, request: TssRequest, **wish: Any
+    coordinator: SimulatedCoordinator, request: TssRequest, **wish: Any
 ) -> tuple[TssRequest, list[EvmTransaction]]:
-    made = replace_request(actor=site.actor, request=request, **wish)
+    made = replace_request(actor=coordinator.actor, request=request, **wish)
     batch = intent(made).sign
     assert batch is not None
     assert {item.path for item in batch.items} == {PATH}

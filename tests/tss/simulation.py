@@ -139,7 +139,7 @@ class SimulatedSigner:
         } | changes
         return device.vote(**fields)
 
-    def hand_in_vote(self, value: dict[str, Any]) -> None:
+    def submit_vote(self, value: dict[str, Any]) -> None:
         """Submit a passkey vote for this holder."""
         passkey_votes.accept_passkey_vote(
             actor=SYSTEM, node=self.row, value=value, on_counted=lambda counter: None
@@ -147,7 +147,7 @@ class SimulatedSigner:
 
     def touch(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
         """Vote with the passkey."""
-        self.hand_in_vote(self.passkey_vote(request, decision, **changes).to_json())
+        self.submit_vote(self.passkey_vote(request, decision, **changes).to_json())
 
     def place(self, ceremony: Ceremony) -> int:
         """Return its index in the ceremony, or the index that it claims if `index` is set."""
@@ -274,17 +274,17 @@ class SimulatedCoordinator:
         signers = [SimulatedSigner(name) for name in names]
         for signer in signers:
             signer.enrol(organisation)
-        site = cls(organisation, actor, vault, signers, None)  # type: ignore[arg-type]
-        site.group = site.new_group(threshold)
-        return site
+        coordinator = cls(organisation, actor, vault, signers, None)  # type: ignore[arg-type]
+        coordinator.group = coordinator.new_group(threshold)
+        return coordinator
 
     @classmethod
     def with_key(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
         """Return a coordinator whose Main group has generated its key."""
-        site = cls.make(participants, threshold)
-        site.succeeded()
-        site.group.refresh_from_db()
-        return site
+        coordinator = cls.make(participants, threshold)
+        coordinator.succeeded()
+        coordinator.group.refresh_from_db()
+        return coordinator
 
     def join(self, *names: str) -> list[SimulatedSigner]:
         """Enrol more nodes, which are not in any group yet."""

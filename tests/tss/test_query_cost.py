@@ -21,19 +21,19 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
     with connection.cursor() as cursor:
         # The coordinator's time limit is not meant for filling tables and checking their constraints.
         cursor.execute("SET LOCAL statement_timeout = 0")
-    site = SimulatedCoordinator.make()
-    request = site.request()
-    _, bob, carol = site.signers
+    coordinator = SimulatedCoordinator.make()
+    request = coordinator.request()
+    _, bob, carol = coordinator.signers
     bob.decide(request)
     number, group = "lpad(n::text, 32, '0')", "lpad(n::text, 32, '0')::uuid"
     digest = "lpad(n::text, 64, '0')"
-    copy_row("vaults_group", site.group.pk, id=group)
+    copy_row("vaults_group", coordinator.group.pk, id=group)
     copy_row("tss_tssrequest", request.pk, id=number, digest=digest, target_group_id=group)
     copy_row("tss_voter", request.voters.get(node=carol.node_id).pk, request_id=number)
     copy_row("tss_approval", request.approvals.get().pk, request_id=number)
     analyse()
     assert TssRequest.objects.count() == MANY + 1
-    return site
+    return coordinator
 
 
 @pytest.mark.story
@@ -100,9 +100,9 @@ def check_idle_sweep() -> None:
     assert count_queries_and_scans(tasks.repeat_wakeups)[1] == set()
 
 
-def check_node_sync(site: SimulatedCoordinator) -> None:
+def check_node_sync(coordinator: SimulatedCoordinator) -> None:
     """Check the sync of a node that votes on all requests, and of a node that votes on few."""
-    alice, _, carol = site.signers
+    alice, _, carol = coordinator.signers
     for signer in (alice, carol):
         for known in (frozenset[str](), frozenset(f"{n:064d}" for n in range(1, 1000))):
             ask = sync_response.SyncCursor(known, {}, {})
@@ -113,22 +113,25 @@ def check_node_sync(site: SimulatedCoordinator) -> None:
             assert (scanned, queries <= 10) == (set(), True), signer.name
 
 
-def check_request_page(site: SimulatedCoordinator) -> None:
-    rows = selectors.select_compatible_requests(vault=site.vault, group_id=site.group.id)
+def check_request_page(coordinator: SimulatedCoordinator) -> None:
+    rows = selectors.select_compatible_requests(vault=coordinator.vault, group_id=coordinator.group.id)
     queries, scanned = count_queries_and_scans(lambda: list(rows.order_by("-created_at", "-id")[:50]))
     assert (scanned, queries) == (set(), 3)
 
 
-def check_request_lifecycle(site: SimulatedCoordinator) -> None:
-    request = site.group.tss_requests.get()
-    assert count_queries_and_scans(lambda: site.approve(request))[1] == set()
-    assert count_queries_and_scans(lambda: site.start_job(request))[1] == set()
-    assert count_queries_and_scans(lambda: reported_epochs.explain_database_behind(site.vault.id))[1] == set()
+def check_request_lifecycle(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.group.tss_requests.get()
+    assert count_queries_and_scans(lambda: coordinator.approve(request))[1] == set()
+    assert count_queries_and_scans(lambda: coordinator.start_job(request))[1] == set()
+    assert (
+        count_queries_and_scans(lambda: reported_epochs.explain_database_behind(coordinator.vault.id))[1]
+        == set()
+    )
     ceremony = Ceremony.objects.select_related("request").get()
     assert (
-        count_queries_and_scans(lambda: site.signers[0].abort(ceremony, 0, code="operator", message="stop"))[
-            1
-        ]
+        count_queries_and_scans(
+            lambda: coordinator.signers[0].abort(ceremony, 0, code="operator", message="stop")
+        )[1]
         == set()
     )
 

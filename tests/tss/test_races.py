@@ -54,8 +54,8 @@ def worker_call(request: TssRequest) -> Callable[[], bool]:
     return lambda: driver.run_due_step(JobKind.START_CEREMONY, request.id)
 
 
-def cancel_call(site: SimulatedCoordinator, request: TssRequest) -> Callable[[], TssRequest]:
-    return lambda: services.cancel_request(actor=site.actor, request=request)
+def cancel_call(coordinator: SimulatedCoordinator, request: TssRequest) -> Callable[[], TssRequest]:
+    return lambda: services.cancel_request(actor=coordinator.actor, request=request)
 
 
 def decision_call(
@@ -64,10 +64,10 @@ def decision_call(
     return lambda: signer.decide(request, decision)
 
 
-def all_but_last(site: SimulatedCoordinator) -> tuple[TssRequest, SimulatedSigner]:
+def all_but_last(coordinator: SimulatedCoordinator) -> tuple[TssRequest, SimulatedSigner]:
     """Return a request that lacks one approval, and the signer who can give it."""
-    request = site.request()
-    *first, last = site.signers
+    request = coordinator.request()
+    *first, last = coordinator.signers
     for signer in first:
         signer.decide(request)
     return request, last
@@ -84,13 +84,13 @@ def consistent_state(request: TssRequest, *allowed: str) -> str:
     return state
 
 
-def clear(site: SimulatedCoordinator, request: TssRequest) -> None:
+def clear(coordinator: SimulatedCoordinator, request: TssRequest) -> None:
     """Free the group and the vault for the next round."""
     ceremony = Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).first()
     if ceremony is not None:
-        supervisor.fail_ceremony(ceremony, actor=site.actor, reason="next round", blamed=[])
+        supervisor.fail_ceremony(ceremony, actor=coordinator.actor, reason="next round", blamed=[])
     elif reload_request(request).state in ("AwaitingApproval", "Approved"):
-        services.cancel_request(actor=site.actor, request=request)
+        services.cancel_request(actor=coordinator.actor, request=request)
 
 
 def count_refusals(results: list[Any]) -> int:

@@ -1,14 +1,12 @@
 """Real nodes and the real coordinator get a vault going again after freezes and changes out of order."""
 
-from collections.abc import Iterator
-from pathlib import Path
-
 import pytest
 
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from tests.signers.world import now_ms
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import coordinator
 from tests.tss.request_helpers import intent
 from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
@@ -22,97 +20,105 @@ from vaults.models import Group, Node
 from vaults.services import HolderChoice
 from wire.votes.freeze import SignedFreeze
 
+__all__ = ["coordinator"]
+
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
-def site(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
-    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    yield site
-    site.close()
-
-
-def freeze(site: CoordinatorWithRealNodes, name: str, *, delivered: bool = True) -> SignedFreeze:
-    node = site.nodes[name]
-    signed = SignedFreeze(str(site.vault.id), node.store.card(), now_ms(), "").signed_by(node.identity.sign)
+def freeze(coordinator: CoordinatorWithRealNodes, name: str, *, delivered: bool = True) -> SignedFreeze:
+    node = coordinator.nodes[name]
+    signed = SignedFreeze(str(coordinator.vault.id), node.store.card(), now_ms(), "").signed_by(
+        node.identity.sign
+    )
     node.updates.accept_freeze(signed)
     if delivered:
         freeze_vault(actor=SYSTEM, node=Node.objects.get(pk=node.identity.node_id), word=signed)
     return signed
 
 
-def frozen_nodes(site: CoordinatorWithRealNodes) -> list[str]:
-    return [name for name, node in site.nodes.items() if node.store.freezes.active(str(site.vault.id))]
+def frozen_nodes(coordinator: CoordinatorWithRealNodes) -> list[str]:
+    return [
+        name
+        for name, node in coordinator.nodes.items()
+        if node.store.freezes.active(str(coordinator.vault.id))
+    ]
 
 
-def test_an_empty_policy_change_names_and_lifts_the_known_freezes(site: CoordinatorWithRealNodes) -> None:
-    first, anchor = freeze(site, "Alice"), site.nodes["Alice"].anchor(str(site.vault.id)).to_json()
-    request = site.ask("PolicyChange", policy={})
-    later = freeze(site, "Bob")
+def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
+    first, anchor = (
+        freeze(coordinator, "Alice"),
+        coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)).to_json(),
+    )
+    request = coordinator.ask("PolicyChange", policy={})
+    later = freeze(coordinator, "Bob")
     assert (intent(request).min_software, intent(request).lifts) == ("0.4.0", (first.reference(),))
-    assert site.run(request).state == "Succeeded"
-    assert freezes.list_active_freezes(site.vault.pk) == [later]
+    assert coordinator.run(request).state == "Succeeded"
+    assert freezes.list_active_freezes(coordinator.vault.pk) == [later]
     _, fault = check(
         verification_documents.build_intent_documents(TssRequest.objects.get(pk=request.pk)), anchor
     )
     assert not fault
-    site.succeed("PolicyChange", policy={})
-    assert frozen_nodes(site) == []
-    site.succeed("Sign", batch=text_batch("Invoice 17"))
+    coordinator.succeed("PolicyChange", policy={})
+    assert frozen_nodes(coordinator) == []
+    coordinator.succeed("Sign", batch=text_batch("Invoice 17"))
     # An older node could not verify the vault's history.
-    assert intent(site.ask("Refresh", Group.objects.get())).min_software == "0.4.0"
+    assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.4.0"
 
 
-def test_during_an_upgrade_the_change_names_no_freeze(site, during_upgrade):
-    freeze(site, "Alice")
-    request = site.ask("PolicyChange", policy={})
+def test_during_an_upgrade_the_change_names_no_freeze(coordinator, during_upgrade):
+    freeze(coordinator, "Alice")
+    request = coordinator.ask("PolicyChange", policy={})
     assert (intent(request).names_freezes, intent(request).lifts) == (False, ())
-    assert site.run(request).state == "Succeeded"
+    assert coordinator.run(request).state == "Succeeded"
     assert Freeze.objects.get().lifted_at is not None
 
 
-def test_with_an_older_node_the_change_lifts_freezes_by_their_age(site: CoordinatorWithRealNodes) -> None:
-    freeze(site, "Alice")
+def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
+    freeze(coordinator, "Alice")
     Node.objects.filter(name="Carol").update(software="0.3.0")
-    request = site.ask("PolicyChange", policy={})
+    request = coordinator.ask("PolicyChange", policy={})
     assert (intent(request).names_freezes, intent(request).lifts) == (False, ())
-    assert site.run(request).state == "Succeeded"
+    assert coordinator.run(request).state == "Succeeded"
     assert Freeze.objects.get().lifted_at is not None
-    assert intent(site.ask("Refresh", Group.objects.get())).min_software == "0.1.0"
+    assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.1.0"
 
 
 def test_a_freeze_that_the_coordinator_never_got_can_be_lifted(
-    site: CoordinatorWithRealNodes, settings
+    coordinator: CoordinatorWithRealNodes, settings
 ) -> None:
-    freeze(site, "Alice", delivered=False)
+    freeze(coordinator, "Alice", delivered=False)
     with pytest.raises(ServiceError, match="is the same as the current vault policy"):
-        site.ask("PolicyChange", policy={})
-    site.succeed("Sign", batch=text_batch("Invoice 17"))
+        coordinator.ask("PolicyChange", policy={})
+    coordinator.succeed("Sign", batch=text_batch("Invoice 17"))
     settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.4.0"}
-    site.succeed("PolicyChange", policy={})
-    assert frozen_nodes(site) == []
+    coordinator.succeed("PolicyChange", policy={})
+    assert frozen_nodes(coordinator) == []
     with pytest.raises(ServiceError, match="is the same as the current vault policy"):
-        site.ask("PolicyChange", policy={})
+        coordinator.ask("PolicyChange", policy={})
 
 
-def test_a_policy_that_nobody_could_change_is_refused(site: CoordinatorWithRealNodes) -> None:
-    creators = policies.current_policy(site.vault).to_json()["creators"]
+def test_a_policy_that_nobody_could_change_is_refused(coordinator: CoordinatorWithRealNodes) -> None:
+    creators = policies.current_policy(coordinator.vault).to_json()["creators"]
     del creators["PolicyChange"]
     with pytest.raises(ServiceError, match="could never be changed again") as caught:
-        site.ask("PolicyChange", policy={"creators": creators})
+        coordinator.ask("PolicyChange", policy={"creators": creators})
     assert caught.value.field == "policy.creators.PolicyChange"
 
 
 def test_a_node_that_learned_of_new_holders_first_still_gets_the_policy(
-    site: CoordinatorWithRealNodes,
+    coordinator: CoordinatorWithRealNodes,
 ) -> None:
-    vault_id, main = str(site.vault.id), Group.objects.get()
-    first_anchor = site.nodes["Alice"].anchor(vault_id)
-    change = site.succeed("PolicyChange", policy={"erase_grace": 1000})
-    holders = [HolderChoice(node.identity.node_id) for node in site.nodes.values()]
-    site.succeed("Reshare", main, holders=holders, threshold=3)
-    site.join("Dora")
-    dora = site.nodes["Dora"]
+    vault_id, main = str(coordinator.vault.id), Group.objects.get()
+    first_anchor = coordinator.nodes["Alice"].anchor(vault_id)
+    change = coordinator.succeed("PolicyChange", policy={"erase_grace": 1000})
+    holders = [HolderChoice(node.identity.node_id) for node in coordinator.nodes.values()]
+    coordinator.succeed("Reshare", main, holders=holders, threshold=3)
+    coordinator.join("Dora")
+    dora = coordinator.nodes["Dora"]
     dora.pin_anchor(first_anchor, checked_how="test", pinned_by="tester")
     newest = ShareSet.objects.get(active=True).certificate_hash
     offered = parse_certificates(proofs.load_certificate_chain([newest]))
@@ -120,6 +126,6 @@ def test_a_node_that_learned_of_new_holders_first_still_gets_the_policy(
     dora.store.anchors.trust(
         verifier.verify(bytes.fromhex(newest), ""), vault_id, dora.data_key, group_id=str(main.id)
     )
-    signing = site.group("Alice", "Dora", type="SigningGroup")
-    site.succeed("KeyGenFromKeyGroup", signing, source_group_id=str(main.id))
+    signing = coordinator.group("Alice", "Dora", type="SigningGroup")
+    coordinator.succeed("KeyGenFromKeyGroup", signing, source_group_id=str(main.id))
     assert dora.anchor(vault_id).policy_hash == intent(change).new_policy_hash

@@ -435,10 +435,10 @@ def test_r34_both_read_all_kinds_of_coins_alike() -> None:
     assert decode_psbt_with_both(test.serialize(), "ecdsa")
 
 
-@pytest.mark.parametrize(("spoil", "why"), LIES)
-def test_r34_lies_are_refused_by_both(spoil: Callable[[PSBT], None], why: str) -> None:
+@pytest.mark.parametrize(("corrupt", "why"), LIES)
+def test_r34_lies_are_refused_by_both(corrupt: Callable[[PSBT], None], why: str) -> None:
     psbt = payment_psbt()
-    spoil(psbt)
+    corrupt(psbt)
     assert not decode_psbt_with_both(psbt.serialize(), "ecdsa"), why
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.chains.erc7730.builders import CONTRACT, call_data
 from tests.chains.evm_builders import BOOK, USDC_TEXT
-from tests.tss.real_vaults import current_main_group, site
+from tests.tss.real_vaults import coordinator, current_main_group
 from tests.tss.request_helpers import anchor_of
 from tests.wire.batch_builders import evm_batch
 from tests.wire.contract_builders import ROUTER, SWAP, THIEF, call, many_contracts, swap_data
@@ -16,15 +16,17 @@ from verifier import quorate_read
 from verifier.quorate_verify import verify
 from wire.policy.contract_descriptors import ContractDescriptors
 
-__all__ = ["site"]
+__all__ = ["coordinator"]
 
 
 @pytest.mark.slow
 @pytest.mark.paired
-def test_a_receipt_has_only_the_descriptor_that_was_used_and_no_other_can_replace_it(site):
+def test_a_receipt_has_only_the_descriptor_that_was_used_and_no_other_can_replace_it(coordinator):
     contracts = [ROUTER | {"descriptor": SWAP}, *many_contracts(1)]
-    site.succeed("PolicyChange", policy={"book": BOOK.to_json() | {"contracts": contracts}})
-    request = site.succeed("Sign", current_main_group(site), batch=evm_batch(call(swap_data(THIEF))))
+    coordinator.succeed("PolicyChange", policy={"book": BOOK.to_json() | {"contracts": contracts}})
+    request = coordinator.succeed(
+        "Sign", current_main_group(coordinator), batch=evm_batch(call(swap_data(THIEF)))
+    )
     receipt = build_receipt(TssRequest.objects.get(pk=request.pk))
     anchor = anchor_of(TssRequest.objects.get(type="KeyGen"))
     descriptors = ContractDescriptors.from_documents([SWAP])

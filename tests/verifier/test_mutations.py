@@ -148,8 +148,8 @@ def test_p08_an_approval_of_a_stranger_or_another_request_or_another_time_is_fou
         (approval("alice", bytes(32)), "digest"),
         (approval("alice", digest, time=NOW - 1), "time"),
     ):
-        spoiled = document | {"approvals": [signed.to_json(), *document["approvals"][1:]]}
-        assert fault_of(spoiled).what == f"approvals[0].{part}"
+        corrupted = document | {"approvals": [signed.to_json(), *document["approvals"][1:]]}
+        assert fault_of(corrupted).what == f"approvals[0].{part}"
 
 
 def test_p18_a_malleated_signature_is_found() -> None:
@@ -161,26 +161,26 @@ def test_p18_a_malleated_signature_is_found() -> None:
     assert fault_of(document).what == "approvals[0].signature"
 
 
-def spoiled_certificates(text: str) -> list[str]:
+def corrupted_certificates(text: str) -> list[str]:
     """One changed byte each, all over the certificate: prime steps meet every field, at changing places."""
     data = base64.b64decode(text)
     found = []
     for at in range(0, len(data), 13):
-        spoiled = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
-        found.append(base64.b64encode(spoiled).decode())
+        corrupted = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
+        found.append(base64.b64encode(corrupted).decode())
     return found
 
 
 def test_r25_one_changed_byte_of_the_final_certificate_is_found() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
-    for text in spoiled_certificates(document["certificate"]):
+    for text in corrupted_certificates(document["certificate"]):
         fault_of(document | {"certificate": text})
 
 
 def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     (key_gen,) = document["certificates"]
-    for text in spoiled_certificates(key_gen):
+    for text in corrupted_certificates(key_gen):
         fault_of(document | {"certificates": [text]})
 
 
@@ -188,8 +188,8 @@ def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
 def test_a_truncated_or_extended_certificate_is_found(cut: int) -> None:
     document = copy_of_document("KeyGen")
     data = base64.b64decode(document["certificate"])
-    for spoiled in (data[:-cut], data + bytes(cut)):
-        text = base64.b64encode(spoiled).decode()
+    for corrupted in (data[:-cut], data + bytes(cut)):
+        text = base64.b64encode(corrupted).decode()
         assert fault_of(document | {"certificate": text}).what == "certificate"
 
 

@@ -110,22 +110,22 @@ def test_r34_typed_data_is_shown_and_is_what_was_signed() -> None:
     words = receipt_text(document)
     assert "  | Permit:\n  |   owner: 0x1111111111111111111111111111111111111111\n" in words
     assert words.index("deadline") < words.index("at m/0/7") < words.index("Pay 1 ETH")
-    spoilt = copy.deepcopy(document["intent"])
-    spoilt["sign"]["payloads"][0]["data"] = encode_document(permit(value=1)).hex()
+    corrupted = copy.deepcopy(document["intent"])
+    corrupted["sign"]["payloads"][0]["data"] = encode_document(permit(value=1)).hex()
     with pytest.raises(Fault, match="items: do not match the payloads"):
-        quorate_read.readings(spoilt)
-    spoilt["sign"]["payloads"][1]["data"] = b"text".hex()
+        quorate_read.readings(corrupted)
+    corrupted["sign"]["payloads"][1]["data"] = b"text".hex()
     with pytest.raises(Fault, match="cannot be decoded as evm"):
-        quorate_read.readings(spoilt)
+        quorate_read.readings(corrupted)
 
 
 def test_r34_a_user_operation_is_shown_and_is_what_was_signed() -> None:
     document = receipt(batch_of(user_operation()))
     assert f"  Pay 1 ETH to {PAYEE_TEXT} on Ethereum from {ACCOUNT}.\n" in receipt_text(document)
-    spoilt = copy.deepcopy(document["intent"])
-    spoilt["sign"]["payloads"][0]["data"] = json.dumps(user_operation(nonce=8)).encode().hex()
+    corrupted = copy.deepcopy(document["intent"])
+    corrupted["sign"]["payloads"][0]["data"] = json.dumps(user_operation(nonce=8)).encode().hex()
     with pytest.raises(Fault, match="items: do not match the payloads"):
-        quorate_read.readings(spoilt)
+        quorate_read.readings(corrupted)
 
 
 def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
@@ -152,9 +152,9 @@ def test_signatures_of_every_scheme_are_verified(batch: SignBatch) -> None:
     assert signed.message == batch.items[0].message
     made = bytearray(signed.signature)
     made[40] ^= 1
-    for spoilt in ([{"signature": made.hex()}], [], [{}], [None], None):
+    for corrupted in ([{"signature": made.hex()}], [], [{}], [None], None):
         with pytest.raises(Fault, match="signatures"):
-            check_signatures(spoilt, document["intent"])
+            check_signatures(corrupted, document["intent"])
     with pytest.raises(Fault, match=r"expected: has no (secp256k1|ed25519) key"):
         check_signatures(document["signatures"], document["intent"] | {"expected": []})
 

@@ -437,10 +437,10 @@ def test_an_output_is_not_change_because_it_says_so() -> None:
 # lies, and what cannot be decoded
 
 
-@pytest.mark.parametrize(("spoil", "why"), LIES)
-def test_what_lies_is_refused(spoil: Any, why: str) -> None:
+@pytest.mark.parametrize(("corrupt", "why"), LIES)
+def test_what_lies_is_refused(corrupt: Any, why: str) -> None:
     psbt = payment_psbt()
-    spoil(psbt)
+    corrupt(psbt)
     with pytest.raises(DecodeError, match=why):
         decode_spend(psbt)
 

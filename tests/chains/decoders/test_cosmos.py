@@ -69,7 +69,7 @@ def test_it_is_sent_as_others_send_it() -> None:
 
 
 @pytest.mark.parametrize(
-    "spoilt",
+    "corrupted",
     [
         document(BODY, b"simd to payroll"),  # words of others among ours
         document(BODY.replace(b"MsgSend", b"Msg end")),
@@ -78,9 +78,9 @@ def test_it_is_sent_as_others_send_it() -> None:
         PAYMENT + b"\x20\1",
     ],
 )
-def test_what_does_more_or_hides_something_is_not_read(spoilt: bytes) -> None:
+def test_what_does_more_or_hides_something_is_not_read(corrupted: bytes) -> None:
     with pytest.raises(DecodeError):
-        CosmosTransaction.parse(spoilt)
+        CosmosTransaction.parse(corrupted)
 
 
 @pytest.mark.parametrize(("message", "what"), UNKNOWN_PARTS.items(), ids=UNKNOWN_PARTS.values())

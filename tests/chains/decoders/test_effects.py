@@ -227,17 +227,17 @@ def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
 
 
 @pytest.mark.parametrize(
-    "spoilt",
+    "corrupted",
     [
         (32).to_bytes(32) + (1).to_bytes(32) + b"a" + bytes(30) + b"!",  # hidden behind the argument
         (64).to_bytes(32) + (32).to_bytes(32) + bytes(32),  # a contract reads another one
         (32).to_bytes(32) + (2**200).to_bytes(32) + b"a" + bytes(31),
     ],
 )
-def test_arguments_hide_nothing(spoilt: bytes) -> None:
+def test_arguments_hide_nothing(corrupted: bytes) -> None:
     assert solidity_abi.decode_arguments(["bytes"], abi_call("", b"a")[4:]) == [b"a"]
     with pytest.raises(DecodeError):
-        solidity_abi.decode_arguments(["bytes"], spoilt)
+        solidity_abi.decode_arguments(["bytes"], corrupted)
 
 
 # Safe
@@ -271,10 +271,10 @@ def test_safes_own_code_for_many_is_taken_apart() -> None:
     assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}."
     assert f"DELEGATECALL: the code of {OTHER_TEXT}" in alarm
     assert fee == FEE
-    for spoilt in (abi_call("multiSend(bytes)", many[:-1]), data + b"\0"):
+    for corrupted in (abi_call("multiSend(bytes)", many[:-1]), data + b"\0"):
         assert (
             "DELEGATECALL"
-            in effect_sentences(transaction(SAFE, safe_exec_call(MULTI_SEND, spoilt, operation=1)))[0]
+            in effect_sentences(transaction(SAFE, safe_exec_call(MULTI_SEND, corrupted, operation=1)))[0]
         )
     assert "DELEGATECALL" in effect_sentences(transaction(SAFE, safe_exec_call(OTHER, data, operation=1)))[0]
 
@@ -324,13 +324,13 @@ def test_a_second_form_of_a_transaction_is_none() -> None:
     parsed = EvmTransaction.parse(usdc_transfer())
     numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
     assert b"\x02" + rlp.encode([*numbers, USDC, b"", parsed.data, []]) == usdc_transfer()
-    spoilt = [
+    corrupted = [
         rlp.encode([*numbers[:4], b"\0" + numbers[4], USDC, b"", parsed.data, []]),  # a zero in front
         rlp.encode([*numbers, USDC, b"\0", parsed.data, []]),  # zero is empty
         usdc_transfer()[1:].replace(b"\x07", b"\x81\x07", 1),  # a small number with a length
         b"\xf9\x00" + usdc_transfer()[2:],  # a length with a zero in front
     ]
-    for each in spoilt:
+    for each in corrupted:
         with pytest.raises(DecodeError):
             EvmTransaction.parse(b"\x02" + each)
 

@@ -70,14 +70,14 @@ def test_version_1_has_its_settings_in_front() -> None:
         f"Pay 1.5 SOL to {TWO} on Solana.",
         "Pay a fee of at most 0.000006234 SOL.",
     ]
-    for spoilt in (
+    for corrupted in (
         NEWEST.replace(b"\x17\0\0\0", b"\x37\0\0\0"),  # a setting that nobody knows
         NEWEST.replace(b"\x17\0\0\0", b"\x16\0\0\0"),  # half of the price
         NEWEST.replace(b"\2" * 32, b"\1" * 32),  # one account twice
         NEWEST + b"\0",
     ):
         with pytest.raises(DecodeError):
-            SolanaMessage.parse(spoilt)
+            SolanaMessage.parse(corrupted)
 
 
 def test_who_pays_is_said_where_several_sign() -> None:
@@ -130,7 +130,7 @@ def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    "spoilt",
+    "corrupted",
     [
         TRANSFER + b"\0",
         TRANSFER[:-1],
@@ -143,10 +143,10 @@ def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
         TRANSFER.replace(b"\x01\x02\x02\0\x01", b"\x01\0\x02\0\x01"),  # who pays is no program
     ],
 )
-def test_a_message_has_one_form(spoilt: bytes) -> None:
-    assert spoilt != TRANSFER
+def test_a_message_has_one_form(corrupted: bytes) -> None:
+    assert corrupted != TRANSFER
     with pytest.raises(DecodeError):
-        SolanaMessage.parse(spoilt)
+        SolanaMessage.parse(corrupted)
 
 
 def test_no_text_passes_as_a_message() -> None:

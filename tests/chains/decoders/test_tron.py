@@ -133,7 +133,7 @@ def test_it_is_signed_as_it_was() -> None:
 
 
 @pytest.mark.parametrize(
-    "spoilt",
+    "corrupted",
     [
         COINS + b"\x98\x01\1",  # a field that nobody knows
         COINS + b"\x70\1",  # a field twice
@@ -143,10 +143,10 @@ def test_it_is_signed_as_it_was() -> None:
         COINS[:-1],
     ],
 )
-def test_a_second_form_of_a_transaction_is_none(spoilt: bytes) -> None:
-    assert spoilt != COINS
+def test_a_second_form_of_a_transaction_is_none(corrupted: bytes) -> None:
+    assert corrupted != COINS
     with pytest.raises(DecodeError):
-        TronTransaction.parse(spoilt)
+        TronTransaction.parse(corrupted)
 
 
 @given(st.sampled_from([COINS, TOKENS]), st.data())

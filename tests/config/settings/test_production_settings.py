@@ -249,8 +249,8 @@ def test_postgres_lets_in_whoever_has_a_hard_password():
                     settings = postgres_settings(
                         f"postgresql://{role}:{written}@{place}?options=-c%20geqo%3Doff"
                     )
-                    site = ConnectionHandler({"default": {}, "site": settings})["site"]
-                    with psycopg.connect(**site.get_connection_params()) as connection:
+                    database = ConnectionHandler({"default": {}, "site": settings})["site"]
+                    with psycopg.connect(**database.get_connection_params()) as connection:
                         found = connection.execute("SELECT current_user, current_setting('geqo')")
                         assert found.fetchone() == (role, "off")
         finally:

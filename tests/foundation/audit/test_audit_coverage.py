@@ -140,11 +140,11 @@ def call_member_services(book: ServiceRecorder) -> None:
     book.do(services.assign_node_owner, actor=ACTOR, node=node, owner=member)
 
 
-def call_vault_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
+def call_vault_services(book: ServiceRecorder, coordinator: SimulatedCoordinator) -> None:
     project = book.do(
         services.create_project,
         actor=ACTOR,
-        organisation=site.organisation,
+        organisation=coordinator.organisation,
         name="project",
         participants=3,
         threshold=2,
@@ -153,7 +153,7 @@ def call_vault_services(book: ServiceRecorder, site: SimulatedCoordinator) -> No
     vault = book.do(
         services.create_vault,
         actor=ACTOR,
-        organisation=site.organisation,
+        organisation=coordinator.organisation,
         name="acts",
         type="Org-Controlled",
     )
@@ -166,11 +166,11 @@ def call_vault_services(book: ServiceRecorder, site: SimulatedCoordinator) -> No
         type="SigningGroup",
         participants=3,
         threshold=2,
-        holders=[services.HolderChoice(tss_node_id=each.node_id) for each in site.signers],
+        holders=[services.HolderChoice(tss_node_id=each.node_id) for each in coordinator.signers],
     )
     # As it is once it has shares.
     Group.objects.filter(pk=group.pk).update(status=GroupStatus.VALID)
-    (joined,) = site.join("Newcomer")
+    (joined,) = coordinator.join("Newcomer")
     holder: Holder = group.holders.first()
     book.do(services.replace_holder, actor=ACTOR, holder=holder, new_tss_node_id=joined.node_id)
     book.do(services.schedule_refresh, actor=ACTOR, group=group, every_days=30)
@@ -178,26 +178,28 @@ def call_vault_services(book: ServiceRecorder, site: SimulatedCoordinator) -> No
     book.do(services.retire_group, actor=ACTOR, group=group)
 
 
-def call_request_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
-    fields = {"actor": site.actor, "vault": site.vault, "type": "KeyGen"}
-    target = {"target_group_id": str(site.group.id)}
+def call_request_services(book: ServiceRecorder, coordinator: SimulatedCoordinator) -> None:
+    fields = {"actor": coordinator.actor, "vault": coordinator.vault, "type": "KeyGen"}
+    target = {"target_group_id": str(coordinator.group.id)}
     request = book.do(requests.create_request, RequestParams(**fields, **target))
     book.do(requests.cancel_request, actor=ACTOR, request=request)
-    request = site.request()
+    request = coordinator.request()
     type(request).objects.filter(pk=request.pk).update(expires_at=request.created_at)
     book.do(requests.expire_request, request.pk)
-    request = site.approved()
+    request = coordinator.approved()
     type(request).objects.filter(pk=request.pk).update(state=State.FAILED, retryable=True)
     request.refresh_from_db()
     book.do(requests.retry_request, actor=ACTOR, request=request)
-    signer, now = site.signers[0], round(timezone.now().timestamp() * 1000)
-    word = SignedFreeze(str(site.vault.id), signer.card, now, "too many payments").signed_by(signer.sign)
+    signer, now = coordinator.signers[0], round(timezone.now().timestamp() * 1000)
+    word = SignedFreeze(str(coordinator.vault.id), signer.card, now, "too many payments").signed_by(
+        signer.sign
+    )
     book.do(requests.freeze_vault, actor=ACTOR, node=signer.row, word=word)
 
 
-def call_webhook_services(book: ServiceRecorder, site: SimulatedCoordinator) -> None:
+def call_webhook_services(book: ServiceRecorder, coordinator: SimulatedCoordinator) -> None:
     began, type = timezone.now(), "mpc_vaults.created"
-    ours = {"actor": ACTOR, "organisation": site.organisation}
+    ours = {"actor": ACTOR, "organisation": coordinator.organisation}
     endpoint = book.do(
         webhooks.create_endpoint, **ours, url="https://hooks.example.com/", subscribed_events=[type]
     )

@@ -29,11 +29,11 @@ def of_vault(vault: Any, digests: Any) -> "QuerySet[TssRequest, tuple[Any, ...]]
 
 
 def test_the_same_rows_by_the_same_sql(db: None) -> None:
-    site = cached_setup(SimulatedCoordinator.make)
-    requests = [site.request(), *(site.request(site.new_group()) for _ in range(2))]
+    coordinator = cached_setup(SimulatedCoordinator.make)
+    requests = [coordinator.request(), *(coordinator.request(coordinator.new_group()) for _ in range(2))]
     asked = {
-        CompiledQuery(of_voters): (of_voters, {"node": site.signers[0].node_id}),
-        CompiledQuery(of_vault): (of_vault, {"vault": site.vault.pk}),
+        CompiledQuery(of_voters): (of_voters, {"node": coordinator.signers[0].node_id}),
+        CompiledQuery(of_vault): (of_vault, {"vault": coordinator.vault.pk}),
     }
     for count in (3, 2, 0):
         digests = [each.digest for each in requests[:count]]
@@ -52,19 +52,19 @@ def test_the_same_rows_by_the_same_sql(db: None) -> None:
 
 
 def test_what_is_asked_ahead_goes_in_one_message(db: None) -> None:
-    site = cached_setup(SimulatedCoordinator.make)
-    digests = [site.request().digest]
+    coordinator = cached_setup(SimulatedCoordinator.make)
+    digests = [coordinator.request().digest]
     bound = [
-        CompiledQuery(of_voters).bind(node=site.signers[0].node_id, digests=digests),
-        CompiledQuery(of_vault).bind(vault=site.vault.pk, digests=[]),
-        CompiledQuery(of_voters).bind(node=site.signers[1].node_id, digests=[]),
+        CompiledQuery(of_voters).bind(node=coordinator.signers[0].node_id, digests=digests),
+        CompiledQuery(of_vault).bind(vault=coordinator.vault.pk, digests=[]),
+        CompiledQuery(of_voters).bind(node=coordinator.signers[1].node_id, digests=[]),
     ]
     expected = [query() for query in bound]
     assert list(map(len, expected)) == [1, 1, 0]
     with CaptureQueriesContext(connection) as queries, preload(*bound):
         assert [query() for query in bound] == expected
     assert len(queries) == (1 if connection.vendor == "postgresql" else 2)
-    site.request(site.new_group())
+    coordinator.request(coordinator.new_group())
     assert len(bound[1]()) == 2, "behind the block it is asked again"
 
 

@@ -68,7 +68,7 @@ def test_nobody_is_left_in_the_hub() -> None:
 
 @pytest.mark.slow
 def test_loop_ends_although_the_relay_is_just_connecting() -> None:
-    """A site that is stopped right after its start must not hang."""
+    """A coordinator that is stopped right after its start must not hang."""
 
     async def run(steps: int) -> None:
         async with pubsub.subscribe("node"):

@@ -43,9 +43,9 @@ class AnvilChain:
 
     def send(self, transaction: bytes) -> dict[str, Any]:
         """Broadcast the transaction and return its receipt, asserting that it succeeded."""
-        return self._receipt(self.hand_in(transaction))
+        return self._receipt(self.broadcast(transaction))
 
-    def hand_in(self, transaction: bytes) -> str:
+    def broadcast(self, transaction: bytes) -> str:
         """Broadcast the transaction and return its hash."""
         return str(self.ask("eth_sendRawTransaction", f"0x{transaction.hex()}"))
 

@@ -99,10 +99,10 @@ def test_a_payment_that_is_stuck_is_called_off(
     before = ethereum.balance(PAYEE_TEXT)
     ethereum.ask("evm_setAutomine", False)
     try:
-        stuck = ethereum.hand_in(bytes.fromhex(paid["signed"][0]["transaction"]))
+        stuck = ethereum.broadcast(bytes.fromhex(paid["signed"][0]["transaction"]))
         path = f"/requests/{paid['tss_request_id']}/replace"
         made = vault.finished(vault.stack.api.post(path, {"call_off": True, "rise": 10}))
-        nothing = ethereum.hand_in(bytes.fromhex(made["signed"][0]["transaction"]))
+        nothing = ethereum.broadcast(bytes.fromhex(made["signed"][0]["transaction"]))
         ethereum.ask("evm_mine")
     finally:
         ethereum.ask("evm_setAutomine", True)

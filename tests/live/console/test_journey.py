@@ -24,18 +24,20 @@ NEW_NODE = "Carol's new laptop"
 
 
 def test_a_team_pays_replaces_a_holder_and_freezes_without_a_manual(tmp_path):
-    with new_installation(tmp_path) as site, chromium() as browser, ExitStack() as resources:
+    with new_installation(tmp_path) as installation, chromium() as browser, ExitStack() as resources:
         album = Album("journey")
-        team = [Person(name, site.machine, browser, album, resources) for name in ("Ann", "Bob", "Carol")]
-        invite_members(site, *team)
+        team = [
+            Person(name, installation.machine, browser, album, resources) for name in ("Ann", "Bob", "Carol")
+        ]
+        invite_members(installation, *team)
         start_nodes(*team)
         complete_checklists(*team)
         create_vault(*team)
-        address = receive_funds(site, *team)
+        address = receive_funds(installation, *team)
         add_recipient_and_token(*team)
         request_payment(address, *team)
-        approve_payment(site, address, *team)
-        see_payment_confirmed(site, address, *team)
+        approve_payment(installation, address, *team)
+        see_payment_confirmed(installation, address, *team)
         request_replacement(*team)
         approve_replacement(*team)
         freeze_and_unfreeze(*team)
@@ -43,9 +45,9 @@ def test_a_team_pays_replaces_a_holder_and_freezes_without_a_manual(tmp_path):
             person.check_browsers()
 
 
-def invite_members(site, ann, bob, carol):
+def invite_members(installation, ann, bob, carol):
     laptop = ann.laptop
-    _open_account(ann, site.first_link)
+    _open_account(ann, installation.first_link)
     laptop.keep("first-steps-of-the-administrator")
     laptop.follow("Organisation", re.compile("^Members"))
     for person, role in ((bob, "Approver"), (carol, "Operator")):
@@ -59,7 +61,9 @@ def invite_members(site, ann, bob, carol):
         laptop.see(f"The invitation is being sent to {person.email}")
     laptop.keep("members-invited")
     for person in (bob, carol):
-        _open_account(person, find_link(site.smtp.wait_for(person.email, "invitation"), "/account/recover"))
+        _open_account(
+            person, find_link(installation.smtp.wait_for(person.email, "invitation"), "/account/recover")
+        )
         person.laptop.keep("first-steps-of-an-approver")
 
 
@@ -208,7 +212,7 @@ def _see_success(person, step):
     person.laptop.keep(step)
 
 
-def receive_funds(site, ann, bob, carol):
+def receive_funds(installation, ann, bob, carol):
     """Deposit 10,000 USDC at the address that the console shows, and return that address."""
     laptop = carol.laptop
     _see_success(carol, "key-generated")
@@ -218,7 +222,7 @@ def receive_funds(site, ann, bob, carol):
     laptop.follow("Open your node's page")
     laptop.see("This node derived these addresses itself")
     laptop.see(address, "deposit-address-on-the-node")
-    site.deposit(address, usdc=10_000)
+    installation.deposit(address, usdc=10_000)
     return address
 
 
@@ -268,11 +272,11 @@ def _see_usdc_balance(laptop, amount, step):
     laptop.keep(step)
 
 
-def approve_payment(site, address, ann, bob, carol):
-    link = find_link(site.smtp.wait_for(bob.email, "USDC to Acme Ltd"), "/request/")
+def approve_payment(installation, address, ann, bob, carol):
+    link = find_link(installation.smtp.wait_for(bob.email, "USDC to Acme Ltd"), "/request/")
     _approve_on_the_phone(bob, link, address)
     expect(bob.phone.page.get_by_text("You have approved this request.")).to_be_in_viewport(ratio=1)
-    assert site.usdc_balance(PAYEE_TEXT) == 0
+    assert installation.usdc_balance(PAYEE_TEXT) == 0
     _approve_on_the_phone(ann, ann.read_notification(link).split()[-1], address)
 
 
@@ -295,12 +299,12 @@ def _approve_on_the_phone(person, link, sender):
     phone.keep("phone-approved")
 
 
-def see_payment_confirmed(site, address, ann, bob, carol):
+def see_payment_confirmed(installation, address, ann, bob, carol):
     laptop = carol.laptop
     laptop.see("The transaction is in a block that is not final yet.", "payment-mined")
-    site.finalize_blocks()
+    installation.finalize_blocks()
     laptop.see("The transaction is in a final block.", "payment-confirmed")
-    assert (site.usdc_balance(PAYEE_TEXT), site.usdc_balance(address)) == (1250.5, 8749.5)
+    assert (installation.usdc_balance(PAYEE_TEXT), installation.usdc_balance(address)) == (1250.5, 8749.5)
     laptop.follow("Vault Treasury")
     _see_usdc_balance(laptop, "8,749.5", "balance-after")
     laptop.follow("Transactions")

@@ -29,13 +29,13 @@ PAIRING, PASSKEY_CHECK = "Compare the code", "Is this passkey yours?"
 
 
 def test_three_holders_need_at_most_twelve_screens_and_one_call_and_a_replacement_one_more_call(tmp_path):
-    with new_installation(tmp_path) as site, chromium() as browser, ExitStack() as resources:
+    with new_installation(tmp_path) as installation, chromium() as browser, ExitStack() as resources:
         album = Album("holders")
         names = ("Ann", "Alice", "Bob", "Carol")
-        ann, *holders = (Person(name, site.machine, browser, album, resources) for name in names)
-        invite_holders(site, ann, holders)
+        ann, *holders = (Person(name, installation.machine, browser, album, resources) for name in names)
+        invite_holders(installation, ann, holders)
         for person in holders:
-            accept_invitation(site, person)
+            accept_invitation(installation, person)
             prepare_node(person)
         pair_on_a_call(holders, "pairing")
         for person in holders:
@@ -68,9 +68,9 @@ def keep_for_guide(device, name):
         device.page.locator("main").screenshot(path=SCREENSHOTS / f"wizard-{name}.png")
 
 
-def invite_holders(site, ann, holders):
+def invite_holders(installation, ann, holders):
     laptop = ann.laptop
-    laptop.page.goto(site.first_link)
+    laptop.page.goto(installation.first_link)
     open_account(ann, "administrator")
     laptop.follow("Go to the web console", "Set up a vault")
     laptop.fill("Vault name", "Treasury")
@@ -94,8 +94,8 @@ def open_account(person, role):
     person.phone.passkeys.sync_from(laptop.passkeys)
 
 
-def accept_invitation(site, person):
-    email = site.smtp.wait_for(person.email)
+def accept_invitation(installation, person):
+    email = installation.smtp.wait_for(person.email)
     link, page = find_link(email, "node="), person.laptop.page
     text = email.get_content().replace(link.partition("#")[2], "CODE&node=CODE")
     page.set_content("<pre style='white-space: pre-wrap'></pre>")

@@ -300,7 +300,7 @@ class Generator:
             to, value, data = caller if depth else random.choice(owned), 0, self.takeover()
         else:
             to, value, data = self.payment(caller)
-        return to, value, self.spoil(data) if data and random.random() < 0.15 else data
+        return to, value, self.corrupt(data) if data and random.random() < 0.15 else data
 
     def operation(self, safe, depth):
         """Return recipient, value, data, operation and gas price of a Safe's transaction."""
@@ -317,7 +317,7 @@ class Generator:
             steps.append(multi_send_entry(*((1, INTRUDER, 0, b"") if random.random() < 0.04 else step)))
         batch = b"".join(steps)
         data = abi_call("multiSend(bytes)", mutated(random, batch) if random.random() < 0.08 else batch)
-        data = self.spoil(data) if random.random() < 0.05 else data
+        data = self.corrupt(data) if random.random() < 0.05 else data
         return random.choice(LIBRARIES), random.choice((0, 0, 7)), data, int(random.random() < 0.95), price
 
     def payment(self, caller):
@@ -358,7 +358,7 @@ class Generator:
         )
         return self.random.choice(choices)
 
-    def spoil(self, data):
+    def corrupt(self, data):
         """Return the call data with a suffix, with unused bits set, or with any other change."""
         random = self.random
         word = 4 + 32 * random.randrange(max(1, (len(data) - 4) // 32))

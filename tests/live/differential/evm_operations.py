@@ -190,7 +190,7 @@ class OperationGenerator(Generator):
             if random.random() < 0.05:
                 to, value, data = account, 0, abi_call("upgradeToAndCall(address,bytes)", INTRUDER, b"")
             calls.append(
-                (hex_address(to), value, self.spoil(data) if data and random.random() < 0.1 else data)
+                (hex_address(to), value, self.corrupt(data) if data and random.random() < 0.1 else data)
             )
         if len(calls) == 1:
             data = encode("execute(address,uint256,bytes)", *calls[0])
@@ -201,4 +201,4 @@ class OperationGenerator(Generator):
             data = encode(
                 "executeBatch(address[],uint256[],bytes[])", targets, values * any(values), contents
             )
-        return self.spoil(data) if random.random() < 0.15 else data
+        return self.corrupt(data) if random.random() < 0.15 else data

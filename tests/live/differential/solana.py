@@ -243,7 +243,7 @@ def generate(random):
         payments = (transfer, transfer, pay_tokens, pay_tokens, pay_tokens, new_account, close_account, memo)
         staking = (solana_stake.new_stake, solana_stake.manage_stake, solana_stake.manage_stake)
         steps += random.choice((*payments, *staking, undecoded_instruction))(random)
-    steps = [spoil(random, each) if random.random() < 0.2 else each for each in steps]
+    steps = [corrupt(random, each) if random.random() < 0.2 else each for each in steps]
     if random.random() < 0.1:
         random.shuffle(steps)
     payer, blockhash, form = random.choice((VAULT, VAULT, VAULT, COSIGNER)), Hash(b"h" * 32), random.random()
@@ -368,7 +368,7 @@ def undecoded_instruction(random):
     return [random.choice(choices)]
 
 
-def spoil(random, step):
+def corrupt(random, step):
     """Return the instruction with other data, or with accounts added, replaced, reordered or left out."""
     data, accounts = step.data, [*step.accounts]
     extra = random.choice((writable_meta, readonly_meta))(random.choice((*PEOPLE, MINT, TOKENS_2022, SYSTEM)))

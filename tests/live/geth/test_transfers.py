@@ -110,7 +110,7 @@ def sign_elsewhere(payer, tip, value=0):
 
 def test_a_transfer_that_another_transaction_outbids_is_replaced(payer, geth):
     rival, winner = sign_elsewhere(payer, tip=1000), sign_elsewhere(payer, tip=MINED_TIP, value=5)
-    geth.hand_in(rival)
+    geth.broadcast(rival)
     refused = payer.wait(payer.pay(COIN, "1", nonce=0, **STUCK), is_refused)
     assert "replacement transaction underpriced" in refused["state_reason"]
     mined = geth.send(winner)["transactionHash"]

@@ -133,7 +133,7 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
 
 
 def test_p09_p10_p11_a_rejection_replayed_as_an_approval(stack: Stack, passkey_tab: Tab) -> None:
-    """The rejection is lost on its way; who recorded it calls it an approval, to site and node."""
+    """The rejection is lost on its way; who recorded it calls it an approval, to coordinator and node."""
     page, node = passkey_tab.page, stack.nodes["alice"]
     request_id, vault_id = _request_key_gen(stack, "Replayed")
     recorded: list[dict[str, Any]] = []

@@ -65,18 +65,18 @@ def shop(browser: Browser) -> Iterator[Page]:
         server.shutdown()
 
 
-def sdk_options(site: WalletStack) -> dict[str, str]:
+def sdk_options(coordinator: WalletStack) -> dict[str, str]:
     return {
-        "environmentId": site.environment_id,
-        "authToken": site.token,
-        "baseApiUrl": site.url,
-        "baseClientKeysharesRelayApiUrl": site.url,
+        "environmentId": coordinator.environment_id,
+        "authToken": coordinator.token,
+        "baseApiUrl": coordinator.url,
+        "baseClientKeysharesRelayApiUrl": coordinator.url,
         "sdkVersion": "4.0.0",
     }
 
 
-def call_sdk(page: Page, site: WalletStack, method: str, *parameters: Any) -> Any:
-    return page.evaluate("(given) => window.call(...given)", [sdk_options(site), method, *parameters])
+def call_sdk(page: Page, coordinator: WalletStack, method: str, *parameters: Any) -> Any:
+    return page.evaluate("(given) => window.call(...given)", [sdk_options(coordinator), method, *parameters])
 
 
 @pytest.mark.story

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 
 
-def start_nodejs(site: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
+def start_nodejs(coordinator: WalletStack, mode: str, **fields: Any) -> "subprocess.Popen[str]":
     process = subprocess.Popen(
         javascript("wallets.js", mode),
         env=os.environ | NODE_PATH,
@@ -32,22 +32,22 @@ def start_nodejs(site: WalletStack, mode: str, **fields: Any) -> "subprocess.Pop
         text=True,
     )
     assert process.stdin is not None
-    json.dump({"basePath": f"{site.url}/api/v0", "token": site.token} | fields, process.stdin)
+    json.dump({"basePath": f"{coordinator.url}/api/v0", "token": coordinator.token} | fields, process.stdin)
     process.stdin.close()
     return process
 
 
-def call_sdk(site: WalletStack, method: str, **parameters: Any) -> Any:
+def call_sdk(coordinator: WalletStack, method: str, **parameters: Any) -> Any:
     """Call the generated client and return its parsed result."""
-    status, body = call_sdk_for_error(site, method, **parameters)
+    status, body = call_sdk_for_error(coordinator, method, **parameters)
     assert status == 0, (status, body)
     return body
 
 
-def call_sdk_for_error(site: WalletStack, method: str, **parameters: Any) -> tuple[int, Any]:
+def call_sdk_for_error(coordinator: WalletStack, method: str, **parameters: Any) -> tuple[int, Any]:
     """Call the generated client and return the status and body of its error. The status is 0 on success."""
-    given = {"environmentId": site.environment_id, **parameters}
-    with start_nodejs(site, "call", method=method, parameters=given) as process:
+    given = {"environmentId": coordinator.environment_id, **parameters}
+    with start_nodejs(coordinator, "call", method=method, parameters=given) as process:
         assert process.stdout is not None
         answer = json.loads(process.stdout.read())
     return answer["status"], answer["body"]

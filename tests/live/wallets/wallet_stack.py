@@ -96,20 +96,24 @@ class WalletStack:
 
 @contextmanager
 def running_wallet_stack(folder: Path) -> Iterator[WalletStack]:
-    site = WalletStack(folder)
+    coordinator = WalletStack(folder)
     try:
-        site.start()
-        yield site
+        coordinator.start()
+        yield coordinator
     finally:
-        site.stop()
+        coordinator.stop()
 
 
 class Phone:
     """An in-process device of the demo's user. `restart` keeps only the state that survives a crash."""
 
-    def __init__(self, site: WalletStack, name: str = "phone", patience_s: float = 60) -> None:
-        self.user, self._folder, self._patience_s = site.user(name), site.folder / "phones" / name, patience_s
-        self._site = site
+    def __init__(self, coordinator: WalletStack, name: str = "phone", patience_s: float = 60) -> None:
+        self.user, self._folder, self._patience_s = (
+            coordinator.user(name),
+            coordinator.folder / "phones" / name,
+            patience_s,
+        )
+        self._coordinator = coordinator
         self._data_key = DataKey(bytes(32))
         self.restart()
 
@@ -117,7 +121,7 @@ class Phone:
         database = PerThreadDatabase(lambda: open_database(self._folder))
         migrate(database)
         self.keys = RoomKeyStore(database, self._data_key, domain=DOMAIN, holder=self._folder.name)
-        self.device = WalletDevice(self.keys, relay or HttpRelay(self._site.url), self._patience_s)
+        self.device = WalletDevice(self.keys, relay or HttpRelay(self._coordinator.url), self._patience_s)
 
     def create(self, chain: str, shares: int = 1, **options: Any) -> str:
         """Create a wallet with an active share set and return its id."""

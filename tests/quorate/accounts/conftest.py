@@ -57,10 +57,15 @@ class BrowserUser:
 
 
 def create_logged_in_user(
-    site: SimulatedCoordinator, name: str, holder: SimulatedSigner | None = None, role: str = "approver"
+    coordinator: SimulatedCoordinator,
+    name: str,
+    holder: SimulatedSigner | None = None,
+    role: str = "approver",
 ) -> BrowserUser:
     """Create a user and log them in with a recovery code."""
-    person = BrowserUser(create_member(site, name, role), Authenticator(), Client(enforce_csrf_checks=True))
+    person = BrowserUser(
+        create_member(coordinator, name, role), Authenticator(), Client(enforce_csrf_checks=True)
+    )
     if holder is not None:
         assign_nodes(person.member, holder)
     code = recovery.create_recovery_code(actor=SYSTEM, user=person.user)
@@ -82,14 +87,14 @@ def _make_coordinator() -> tuple[SimulatedCoordinator, Member | None, Authentica
 
 
 def _make_coordinator_with_alice() -> tuple[SimulatedCoordinator, Member, Authenticator]:
-    site = SimulatedCoordinator.make()
-    person = create_logged_in_user(site, "alice", site.signers[0])
+    coordinator = SimulatedCoordinator.make()
+    person = create_logged_in_user(coordinator, "alice", coordinator.signers[0])
     status, answer = person.register(person.device)
     assert status == 200, answer
     stored = Passkey.objects.get()
     assert stored.credential == person.device.credential("blue key").to_json()
-    site.signers[0].new_card("passkey", person.device, "blue key")
-    return site, person.member, person.device
+    coordinator.signers[0].new_card("passkey", person.device, "blue key")
+    return coordinator, person.member, person.device
 
 
 @pytest.fixture

@@ -54,26 +54,26 @@ def node(coordinator: SimulatedCoordinator, tmp_path: Path) -> Iterator[SignerNo
     store.close()
 
 
-def _owner_and_request(site: SimulatedCoordinator, node: SignerNode) -> tuple[BrowserUser, TssRequest]:
+def _owner_and_request(coordinator: SimulatedCoordinator, node: SignerNode) -> tuple[BrowserUser, TssRequest]:
     """Create the node's owner, whose passkey is on its card, and a KeyGen that needs both their approvals."""
     own_id = node.identity.node_id
-    alice: BrowserUser = create_logged_in_user(site, "alice")
+    alice: BrowserUser = create_logged_in_user(coordinator, "alice")
     vaults.assign_node_owner(actor=SYSTEM, node=NodeRow.objects.get(pk=own_id), owner=alice.member)
     assert alice.register(alice.device)[0] == 200
     node.add_passkey(alice.device.credential("blue key"))
     node.set_method("passkey")
     node.sync_once(0)
     assert NodeRow.objects.get(pk=own_id).card_version == 3
-    members = [own_id, *(each.node_id for each in site.signers[:2])]
+    members = [own_id, *(each.node_id for each in coordinator.signers[:2])]
     group = vaults.create_group(
-        actor=site.actor,
-        vault=site.vault,
+        actor=coordinator.actor,
+        vault=coordinator.vault,
         type="MainGroup",
         participants=3,
         threshold=2,
         holders=[HolderChoice(tss_node_id=each) for each in members],
     )
-    return alice, site.request(group)
+    return alice, coordinator.request(group)
 
 
 def test_r33_from_the_nodes_notification_over_the_page_back_to_the_node(

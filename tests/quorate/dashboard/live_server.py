@@ -50,7 +50,7 @@ class PopulatedServer:
     name to the recovery code for the first login.
     """
 
-    site: SimulatedCoordinator
+    coordinator: SimulatedCoordinator
     origin: str
     pages: dict[str, str]
     requests: dict[str, str]
@@ -111,51 +111,51 @@ def install_passkey(at: Tab, device: Authenticator, username: str) -> None:
     session.send("WebAuthn.addCredential", {**made, "credential": held})
 
 
-def _create_requests(site: SimulatedCoordinator) -> dict[str, TssRequest]:
+def _create_requests(coordinator: SimulatedCoordinator) -> dict[str, TssRequest]:
     """Create a request of every type and return them by screenshot name. A group has one open request at a
     time.
     """
-    a, b, c = site.signers
-    (dora, erin, frida, grace) = site.join("Dora", "Erin", "Frida", "Grace")
-    signing_group = site.new_group(type="SigningGroup", signers=[dora, a])
-    recovery_group = site.new_group(type="RecoveryGroup", signers=[erin, frida, c])
-    source = {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
+    a, b, c = coordinator.signers
+    (dora, erin, frida, grace) = coordinator.join("Dora", "Erin", "Frida", "Grace")
+    signing_group = coordinator.new_group(type="SigningGroup", signers=[dora, a])
+    recovery_group = coordinator.new_group(type="RecoveryGroup", signers=[erin, frida, c])
+    source = {"type": "KeyGenFromKeyGroup", "source_group_id": str(coordinator.group.id)}
     for group in (signing_group, recovery_group):
-        site.succeeded(group, **source)
+        coordinator.succeeded(group, **source)
     made = {"KeyGen": TssRequest.objects.get(type="KeyGen")}
-    made["signed"] = site.sign(site.started(**sign_params()))
-    overwrite_policy(site, creators={type: ["robot"] for type in REQUEST_TYPES}, export_approvals=3)
+    made["signed"] = coordinator.sign(coordinator.started(**sign_params()))
+    overwrite_policy(coordinator, creators={type: ["robot"] for type in REQUEST_TYPES}, export_approvals=3)
     a.new_card("both", Authenticator())
 
     def rejected(**changes: Any) -> TssRequest:
-        request = site.request(**changes)
+        request = coordinator.request(**changes)
         b.decide(request, "reject", reason="not \u202eagreed")
         return request
 
     made["Refresh"] = rejected(type="Refresh")
-    made["Export"] = rejected(**export_params(site))
+    made["Export"] = rejected(**export_params(coordinator))
     made["PolicyChange"] = rejected(type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
     messages = tuple(
         SignPayload("raw", each, (0,)) for each in (usdc_transfer(), transaction(PAYEE, b"call"), b"Hello")
     )
     typed = SignPayload("evm-typed", encode_document(permit()), (0,))
     payment = sign_params(batch=SignBatch("ecdsa", "", (), (*messages, typed)))
-    overwrite_policy(site, book=BOOK.to_json())
-    made["Sign"] = site.request(**payment, description="Rent, live evil p\u0430yment")
-    made["RoleChange"] = site.request(signing_group, type="RoleChange", original_main="retired")
+    overwrite_policy(coordinator, book=BOOK.to_json())
+    made["Sign"] = coordinator.request(**payment, description="Rent, live evil p\u0430yment")
+    made["RoleChange"] = coordinator.request(signing_group, type="RoleChange", original_main="retired")
     made["Erase"] = rejected(type="Erase", target_group_id=str(recovery_group.id))
     holders = [HolderChoice(each.node_id) for each in (erin, frida)]
-    made["Reshare"] = site.request(recovery_group, type="Reshare", threshold=2, holders=holders)
-    made["KeyGenFromKeyGroup"] = site.request(
-        site.new_group(type="SigningGroup", signers=[grace, a]), **source
+    made["Reshare"] = coordinator.request(recovery_group, type="Reshare", threshold=2, holders=holders)
+    made["KeyGenFromKeyGroup"] = coordinator.request(
+        coordinator.new_group(type="SigningGroup", signers=[grace, a]), **source
     )
-    replace_holder(site, b, grace)
-    made["Recovery"] = site.request(type="Recovery", source_group_id=str(recovery_group.id))
+    replace_holder(coordinator, b, grace)
+    made["Recovery"] = coordinator.request(type="Recovery", source_group_id=str(recovery_group.id))
 
     vault = vaults.create_vault(
-        actor=site.actor, organisation=site.organisation, name="Savings", type="Org-Controlled"
+        actor=coordinator.actor, organisation=coordinator.organisation, name="Savings", type="Org-Controlled"
     )
-    other = replace(site, vault=vault, group=site.new_group(vault=vault))
+    other = replace(coordinator, vault=vault, group=coordinator.new_group(vault=vault))
     overwrite_policy(other, creators={"Import": ["robot"]})
     made["Import"] = other.request(**import_params(a))
     return made
@@ -181,16 +181,16 @@ def _request_pages(requests: dict[str, TssRequest]) -> dict[str, str]:
     return {**asked, "ceremony": reverse("admin:ceremony", args=[requests["KeyGen"].id])}
 
 
-def _create_users(site: SimulatedCoordinator) -> dict[str, str]:
+def _create_users(coordinator: SimulatedCoordinator) -> dict[str, str]:
     """Create the users and return their recovery codes.
 
     They are a superuser, an administrator of the organisation, an approver who owns the node of Holder A, two
     auditors, and a user who is not a member yet.
     """
-    assign_nodes(create_member(site, "ann", "approver"), site.signers[0])
-    create_member(site, "adele", "admin")
-    create_member(site, "ada", "auditor")
-    create_member(site, "pat", "auditor")
+    assign_nodes(create_member(coordinator, "ann", "approver"), coordinator.signers[0])
+    create_member(coordinator, "adele", "admin")
+    create_member(coordinator, "ada", "auditor")
+    create_member(coordinator, "pat", "auditor")
     User.objects.create(username="new")
     User.objects.create(username="root", is_staff=True, is_superuser=True)
     return {
@@ -230,13 +230,14 @@ def empty_afterwards() -> Iterator[None]:
 def populated_server() -> Iterator[PopulatedServer]:
     """Populate the database and serve it. The database must be accessible and empty."""
     with empty_afterwards():
-        site = SimulatedCoordinator.with_key()
-        made = _create_requests(site)
-        requests, codes = _request_pages(made), _create_users(site)
+        coordinator = SimulatedCoordinator.with_key()
+        made = _create_requests(coordinator)
+        requests, codes = _request_pages(made), _create_users(coordinator)
         jobs = {
-            f"desk-{name}": address for name, address in urls_of_forms(site, made["PolicyChange"]).items()
+            f"desk-{name}": address
+            for name, address in urls_of_forms(coordinator, made["PolicyChange"]).items()
         }
         for name in ("desk-log_export", "desk-payments", "desk-book_export"):
             del jobs[name]  # These are downloads, not pages.
         with serve() as origin:
-            yield PopulatedServer(site, origin, _pages(site.vault), requests, jobs, codes)
+            yield PopulatedServer(coordinator, origin, _pages(coordinator.vault), requests, jobs, codes)

@@ -190,11 +190,11 @@ def test_a_form_from_before_the_login_says_that_it_is_too_old(
         at.check()
 
 
-def _fresh_key(site: SimulatedCoordinator, name: str = "Fresh") -> TssRequest:
+def _fresh_key(coordinator: SimulatedCoordinator, name: str = "Fresh") -> TssRequest:
     vault = vaults.create_vault(
-        actor=site.actor, organisation=site.organisation, name=name, type="Org-Controlled"
+        actor=coordinator.actor, organisation=coordinator.organisation, name=name, type="Org-Controlled"
     )
-    return site.request(site.new_group(vault=vault))
+    return coordinator.request(coordinator.new_group(vault=vault))
 
 
 @pytest.mark.story
@@ -206,7 +206,7 @@ def test_a_live_page_tells_how_its_reader_stands(
 ) -> None:
     """Covers an unlisted passkey, a passkey that has voted, a lost connection and an expired login."""
     settings.WEBAUTHN_ORIGINS = [live_coordinator.origin]
-    device, holder = Authenticator(origin=live_coordinator.origin), live_coordinator.site.signers[0]
+    device, holder = Authenticator(origin=live_coordinator.origin), live_coordinator.coordinator.signers[0]
     options: dict[str, Any] = {"viewport": PHONE, "storage_state": sessions["ann"]}
     with tab(browser, live_coordinator.origin, **options) as at:
         install_passkey(at, device, "ann")
@@ -219,7 +219,7 @@ def test_a_live_page_tells_how_its_reader_stands(
         at.expect_fault("status of 400")
         at.keep("phone-passkey-not-listed")
 
-        request = commit(lambda: _fresh_key(live_coordinator.site))
+        request = commit(lambda: _fresh_key(live_coordinator.coordinator))
         at.page.clock.install()
         at.open(reverse("admin:request", args=[request.id]))
         expect(approve).to_be_in_viewport(ratio=1)
@@ -300,11 +300,11 @@ def test_the_red_button_of_a_vault(
     settings: LazySettings,
 ) -> None:
     settings.WEBAUTHN_ORIGINS = [live_coordinator.origin]
-    vault = commit(lambda: _fresh_key(live_coordinator.site, "Cold")).vault
+    vault = commit(lambda: _fresh_key(live_coordinator.coordinator, "Cold")).vault
     device = Authenticator(origin=live_coordinator.origin)
     with tab(browser, live_coordinator.origin, viewport=PHONE, storage_state=sessions["ann"]) as at:
         install_passkey(at, device, "ann")
-        commit(lambda: live_coordinator.site.signers[0].new_card("node", device))
+        commit(lambda: live_coordinator.coordinator.signers[0].new_card("node", device))
         at.open(reverse("admin:vault", args=[vault.id]))
         at.page.get_by_role("button", name="Freeze this vault").click()
         expect(at.page.get_by_role("heading", name="This vault is frozen")).to_be_visible()

@@ -138,14 +138,17 @@ def test_the_inbox_holds_what_waits_for_ones_own_nodes(
     assert request.id not in read_page(root, "inbox")
 
 
-def many_requests(site: SimulatedCoordinator, names: range) -> list[TssRequest]:
+def many_requests(coordinator: SimulatedCoordinator, names: range) -> list[TssRequest]:
     """Create a request in each of several vaults. The last request expires first."""
     made = []
     for each in names:
         vault = vaults.create_vault(
-            actor=site.actor, organisation=site.organisation, name=f"Vault {each}", type="Org-Controlled"
+            actor=coordinator.actor,
+            organisation=coordinator.organisation,
+            name=f"Vault {each}",
+            type="Org-Controlled",
         )
-        request = site.request(site.new_group(vault=vault))
+        request = coordinator.request(coordinator.new_group(vault=vault))
         TssRequest.objects.filter(pk=request.pk).update(
             expires_at=request.expires_at - timedelta(minutes=each)
         )

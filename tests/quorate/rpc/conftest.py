@@ -22,7 +22,7 @@ __all__ = ["pipeline"]
 class VaultRpcClient:
     """A client of the vault's JSON-RPC URL."""
 
-    site: SimulatedCoordinator
+    coordinator: SimulatedCoordinator
     network: FakeChain
     key: rpc_keys.NewRpcKey
     chain_id: int = 1
@@ -30,7 +30,7 @@ class VaultRpcClient:
     def post(self, body: Any, *, login: str = "", **headers: str) -> ApiReply:
         login = login or f"{self.key.key.id}:{self.key.secret}"
         headers = {"Authorization": f"Basic {b64encode(login.encode()).decode()}", **headers}
-        path = f"/rpc/{self.site.vault.id}/{self.chain_id}"
+        path = f"/rpc/{self.coordinator.vault.id}/{self.chain_id}"
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
         return send(SignedApiRequest("POST", path, "", content, headers))
 
@@ -45,9 +45,9 @@ class VaultRpcClient:
         """Let the holders approve and sign the newest request, or reject it, and return the request."""
         request = TssRequest.objects.filter(type="Sign").latest("created_at")
         if decision != "approve":
-            self.site.signers[0].decide(request, decision)
+            self.coordinator.signers[0].decide(request, decision)
             return reload_request(request)
-        return self.site.sign(self.site.start(self.site.approve(request)))
+        return self.coordinator.sign(self.coordinator.start(self.coordinator.approve(request)))
 
 
 @pytest.fixture

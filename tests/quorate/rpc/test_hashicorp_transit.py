@@ -17,7 +17,7 @@ from vaults import services
 
 def sign(tool: VaultRpcClient, message: bytes, number: str = "") -> str:
     """The signature, or why there is none yet."""
-    place, body = f"sign/{tool.site.vault.id}{number}", {"input": b64encode(message).decode()}
+    place, body = f"sign/{tool.coordinator.vault.id}{number}", {"input": b64encode(message).decode()}
     reply = call_transit(tool, "POST", place, body)
     if reply.status == 200:
         return str(reply.json["data"]["signature"])
@@ -27,7 +27,7 @@ def sign(tool: VaultRpcClient, message: bytes, number: str = "") -> str:
 
 
 def test_it_signs_once_people_have_decided(rpc_client: VaultRpcClient) -> None:
-    place = f"keys/{rpc_client.site.vault.id}.3"
+    place = f"keys/{rpc_client.coordinator.vault.id}.3"
     described = call_transit(rpc_client, "GET", place).json["data"]
     assert (described["type"], described["supports_signing"]) == ("ed25519", True)
     for _ in range(2):
@@ -52,9 +52,9 @@ def test_it_says_what_will_have_lapsed_and_who_said_no(rpc_client: VaultRpcClien
 
 
 def test_what_is_refused(rpc_client: VaultRpcClient) -> None:
-    vault = rpc_client.site.vault
+    vault = rpc_client.coordinator.vault
     other = services.create_vault(
-        actor=SYSTEM, organisation=rpc_client.site.organisation, name="Other", type="Org-Controlled"
+        actor=SYSTEM, organisation=rpc_client.coordinator.organisation, name="Other", type="Org-Controlled"
     )
     strange = rpc_keys.create_key(actor=SYSTEM, vault=other, name="other")
     place, good = f"sign/{vault.id}", {"input": b64encode(TRANSFER).decode()}
@@ -79,13 +79,13 @@ def test_calls_are_counted(
     rpc_client: VaultRpcClient, settings: Any, isolated_rate_limits: None, setting: dict[str, int]
 ) -> None:
     settings.QUORATE = settings.QUORATE | setting
-    place = f"keys/{rpc_client.site.vault.id}"
+    place = f"keys/{rpc_client.coordinator.vault.id}"
     assert [call_transit(rpc_client, "GET", place).status for _ in range(3)][::2] == [200, 429]
 
 
 def test_put_signs_like_post(rpc_client: VaultRpcClient) -> None:
     """HashiCorp's Go client and `vault write` send PUT."""
-    vault_id, body = rpc_client.site.vault.id, {"input": b64encode(LASTING).decode()}
+    vault_id, body = rpc_client.coordinator.vault.id, {"input": b64encode(LASTING).decode()}
     assert call_transit(rpc_client, "PUT", f"sign/{vault_id}", body).status == 403
     rpc_client.decide()
     for version in (1, "1"):

@@ -90,7 +90,7 @@ def test_r18_no_hash_is_signed_as_a_text(rpc_client: VaultRpcClient) -> None:
 
 def test_a_key_is_for_one_vault_until_it_is_revoked(rpc_client: VaultRpcClient) -> None:
     other = services.create_vault(
-        actor=SYSTEM, organisation=rpc_client.site.organisation, name="Other", type="Org-Controlled"
+        actor=SYSTEM, organisation=rpc_client.coordinator.organisation, name="Other", type="Org-Controlled"
     )
     strange = rpc_keys.create_key(actor=SYSTEM, vault=other, name="other")
     good = f"{rpc_client.key.key.id}:{rpc_client.key.secret}"
@@ -103,12 +103,12 @@ def test_a_key_is_for_one_vault_until_it_is_revoked(rpc_client: VaultRpcClient) 
 
 
 def test_r12_the_vaults_policy_counts_here_too(rpc_client: VaultRpcClient) -> None:
-    overwrite_policy(rpc_client.site, creators={"Sign": ["admin"]})
+    overwrite_policy(rpc_client.coordinator, creators={"Sign": ["admin"]})
     code, text = rpc_client.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
     assert (code, "type Sign may be created by only these roles: admin" in text) == (4100, True)
     denied = current_rows().filter(act="api.denied").latest("pk")
     assert denied.actor == f"rpc_key:{rpc_client.key.key.id}"
-    assert denied.subject == f"POST /rpc/{rpc_client.site.vault.id}/1"
+    assert denied.subject == f"POST /rpc/{rpc_client.coordinator.vault.id}/1"
 
 
 def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
@@ -117,7 +117,7 @@ def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
         call_command("rpc", *arguments, stdout=output)
         return json.loads(output.getvalue())
 
-    vault = str(rpc_client.site.vault.id)
+    vault = str(rpc_client.coordinator.vault.id)
     made = run("add", "--vault", vault, "--name", "cast", "--chain", "Chain 5")
     login, _, place = made["url"].removeprefix("http://").partition("@")
     assert login == made["token"]
@@ -141,13 +141,20 @@ def test_a_key_ends_with_its_expiry_and_with_its_owners_account(rpc_client: Vaul
     def member(name: str, role: str) -> Any:
         user = services.create_user(actor=SYSTEM, username=name, password="long enough for this test")
         return services.add_member(
-            actor=SYSTEM, organisation=rpc_client.site.organisation, user=user, role=role, name=name
+            actor=SYSTEM, organisation=rpc_client.coordinator.organisation, user=user, role=role, name=name
         )
 
     def made(*options: str) -> dict[str, Any]:
         output = StringIO()
         call_command(
-            "rpc", "add", "--vault", str(rpc_client.site.vault.id), "--name", "x", *options, stdout=output
+            "rpc",
+            "add",
+            "--vault",
+            str(rpc_client.coordinator.vault.id),
+            "--name",
+            "x",
+            *options,
+            stdout=output,
         )
         return json.loads(output.getvalue())
 

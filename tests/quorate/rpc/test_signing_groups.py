@@ -16,9 +16,9 @@ from tss.models import TssRequest
 
 @pytest.mark.paired
 def test_a_key_uses_its_own_group_or_else_the_oldest(rpc_client, pipeline):
-    vault = rpc_client.site.vault
-    first = group_with_shares(rpc_client.site, "SigningGroup", "Desk", "Server")
-    second = group_with_shares(rpc_client.site, "SigningGroup", "Carol", "Dave")
+    vault = rpc_client.coordinator.vault
+    first = group_with_shares(rpc_client.coordinator, "SigningGroup", "Desk", "Server")
+    second = group_with_shares(rpc_client.coordinator, "SigningGroup", "Carol", "Dave")
     named = rpc_keys.create_key(actor=SYSTEM, vault=vault, name="named", signing_group_id=str(second.id))
     for index, (tool, group) in enumerate([(rpc_client, first), (replace(rpc_client, key=named), second)]):
         tool.ask("eth_sendTransaction", {"to": RECIPIENT, "value": hex(index + 1)})

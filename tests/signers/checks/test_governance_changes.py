@@ -30,7 +30,7 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     # A holder of another group learns of it from the documents of its next request.
     assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).policy.required_approvals == 3
     assert vault.anchor("x").policy_hash == vault.policy.hash()
-    # It can prove that to a site that has lost it.
+    # It can prove that to a coordinator that has lost it.
     assert vault.members["x"].store.history.digests() == [vault.decrees[0].digest]
     # Who approved it remembers that.
     vault.members["a"].store.requests.add_decision(changed.decisions[0], OPERATOR)

@@ -407,7 +407,7 @@ def test_r13_what_has_ended_for_good_does_not_begin_anew(world: World) -> None:
         return record.verdict, record.code, len(node.store.unsent.of_kind(DECISION))
 
     assert shown_again("open") == ("ask", "", 0)
-    # A retry opens it again; and what this node can prove it gives back to a site that has lost it.
+    # A retry opens it again; and what this node can prove it gives back to a coordinator that has lost it.
     assert shown_again("Failed") == ("ask", "", 1)
     history.save(shown.as_history(), proved=True)
     assert shown_again("Succeeded") == ("ask", "", 1)

@@ -374,7 +374,7 @@ def test_addresses_come_from_the_nodes_own_store(world: World) -> None:
     assert "--type" in run(folder, "addresses", vault, "--chain", "sol", "--type", "p2tr").output
     other = run(folder, "addresses", vault[::-1], "--chain", "sol")
     assert "no_anchor" in other.output
-    # For payers who know one holder, without any site.
+    # For payers who know one holder, without any coordinator.
     _, fault = verify(run_ok(folder, *options, "--attest"), None, node_id=world.node_id("b"))
     assert fault is None, fault
     world.store("a").anchors.mark_exported(vault, 1)

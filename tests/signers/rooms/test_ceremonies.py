@@ -231,8 +231,8 @@ def test_r31_who_fails_a_check_is_banned_until_a_refresh(tmp_path: Path, relay: 
     pairs = group[1].keys.load_pairs(keys[1])
     assert pairs is not None
     (index, pair), *_ = pairs.by_index.items()
-    spoilt = replace(pair, chosen=replace(pair.chosen, seeds=pair.chosen.seeds[::-1]))
-    sealed = group[1].keys.seal(keys[1], "pairs", replace(pairs, by_index={index: spoilt}).encode())
+    corrupted = replace(pair, chosen=replace(pair.chosen, seeds=pair.chosen.seeds[::-1]))
+    sealed = group[1].keys.seal(keys[1], "pairs", replace(pairs, by_index={index: corrupted}).encode())
     cheating = [keys[0], group[1].keys.update(keys[1], pairs=sealed)]
 
     def both(keys: list[RoomKey]) -> list[str]:

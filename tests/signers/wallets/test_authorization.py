@@ -108,7 +108,7 @@ def test_R32_a_token_starts_so_many_ceremonies(signer: Signer) -> None:
 
 
 def test_R32_a_used_token_asks_for_nothing_else_in_its_room(signer: Signer) -> None:
-    """A site that is taken over names the room again, and another message."""
+    """A coordinator that is taken over names the room again, and another message."""
     signer.rules_path.write_text(rules_text("sign", ceremonies=1))
     used, first = token(), sign_order("hello")
     signer.ask(first, used, "hello")
@@ -179,11 +179,11 @@ def phone(tmp_path: Path, messages_shown: list[str]) -> tuple[LyingCoordinator, 
     def connect() -> NodeDatabase:
         return open_database(tmp_path)
 
-    site = LyingCoordinator()
+    coordinator = LyingCoordinator()
     database = PerThreadDatabase(connect)
     migrate(database)
     keys = RoomKeyStore(database, DataKey(bytes(32)), domain=DOMAIN, holder="phone")
-    return site, WalletDevice(keys, site, 1, messages_shown.append)
+    return coordinator, WalletDevice(keys, coordinator, 1, messages_shown.append)
 
 
 def join_refusal(
@@ -192,8 +192,8 @@ def join_refusal(
     wish: DeviceParams,
     *server_ids: str,
 ) -> str:
-    site, device = phone
-    site.says = (
+    coordinator, device = phone
+    coordinator.says = (
         RoomInvitation(wanted, server_ids).encode().decode() if isinstance(wanted, WalletOrder) else wanted
     )
     room = wanted.room_id if isinstance(wanted, WalletOrder) else "room"
@@ -212,7 +212,7 @@ def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[LyingCoordinat
 
 
 def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
-    """A site that names itself as the user's other devices, or as more of the server's parties."""
+    """A coordinator that names itself as the user's other devices, or as more of the server's parties."""
     _, device = phone
     (own,) = device.create_parties(1)
     crowd = order(WalletOperation.CREATE, client_ids=(own, "site 1"), server_shares=1)

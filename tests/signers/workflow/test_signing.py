@@ -349,9 +349,9 @@ def corrupting_forger(world: World, name: str, number: int) -> Any:
             if node_id == identity.node_id and envelope.round == number:
                 # No list of nonces, or another scalar than the right one.
                 end = b"" if number == 0 else bytes([envelope.body[-1] ^ 1])
-                spoilt = replace(envelope, body=envelope.body[:-1] + end)
-                spoilt = replace(spoilt, signature=identity.sign(spoilt.signed_bytes()))
-                body["messages"][position] = b64encode(spoilt.encode()).decode()
+                corrupted = replace(envelope, body=envelope.body[:-1] + end)
+                corrupted = replace(corrupted, signature=identity.sign(corrupted.signed_bytes()))
+                body["messages"][position] = b64encode(corrupted.encode()).decode()
 
     return forge
 

@@ -105,8 +105,8 @@ def test_n03_both_messages_of_a_slot_are_kept_and_handed_in(make_world: Any, rou
     assert Envelope.parse(pair.first).slot == Envelope.parse(pair.second).slot
     assert is_signed(world, request, pair.first)
     assert is_signed(world, request, pair.second)
-    handed_in = [(each["kind"], b64decode(each["first"])) for each in world.mailbox.evidence]
-    assert handed_in.count((EQUIVOCATION, pair.first)) == 1
+    submitted = [(each["kind"], b64decode(each["first"])) for each in world.mailbox.evidence]
+    assert submitted.count((EQUIVOCATION, pair.first)) == 1
     # Kept for ever, whatever the coordinator has.
     world.restart("a")
     assert evidence(world, "a", request) == [pair]

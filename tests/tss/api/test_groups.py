@@ -31,8 +31,8 @@ def client(coordinator: SimulatedCoordinator) -> Client:
     return Client(key.secret)
 
 
-def signing_group(site: SimulatedCoordinator) -> Group:
-    return group_with_shares(site, "SigningGroup", "Desk", "Server")
+def signing_group(coordinator: SimulatedCoordinator) -> Group:
+    return group_with_shares(coordinator, "SigningGroup", "Desk", "Server")
 
 
 def path_of(group: Group) -> str:
@@ -44,15 +44,16 @@ def upgrade(client: Client, group: Group, **changes: Any) -> ApiReply:
     return client.put(path_of(group), body)
 
 
-def approve(site: SimulatedCoordinator, request: TssRequest) -> TssRequest:
-    site.approve(request)
-    site.start_job(request)
+def approve(coordinator: SimulatedCoordinator, request: TssRequest) -> TssRequest:
+    coordinator.approve(request)
+    coordinator.start_job(request)
     return reload_request(request)
 
 
-def ids(client: Client, site: SimulatedCoordinator, type: str) -> list[str]:
+def ids(client: Client, coordinator: SimulatedCoordinator, type: str) -> list[str]:
     page = client.get(
-        f"/wallets/mpc/vaults/{site.vault.id}/key_share_holder_groups", f"key_share_holder_group_type={type}"
+        f"/wallets/mpc/vaults/{coordinator.vault.id}/key_share_holder_groups",
+        f"key_share_holder_group_type={type}",
     ).json
     assert page["pagination"]["total_count"] == len(page["data"])
     return [group["key_share_holder_group_id"] for group in page["data"]]

@@ -46,16 +46,16 @@ pytestmark = pytest.mark.slow
 class KeyedApi:
     """An organisation whose Main group has a key, and a client with every right."""
 
-    site: SimulatedCoordinator
+    coordinator: SimulatedCoordinator
     client: Client
 
     @property
     def requests(self) -> str:
-        return f"/vaults/{self.site.vault.id}/requests"
+        return f"/vaults/{self.coordinator.vault.id}/requests"
 
     @property
     def compatible(self) -> str:
-        return f"/wallets/mpc/vaults/{self.site.vault.id}/tss_requests"
+        return f"/wallets/mpc/vaults/{self.coordinator.vault.id}/tss_requests"
 
     def ask(self, **body: Any) -> Any:
         reply = self.client.post(self.requests, body)
@@ -63,7 +63,7 @@ class KeyedApi:
         return reply.json
 
     def refresh(self) -> Any:
-        return self.ask(type="Refresh", target_group_id=str(self.site.group.id))
+        return self.ask(type="Refresh", target_group_id=str(self.coordinator.group.id))
 
     def row(self, shown: dict[str, Any]) -> TssRequest:
         return reload_request(TssRequest(pk=shown["tss_request_id"]))
@@ -72,11 +72,11 @@ class KeyedApi:
 @pytest.fixture
 def keyed_api(transactional_db: None) -> KeyedApi:
     throttle.reset()
-    site = cached_setup(SimulatedCoordinator.with_key)
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
     key = services.generate_api_key(
-        actor=SYSTEM, organisation=site.organisation, name="client", scopes=ALL_SCOPES
+        actor=SYSTEM, organisation=coordinator.organisation, name="client", scopes=ALL_SCOPES
     )
-    return KeyedApi(site, Client(key.secret))
+    return KeyedApi(coordinator, Client(key.secret))
 
 
 def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
@@ -89,8 +89,8 @@ def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
     path = f"/requests/{made['tss_request_id']}"
     assert keyed_api.client.get(path).json == made
     assert keyed_api.client.get(f"{path}/explain").json["waiting_for"][0]["code"] == "approval_missing"
-    site = keyed_api.site
-    site.finish(site.start(site.approve(keyed_api.row(made))))
+    coordinator = keyed_api.coordinator
+    coordinator.finish(coordinator.start(coordinator.approve(keyed_api.row(made))))
     assert keyed_api.client.get(path).json["status"] == "Success"
     timeline = keyed_api.client.get(f"{path}/timeline").json
     assert timeline["entries"][0]["kind"] == "created"
@@ -104,24 +104,24 @@ def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
 
 
 def test_every_type_is_asked_for(keyed_api: KeyedApi) -> None:
-    site = keyed_api.site
-    dora, erin = site.join("Dora", "Erin")
-    signing = site.new_group(type="SigningGroup", signers=[dora, site.signers[0]])
-    main = str(site.group.id)
+    coordinator = keyed_api.coordinator
+    dora, erin = coordinator.join("Dora", "Erin")
+    signing = coordinator.new_group(type="SigningGroup", signers=[dora, coordinator.signers[0]])
+    main = str(coordinator.group.id)
     sharing = keyed_api.ask(type="KeyGenFromKeyGroup", target_group_id=str(signing.id), source_group_id=main)
-    site.finish(site.start(site.approve(keyed_api.row(sharing))))
+    coordinator.finish(coordinator.start(coordinator.approve(keyed_api.row(sharing))))
     reshare = keyed_api.ask(
         type="Reshare",
         target_group_id=main,
         threshold=3,
-        holders=[{"tss_node_id": each.node_id, "signer": True} for each in (*site.signers, erin)],
+        holders=[{"tss_node_id": each.node_id, "signer": True} for each in (*coordinator.signers, erin)],
     )
-    site.finish(site.start(site.approve(keyed_api.row(reshare))))
+    coordinator.finish(coordinator.start(coordinator.approve(keyed_api.row(reshare))))
     policy = keyed_api.ask(type="PolicyChange", policy={"erase_grace": 0})
-    site.approve(keyed_api.row(policy))
+    coordinator.approve(keyed_api.row(policy))
     run_job(JobKind.START_CEREMONY, policy["tss_request_id"])
     role = keyed_api.ask(type="RoleChange", target_group_id=str(signing.id), original_main="signing")
-    site.approve(keyed_api.row(role))
+    coordinator.approve(keyed_api.row(role))
     run_job(JobKind.START_CEREMONY, role["tss_request_id"])
     states = {
         entry["type"]: entry["state"] for entry in keyed_api.client.get("/requests", "limit=50").json["data"]
@@ -129,7 +129,9 @@ def test_every_type_is_asked_for(keyed_api: KeyedApi) -> None:
     assert states == dict.fromkeys(
         ("KeyGen", "KeyGenFromKeyGroup", "Reshare", "PolicyChange", "RoleChange"), "Succeeded"
     )
-    group = keyed_api.client.get(f"/wallets/mpc/vaults/{site.vault.id}/key_share_holder_groups/{signing.id}")
+    group = keyed_api.client.get(
+        f"/wallets/mpc/vaults/{coordinator.vault.id}/key_share_holder_groups/{signing.id}"
+    )
     assert group.json["type"] == "MainGroup"
 
 
@@ -170,7 +172,7 @@ def test_every_type_is_asked_for(keyed_api: KeyedApi) -> None:
 def test_errors_name_the_native_fields(
     keyed_api: KeyedApi, body: dict[str, Any], error: tuple[int, int, str]
 ) -> None:
-    main = str(keyed_api.site.group.id)
+    main = str(keyed_api.coordinator.group.id)
     body = {name: main if value == "MAIN" else value for name, value in body.items()}
     assert keyed_api.client.post(keyed_api.requests, body).error == error
 
@@ -199,7 +201,7 @@ def test_private_keys_in_and_out_are_named_as_the_commands_print_it(
     keyed_api: KeyedApi, type: str, value: Any, error: tuple[int, int, str]
 ) -> None:
     creators = {"Import": ["robot"], "Export": ["robot"]}
-    overwrite_policy(keyed_api.site, creators=creators, export_approvals=2)
+    overwrite_policy(keyed_api.coordinator, creators=creators, export_approvals=2)
     body = {"type": type, type.lower(): value}
     assert keyed_api.client.post(keyed_api.requests, body).error == error
 
@@ -212,7 +214,7 @@ def test_what_is_no_export_has_no_package(keyed_api: KeyedApi) -> None:
 def test_compatible_endpoints_show_only_cobos_types(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     listed = keyed_api.client.get(
-        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.site.group.id}"
+        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.coordinator.group.id}"
     ).json
     assert [entry["type"] for entry in listed["data"]] == ["KeyGen"]
     assert listed["pagination"]["total_count"] == 1
@@ -223,30 +225,30 @@ def test_compatible_endpoints_show_only_cobos_types(keyed_api: KeyedApi) -> None
 
 def test_an_empty_list_of_source_nodes_lets_the_coordinator_choose(keyed_api: KeyedApi) -> None:
     """Cobo's Java SDK sends an empty list where its user names no nodes."""
-    site = keyed_api.site
-    target = site.new_group(type="SigningGroup", signers=site.join("Dora", "Erin"))
+    coordinator = keyed_api.coordinator
+    target = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Erin"))
     body = {
         "type": "KeyGenFromKeyGroup",
         "target_key_share_holder_group_id": str(target.id),
         "source_key_share_holder_group": {
-            "key_share_holder_group_id": str(site.group.id),
+            "key_share_holder_group_id": str(coordinator.group.id),
             "tss_node_ids": [],
         },
     }
     made = keyed_api.client.post(keyed_api.compatible, body)
     assert made.status == 201
-    assert set(made.json["approvals"]["votes"][0]["of"]) == {signer.node_id for signer in site.signers}
+    assert set(made.json["approvals"]["votes"][0]["of"]) == {signer.node_id for signer in coordinator.signers}
 
 
 def test_compatible_key_gen_from_key_group(keyed_api: KeyedApi) -> None:
-    site = keyed_api.site
-    target = site.new_group(type="SigningGroup", signers=site.join("Dora", "Erin"))
-    named = [signer.node_id for signer in site.signers[1:]]
+    coordinator = keyed_api.coordinator
+    target = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Erin"))
+    named = [signer.node_id for signer in coordinator.signers[1:]]
     body = {
         "type": "KeyGenFromKeyGroup",
         "target_key_share_holder_group_id": str(target.id),
         "source_key_share_holder_group": {
-            "key_share_holder_group_id": str(site.group.id),
+            "key_share_holder_group_id": str(coordinator.group.id),
             "tss_node_ids": named,
         },
     }
@@ -258,13 +260,13 @@ def test_compatible_key_gen_from_key_group(keyed_api: KeyedApi) -> None:
 
 
 def test_r29_compatible_call_carries_our_override(keyed_api: KeyedApi) -> None:
-    site = keyed_api.site
-    nearly_main = [*site.join("Dora"), *site.signers[:2]]
-    target = site.new_group(type="RecoveryGroup", signers=nearly_main)
+    coordinator = keyed_api.coordinator
+    nearly_main = [*coordinator.join("Dora"), *coordinator.signers[:2]]
+    target = coordinator.new_group(type="RecoveryGroup", signers=nearly_main)
     body = {
         "type": "KeyGenFromKeyGroup",
         "target_key_share_holder_group_id": str(target.id),
-        "source_key_share_holder_group": {"key_share_holder_group_id": str(site.group.id)},
+        "source_key_share_holder_group": {"key_share_holder_group_id": str(coordinator.group.id)},
     }
     assert keyed_api.client.post(keyed_api.compatible, body).error[:2] == (400, 2006)
     assert keyed_api.client.post(keyed_api.compatible, body | {"accept_overlap": True}).status == 201
@@ -307,11 +309,11 @@ def test_filters(keyed_api: KeyedApi, query: str, types: list[str]) -> None:
 
 def test_filters_by_group_and_vault(keyed_api: KeyedApi) -> None:
     keyed_api.refresh()
-    other = keyed_api.site.new_group(type="SigningGroup")
+    other = keyed_api.coordinator.new_group(type="SigningGroup")
     get = keyed_api.client.get
-    assert len(get(keyed_api.requests, f"group={keyed_api.site.group.id}").json["data"]) == 2
+    assert len(get(keyed_api.requests, f"group={keyed_api.coordinator.group.id}").json["data"]) == 2
     assert get(keyed_api.requests, f"group={other.id}").json["data"] == []
-    assert len(get("/requests", f"vault_id={keyed_api.site.vault.id}").json["data"]) == 2
+    assert len(get("/requests", f"vault_id={keyed_api.coordinator.vault.id}").json["data"]) == 2
     unknown = "00000000-0000-4000-8000-000000000002"
     assert get("/requests", f"vault_id={unknown}").error == (404, 2028, "")
     for path, query, field in (
@@ -327,7 +329,7 @@ def test_retry_and_cancel(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     path = f"/requests/{made['tss_request_id']}"
     assert keyed_api.client.post(f"{path}/retry").error == (400, 2029, "")
-    ceremony = keyed_api.site.start(keyed_api.site.approve(keyed_api.row(made)))
+    ceremony = keyed_api.coordinator.start(keyed_api.coordinator.approve(keyed_api.row(made)))
     assert keyed_api.client.post(f"{path}/cancel").error == (400, 2029, "")
     supervisor.fail_ceremony(ceremony, actor=SYSTEM, reason="timed out", blamed=[])
     assert keyed_api.client.get(f"{path}/explain").json["retry"]["possible"] is True
@@ -353,7 +355,7 @@ def test_scopes(
 ) -> None:
     made = keyed_api.refresh()
     key = services.generate_api_key(
-        actor=SYSTEM, organisation=keyed_api.site.organisation, name="other", scopes=scopes
+        actor=SYSTEM, organisation=keyed_api.coordinator.organisation, name="other", scopes=scopes
     )
     assert call(keyed_api, made["tss_request_id"], Client(key.secret)).status == status
 
@@ -371,7 +373,7 @@ def test_a_list_costs_the_same_however_long_it_is(keyed_api: KeyedApi) -> None:
             return default
 
     def queries() -> int:
-        rows = selectors.select_requests(keyed_api.site.organisation)
+        rows = selectors.select_requests(keyed_api.coordinator.organisation)
         with CaptureQueriesContext(
             connection,
         ) as captured:
@@ -380,13 +382,13 @@ def test_a_list_costs_the_same_however_long_it_is(keyed_api: KeyedApi) -> None:
 
     before = queries()
     for number in range(5):
-        target = keyed_api.site.new_group(
-            type="SigningGroup", signers=keyed_api.site.join(f"{number} a", f"{number} b")
+        target = keyed_api.coordinator.new_group(
+            type="SigningGroup", signers=keyed_api.coordinator.join(f"{number} a", f"{number} b")
         )
-        request = keyed_api.site.request(
-            target, type="KeyGenFromKeyGroup", source_group_id=str(keyed_api.site.group.id)
+        request = keyed_api.coordinator.request(
+            target, type="KeyGenFromKeyGroup", source_group_id=str(keyed_api.coordinator.group.id)
         )
-        keyed_api.site.signers[0].decide(request)
+        keyed_api.coordinator.signers[0].decide(request)
     assert queries() == before == 3
 
 
@@ -403,7 +405,9 @@ def test_a_sign_request_and_its_signatures(keyed_api: KeyedApi) -> None:
     path = f"/requests/{asked['tss_request_id']}"
     assert keyed_api.client.get(path).json["signatures"] == []
     assert keyed_api.client.get(f"{path}/receipt").error == (400, 2029, "")
-    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    keyed_api.coordinator.sign(
+        keyed_api.coordinator.start(keyed_api.coordinator.approve(keyed_api.row(asked)))
+    )
     made = keyed_api.client.get(path).json["signatures"]
     receipt = keyed_api.client.get(f"{path}/receipt").json
     assert receipt["signatures"] == made
@@ -415,15 +419,17 @@ def test_a_sign_request_and_its_signatures(keyed_api: KeyedApi) -> None:
 
 
 def test_a_transaction_comes_ready_to_send(keyed_api: KeyedApi) -> None:
-    (sol,) = keyed_api.client.get(f"/vaults/{keyed_api.site.vault.id}/addresses", "chain=sol&count=1").json[
-        "addresses"
-    ]
+    (sol,) = keyed_api.client.get(
+        f"/vaults/{keyed_api.coordinator.vault.id}/addresses", "chain=sol&count=1"
+    ).json["addresses"]
     message = TRANSFER.replace(b"\1" * 32, b58decode(sol["address"]))
     items = [{"message": message.hex(), "path": sol["path"]}, ITEM]
     asked = keyed_api.ask(type="Sign", sign={"scheme": "ed25519", "hash": "none", "items": items})
     path = f"/requests/{asked['tss_request_id']}"
     assert keyed_api.client.get(path).json["signed"] == []
-    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    keyed_api.coordinator.sign(
+        keyed_api.coordinator.start(keyed_api.coordinator.approve(keyed_api.row(asked)))
+    )
     answer = keyed_api.client.get(path).json
     signature = answer["signatures"][0]["signature"]
     assert answer["signed"] == [{"transaction": f"01{signature}{message.hex()}"}, {}]
@@ -459,7 +465,7 @@ def test_a_user_operation_from_the_python_client_is_hashed_by_the_coordinator(ke
 def test_a_psbt_comes_back_finished(keyed_api: KeyedApi) -> None:
     """Given in Base64, as wallets save it, without a scheme, by somebody who knows the address alone."""
     root = ExtendedPublicKey.parse(
-        keyed_api.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
+        keyed_api.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
     )
     psbt = payment(root, [Coin(10**8, "p2tr")], [(10**7, PAYEE)])
     psbt.inputs[0].taproot_bip32_derivations.clear()
@@ -469,7 +475,9 @@ def test_a_psbt_comes_back_finished(keyed_api: KeyedApi) -> None:
     (kept,) = keyed_api.client.get(f"{path}/intent").json["intent"]["sign"]["payloads"]
     # Nobody needs what taproot signs for anyway.
     assert len(kept["data"]) < 2 * len(psbt.serialize())
-    keyed_api.site.sign(keyed_api.site.start(keyed_api.site.approve(keyed_api.row(asked))))
+    keyed_api.coordinator.sign(
+        keyed_api.coordinator.start(keyed_api.coordinator.approve(keyed_api.row(asked)))
+    )
     answer = keyed_api.client.get(path).json
     (finished,) = answer["signed"]
     sent = finalize_psbt(PSBT.from_base64(finished["psbt"]))
@@ -518,10 +526,10 @@ def test_what_no_payload_is_is_named(
 
 
 def test_r3_who_pays_in_checks_addresses_by_one_holders_node(keyed_api: KeyedApi) -> None:
-    path = f"/vaults/{keyed_api.site.vault.id}/addresses"
+    path = f"/vaults/{keyed_api.coordinator.vault.id}/addresses"
     answer = keyed_api.client.get(path, "chain=eth&count=1&attest=1").json
     assert "attested" not in keyed_api.client.get(path, "chain=eth&attest=0").json
-    _, fault = verify(json.dumps(answer), None, node_id=keyed_api.site.signers[0].node_id)
+    _, fault = verify(json.dumps(answer), None, node_id=keyed_api.coordinator.signers[0].node_id)
     assert fault is None, fault
 
 
@@ -544,7 +552,7 @@ def test_cobo_lists_show_no_sign_request(keyed_api: KeyedApi) -> None:
     sign = {"scheme": "ed25519", "hash": "none", "items": [ITEM]}
     request_id = keyed_api.ask(type="Sign", sign=sign)["tss_request_id"]
     listed = keyed_api.client.get(
-        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.site.group.id}"
+        keyed_api.compatible, f"key_share_holder_group_id={keyed_api.coordinator.group.id}"
     ).json
     assert request_id not in [each["tss_request_id"] for each in listed["data"]]
     assert keyed_api.client.get(f"{keyed_api.compatible}/{request_id}").status == 404

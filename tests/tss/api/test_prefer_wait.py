@@ -27,14 +27,14 @@ PATIENCE = 20
 
 @dataclass
 class WaitingApi:
-    site: SimulatedCoordinator
+    coordinator: SimulatedCoordinator
     client: Client
     pool: ThreadPoolExecutor
     waits: threading.Semaphore
 
     def asking(self, prefer: str = "wait=600") -> SignedApiRequest:
         return with_prefer_header(
-            self.client.sign("POST", f"/vaults/{self.site.vault.id}/requests", body=SIGN), prefer
+            self.client.sign("POST", f"/vaults/{self.coordinator.vault.id}/requests", body=SIGN), prefer
         )
 
     def reading(self, request: TssRequest, prefer: str = "wait=600") -> SignedApiRequest:
@@ -52,7 +52,7 @@ class WaitingApi:
         return reply
 
     def sign(self) -> None:
-        self.site.sign(self.site.start(self.site.approve(newest())))
+        self.coordinator.sign(self.coordinator.start(self.coordinator.approve(newest())))
 
 
 def with_prefer_header(call: SignedApiRequest, prefer: str) -> SignedApiRequest:
@@ -63,9 +63,9 @@ def newest() -> TssRequest:
     return reload_request(TssRequest.objects.latest("created_at"))
 
 
-def client_with(site: SimulatedCoordinator, *scopes: str) -> Client:
+def client_with(coordinator: SimulatedCoordinator, *scopes: str) -> Client:
     key = services.generate_api_key(
-        actor=SYSTEM, organisation=site.organisation, name=str(len(scopes)), scopes=scopes
+        actor=SYSTEM, organisation=coordinator.organisation, name=str(len(scopes)), scopes=scopes
     )
     return Client(key.secret)
 
@@ -83,9 +83,9 @@ def waiting_api(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Wait
         return await wait(*args, **how)
 
     monkeypatch.setattr(long_poll, "run_long_poll", counted)
-    site = cached_setup(SimulatedCoordinator.with_key)
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
     with ThreadPoolExecutor(3) as pool:
-        yield WaitingApi(site, client_with(site, *ALL_SCOPES), pool, waits)
+        yield WaitingApi(coordinator, client_with(coordinator, *ALL_SCOPES), pool, waits)
 
 
 def test_one_call_asks_for_a_signature_and_gets_it(waiting_api: WaitingApi) -> None:
@@ -104,9 +104,9 @@ def test_one_call_asks_for_a_signature_and_gets_it(waiting_api: WaitingApi) -> N
 def test_a_read_waits_for_any_end_and_not_for_a_step_on_the_way(waiting_api: WaitingApi) -> None:
     waiting_api.at_once(waiting_api.asking(""))
     answer = waiting_api.held(waiting_api.reading(newest(), 'respond-async, Wait = "600"; x'))
-    waiting_api.site.signers[0].decide(newest())
+    waiting_api.coordinator.signers[0].decide(newest())
     pubsub.wake_all()
-    waiting_api.site.signers[1].decide(newest(), "reject")
+    waiting_api.coordinator.signers[1].decide(newest(), "reject")
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["state"]) == (200, "Rejected")
     assert reply.headers["etag"] == waiting_api.at_once(waiting_api.reading(newest())).headers["etag"]
@@ -120,7 +120,7 @@ def test_an_end_right_after_the_first_look_is_not_missed(
     wait = native._wait_until_ended
 
     def late(*args: Any) -> None:
-        waiting_api.site.signers[1].decide(newest(), "reject")
+        waiting_api.coordinator.signers[1].decide(newest(), "reject")
         wait(*args)
 
     monkeypatch.setattr(native, "_wait_until_ended", late)
@@ -143,7 +143,7 @@ def test_what_is_not_understood_is_passed_over(waiting_api: WaitingApi, prefer: 
 
 
 def test_who_may_not_read_is_given_no_signature(waiting_api: WaitingApi) -> None:
-    waiting_api.client = client_with(waiting_api.site, "mpc_key_group.create")
+    waiting_api.client = client_with(waiting_api.coordinator, "mpc_key_group.create")
     assert "signatures" not in waiting_api.at_once(waiting_api.asking()).json
 
 

@@ -47,8 +47,8 @@ def newer_protocol(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
-def set_versions(site: SimulatedCoordinator, *versions: str) -> None:
-    for signer, version in zip(site.signers, versions, strict=True):
+def set_versions(coordinator: SimulatedCoordinator, *versions: str) -> None:
+    for signer, version in zip(coordinator.signers, versions, strict=True):
         Node.objects.filter(pk=signer.node_id).update(software=version)
 
 

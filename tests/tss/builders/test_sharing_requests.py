@@ -97,12 +97,18 @@ def test_eligible_are_those_online_in_order_of_preference(keyed: SimulatedCoordi
 @pytest.mark.parametrize(
     ("named", "field"),
     [
-        (lambda site: node_ids_of(site.signers[0]), SOURCE_NODES),
-        (lambda site: node_ids_of(*site.signers), SOURCE_NODES),
-        (lambda site: [], SOURCE_NODES),
-        (lambda site: node_ids_of(site.signers[0], site.signers[0]), f"{SOURCE_NODES}[1]"),
-        (lambda site: [site.signers[0].node_id, "quoNobody"], f"{SOURCE_NODES}[1]"),
-        (lambda site: node_ids_of(site.others[0], site.signers[0]), f"{SOURCE_NODES}[0]"),
+        (lambda coordinator: node_ids_of(coordinator.signers[0]), SOURCE_NODES),
+        (lambda coordinator: node_ids_of(*coordinator.signers), SOURCE_NODES),
+        (lambda coordinator: [], SOURCE_NODES),
+        (
+            lambda coordinator: node_ids_of(coordinator.signers[0], coordinator.signers[0]),
+            f"{SOURCE_NODES}[1]",
+        ),
+        (lambda coordinator: [coordinator.signers[0].node_id, "quoNobody"], f"{SOURCE_NODES}[1]"),
+        (
+            lambda coordinator: node_ids_of(coordinator.others[0], coordinator.signers[0]),
+            f"{SOURCE_NODES}[0]",
+        ),
     ],
 )
 def test_r21_source_holders_that_are_not_exactly_t_members(

@@ -19,11 +19,11 @@ from vaults.models import Group, Vault
 @pytest.fixture
 def keyed(db: None) -> SimulatedCoordinator:
     """A 2-of-4 Main group in which all four approve, so that each of the two dealers has a substitute."""
-    site = cached_setup(SimulatedCoordinator.with_key, 4)
-    policy = site.vault.policy.replace('"required_approvals":2', '"required_approvals":4')
-    assert policy != site.vault.policy
+    coordinator = cached_setup(SimulatedCoordinator.with_key, 4)
+    policy = coordinator.vault.policy.replace('"required_approvals":2', '"required_approvals":4')
+    assert policy != coordinator.vault.policy
     Vault.objects.update(policy=policy)
-    return site
+    return coordinator
 
 
 @pytest.fixture
@@ -38,15 +38,15 @@ def time_out(ceremony: Ceremony, settings: Settings) -> TssRequest:
     return reload_request(ceremony.request)
 
 
-def begin_all_but(site: SimulatedCoordinator, ceremony: Ceremony, *absent: str) -> None:
-    for signer in site.participants(ceremony):
+def begin_all_but(coordinator: SimulatedCoordinator, ceremony: Ceremony, *absent: str) -> None:
+    for signer in coordinator.participants(ceremony):
         if signer.node_id not in absent:
             signer.begin(ceremony)
 
 
-def refuse_retry(site: SimulatedCoordinator, request: TssRequest) -> str:
+def refuse_retry(coordinator: SimulatedCoordinator, request: TssRequest) -> str:
     with pytest.raises(ServiceError) as caught:
-        services.retry_request(actor=site.actor, request=request)
+        services.retry_request(actor=coordinator.actor, request=request)
     return caught.value.message
 
 

@@ -27,7 +27,7 @@ EventJson = dict[str, Any]
 
 
 def submissions(node: SignerNode) -> list[dict[str, Any]]:
-    return cast(InProcessTransport, node.transport).handed_in
+    return cast(InProcessTransport, node.transport).submitted
 
 
 def sent_messages(node: SignerNode) -> list[Envelope]:
@@ -38,7 +38,7 @@ def sent_messages(node: SignerNode) -> list[Envelope]:
 def deliver_once(post: PushNetwork, *names: str) -> None:
     """Deliver the waiting events to these nodes, once."""
     for name in names:
-        node = post.site.nodes[name]
+        node = post.coordinator.nodes[name]
         node.handle_events([parse_pushed_event(each) for each in post.waiting.pop(node.identity.node_id, [])])
 
 
@@ -53,10 +53,10 @@ def fresh(request: TssRequest) -> TssRequest:
 @pytest.mark.many
 @pytest.mark.parametrize("scheme", ["ed25519", "ed25519-cobo", "bip340", "ecdsa"])
 def test_who_signs_calls_once_less(push_network: PushNetwork, scheme: str) -> None:
-    ids = [node.identity.node_id for node in push_network.site.nodes.values()]
+    ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
     # Of ECDSA only where it is certain who signs.
     chosen = ids[1:] if scheme == "ecdsa" else []
-    request = push_network.site.ask(
+    request = push_network.coordinator.ask(
         "Sign", batch=text_batch("payment", scheme), source_node_ids=chosen or None
     )
     push_network.deliver()
@@ -65,17 +65,17 @@ def test_who_signs_calls_once_less(push_network: PushNetwork, scheme: str) -> No
     verify(scheme, b"payment", made)
     begun = ceremony(request)
     assert begun.early
-    for node in push_network.site.nodes.values():
+    for node in push_network.coordinator.nodes.values():
         signs = node.identity.node_id in begun.dealers
         assert {each.round for each in sent_messages(node)} == (
             set(range(1, begun.rounds)) if signs else set()
         )
     assert set(Approval.objects.values_list("early", flat=True)) == {""}
-    assert [node.signing._early for node in push_network.site.nodes.values()] == [{}] * 3
+    assert [node.signing._early for node in push_network.coordinator.nodes.values()] == [{}] * 3
 
 
 def test_nobody_draws_for_ecdsa_in_vain(push_network: PushNetwork) -> None:
-    request = push_network.site.ask("Sign", batch=text_batch("payment", "ecdsa"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment", "ecdsa"))
     push_network.deliver()
     assert fresh(request).state == "Succeeded"
     assert not ceremony(request).early
@@ -83,22 +83,22 @@ def test_nobody_draws_for_ecdsa_in_vain(push_network: PushNetwork) -> None:
 
 def test_any_two_that_approve_first_have_begun(push_network: PushNetwork) -> None:
     for names in (("Alice", "Bob"), ("Alice", "Carol"), ("Carol", "Bob")):
-        request = push_network.site.ask("Sign", batch=text_batch(f"payment of {names}"))
+        request = push_network.coordinator.ask("Sign", batch=text_batch(f"payment of {names}"))
         deliver_once(push_network, *names)
         begun = ceremony(request)
         assert begun.early
-        assert set(begun.dealers) == {push_network.site.nodes[name].identity.node_id for name in names}
+        assert set(begun.dealers) == {push_network.coordinator.nodes[name].identity.node_id for name in names}
         push_network.deliver()
         assert fresh(request).state == "Succeeded"
 
 
 def test_a_person_who_approves_later_begins_as_ever(push_network: PushNetwork) -> None:
     for name in ("Bob", "Carol"):
-        (push_network.site.folder / name / "policy.toml").write_text(ASK_POLICY)
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+        (push_network.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.deliver()
     assert fresh(request).state == "AwaitingApproval"
-    bob = push_network.site.nodes["Bob"]
+    bob = push_network.coordinator.nodes["Bob"]
     record = bob.store.requests.get(request.digest)
     assert record is not None
     bob.approve(record)
@@ -112,7 +112,7 @@ def test_a_person_who_approves_later_begins_as_ever(push_network: PushNetwork) -
 
 def test_what_waited_too_long_is_not_used(push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(early_round, "_MAX_AGE", timedelta(0))
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.deliver()
     assert fresh(request).state == "Succeeded"
     assert not ceremony(request).early
@@ -120,13 +120,13 @@ def test_what_waited_too_long_is_not_used(push_network: PushNetwork, monkeypatch
 
 def test_r23_a_node_that_restarts_costs_an_attempt(push_network: PushNetwork) -> None:
     """It has no nonces any more, and draws no others for the same session."""
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice")
-    push_network.site.nodes["Alice"].store.close()
-    push_network.site.open("Alice")
+    push_network.coordinator.nodes["Alice"].store.close()
+    push_network.coordinator.open("Alice")
     deliver_once(push_network, "Bob")
     assert ceremony(request).early
-    assert push_network.site.run(request).state == "Succeeded"
+    assert push_network.coordinator.run(request).state == "Succeeded"
     first, *others = Ceremony.objects.filter(request=request).order_by("attempt")
     assert (first.state, first.early, first.attempt) == ("failed", True, 1)
     assert "stale_attempt" in first.reason
@@ -136,9 +136,9 @@ def test_r23_a_node_that_restarts_costs_an_attempt(push_network: PushNetwork) ->
 def test_r13_what_comes_with_a_withdrawal_begins_nothing(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice")
-    alice = push_network.site.nodes["Alice"]
+    alice = push_network.coordinator.nodes["Alice"]
     direct, said_early = cast(InProcessTransport, alice.transport), submissions(alice)[-1]["early"]
     original_submit = direct.submit
     monkeypatch.setattr(direct, "submit", lambda items: original_submit(items | {"early": said_early}))
@@ -185,33 +185,33 @@ def test_r22_what_the_mailbox_would_refuse_begins_nothing(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch, change: Callable[[list[str]], list[str]]
 ) -> None:
     # What comes with the first approval has to wait in the database.
-    alice = cast(InProcessTransport, push_network.site.nodes["Alice"].transport)
+    alice = cast(InProcessTransport, push_network.coordinator.nodes["Alice"].transport)
     original_submit = alice.submit
     monkeypatch.setattr(
         alice,
         "submit",
         lambda items: original_submit(items | {"early": [change(each) for each in items["early"]]}),
     )
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
     assert not ceremony(request).early
     push_network.deliver()
     assert fresh(request).state == "Succeeded"
 
 
-# What a hostile site makes of the first messages.
+# What a hostile coordinator makes of the first messages.
 
 
 def pending_start(post: PushNetwork, name: str) -> EventJson:
     """Return the start order that waits for the node. Nothing else is delivered to it."""
-    waiting = post.waiting.pop(post.site.nodes[name].identity.node_id)
+    waiting = post.waiting.pop(post.coordinator.nodes[name].identity.node_id)
     (found,) = [each for each in map(json.loads, waiting) if "starts" in each]
     return cast(EventJson, found)
 
 
 def refusal_of_start(post: PushNetwork, name: str, event: EventJson) -> str:
     """Deliver the event, assert that the node sends no message, and return its refusal code, if any."""
-    node = post.site.nodes[name]
+    node = post.coordinator.nodes[name]
     before = len(sent_messages(node))
     node.handle_events([parse_pushed_event(json.dumps(event))])
     if node.admission.needs_sync:  # The coordinator sends the same data again.
@@ -230,28 +230,28 @@ def other_signers(request: TssRequest, event: EventJson, signers: tuple[str, ...
 def test_r13_a_prepared_session_does_not_begin_without_the_others_approvals(
     push_network: PushNetwork,
 ) -> None:
-    push_network.site.ask("Sign", batch=text_batch("payment"))
+    push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
     event = pending_start(push_network, "Alice")
-    own = push_network.site.nodes["Alice"].identity.node_id
+    own = push_network.coordinator.nodes["Alice"].identity.node_id
     documents = event["starts"][0]["documents"]
     documents["decisions"] = [each for each in documents["decisions"] if each["node_id"] == own]
     assert refusal_of_start(push_network, "Alice", event) == "missing_approval"
 
 
 def test_r13_a_prepared_session_hears_nothing_before_it_begins(push_network: PushNetwork) -> None:
-    push_network.site.ask("Sign", batch=text_batch("payment"))
+    push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
-    alice = push_network.site.nodes["Alice"]
+    alice = push_network.coordinator.nodes["Alice"]
     _, messages = push_network.waiting.pop(alice.identity.node_id)
     assert refusal_of_start(push_network, "Alice", json.loads(messages)) == ""
     assert alice.signing.rounds() == {}
 
 
 def test_r13_who_took_its_approval_back_does_not_begin(push_network: PushNetwork) -> None:
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
-    alice = push_network.site.nodes["Alice"]
+    alice = push_network.coordinator.nodes["Alice"]
     record = alice.store.requests.get(request.digest)
     assert record is not None
     alice.withdraw(record, "no")
@@ -260,13 +260,13 @@ def test_r13_who_took_its_approval_back_does_not_begin(push_network: PushNetwork
 
 def test_n19_a_prepared_session_signs_nothing_else(push_network: PushNetwork) -> None:
     """The session id follows from the messages; with the right one the request is another."""
-    push_network.site.ask("Sign", batch=text_batch("payment"))
+    push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
     event = pending_start(push_network, "Alice")
     documents = event["starts"][0]["documents"]
     documents["intent"] = documents["intent"].replace(b"payment".hex(), b"payMENT".hex())
-    push_network.site.nodes["Alice"].handle_events([parse_pushed_event(json.dumps(event))])
-    assert sent_messages(push_network.site.nodes["Alice"]) == []
+    push_network.coordinator.nodes["Alice"].handle_events([parse_pushed_event(json.dumps(event))])
+    assert sent_messages(push_network.coordinator.nodes["Alice"]) == []
 
 
 @pytest.mark.parametrize("attempt", [EARLY, 1])
@@ -274,7 +274,7 @@ def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
     push_network: PushNetwork, attempt: int
 ) -> None:
     """Neither another prepared one, nor the first attempt beside it."""
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob", "Carol")
     event = pending_start(push_network, "Alice")
     others = [
@@ -282,7 +282,7 @@ def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
         for each in early_signer_sets(parse_intent(request.intent))
         if list(each) != ceremony(request).dealers
     ]
-    alice = push_network.site.nodes["Alice"]
+    alice = push_network.coordinator.nodes["Alice"]
     with_alice = next(each for each in others if alice.identity.node_id in each)
     event["starts"][0]["documents"]["decisions"] = [
         row.signed for row in Approval.objects.filter(request=request)
@@ -298,13 +298,13 @@ def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
 
 def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushNetwork) -> None:
     """Whatever it is shown again, before and after a restart."""
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
-    alice = push_network.site.nodes["Alice"]
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
+    alice = push_network.coordinator.nodes["Alice"]
     shown = [parse_pushed_event(each) for each in push_network.waiting[alice.identity.node_id]]
     deliver_once(push_network, "Alice")
     alice.handle_events(shown)
     alice.store.close()
-    again = push_network.site.open("Alice")
+    again = push_network.coordinator.open("Alice")
     again.handle_events(shown)
     deliver_once(push_network, "Bob")
     event = pending_start(push_network, "Alice")
@@ -330,13 +330,15 @@ def test_r24_what_never_begins_takes_no_room_and_is_forgotten(
     monkeypatch.setattr(node_signing, "_MAX_EARLY", 2)
     monkeypatch.setattr(node_signing, "MAX_CEREMONIES", 1)
     for name in ("Bob", "Carol"):
-        (push_network.site.folder / name / "policy.toml").write_text(ASK_POLICY)
-    requests = [push_network.site.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(3)]
+        (push_network.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
+    requests = [
+        push_network.coordinator.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(3)
+    ]
     deliver_once(push_network, *NAMES)
-    alice = push_network.site.nodes["Alice"]
+    alice = push_network.coordinator.nodes["Alice"]
     assert set(alice.signing._early) == {each.digest for each in requests[:2]}
     # One is rejected, one waits too long, and the last is signed meanwhile.
-    bob = push_network.site.nodes["Bob"]
+    bob = push_network.coordinator.nodes["Bob"]
     records = [bob.store.requests.get(each.digest) for each in requests]
     assert records[0] is not None
     assert records[2] is not None
@@ -345,7 +347,7 @@ def test_r24_what_never_begins_takes_no_room_and_is_forgotten(
     bob.handle_events([])
     alice.sync_once(0)
     assert set(alice.signing._early) == {requests[1].digest}
-    assert push_network.site.run(requests[2]).state == "Succeeded"
+    assert push_network.coordinator.run(requests[2]).state == "Succeeded"
     monkeypatch.setattr(node_signing, "_EARLY_MS", -1)
     alice.sync_once(0)
     assert alice.signing._early == {}

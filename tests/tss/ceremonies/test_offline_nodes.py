@@ -18,13 +18,13 @@ from tss.nodes.last_seen import update_last_seen
 from tss.reports.explanation import explain_request
 
 
-def waiting_signature(site):
+def waiting_signature(coordinator):
     """Return a Sign request that the first two holders have approved, and that waits for the first."""
-    request, (first, second, _) = site.request(type="Sign", batch=BATCH), site.signers
+    request, (first, second, _) = coordinator.request(type="Sign", batch=BATCH), coordinator.signers
     first.decide(request)
     go_offline(first.node_id)
     second.decide(request)
-    site.start_job(request)
+    coordinator.start_job(request)
     request = reload_request(request)
     assert (request.state, request.attempt, request.ceremonies.count()) == ("Approved", 1, 0)
     assert job_queue.list_due_jobs() == []
@@ -95,28 +95,28 @@ def test_only_a_silent_node_that_is_online_is_blamed(coordinator, settings, unse
 @pytest.mark.django_db
 @pytest.mark.parametrize("steps", range(4))
 def test_a_real_node_that_sleeps_past_its_own_deadline_still_gets_its_share(tmp_path, monkeypatch, steps):
-    with closing(CoordinatorWithRealNodes(tmp_path)) as site:
+    with closing(CoordinatorWithRealNodes(tmp_path)) as coordinator:
         for name in ("Alice", "Bob"):
-            site.join(name)
-        request = site.ask("KeyGen", site.group("Alice", "Bob"))
+            coordinator.join(name)
+        request = coordinator.ask("KeyGen", coordinator.group("Alice", "Bob"))
         while request.state != "Running":
-            site.step(request)
+            coordinator.step(request)
         for _ in range(steps + 1):
-            site.step(request)
-        bob = site.nodes.pop("Bob")
+            coordinator.step(request)
+        bob = coordinator.nodes.pop("Bob")
         for _ in range(3):
-            site.step(request)
+            coordinator.step(request)
         go_offline(bob.identity.node_id)
         Ceremony.objects.update(deadline=timezone.now(), look_at=None)
         for _ in range(3):
-            site.step(request)
+            coordinator.step(request)
         assert request.state in ("Approved", "Failed")
-        site.nodes["Bob"] = bob
+        coordinator.nodes["Bob"] = bob
         with monkeypatch.context() as hours_later:
             hours_later.setattr("signers.workflow.ceremony_runner.DEADLINE_MS", -1)
-            for node in site.nodes.values():
+            for node in coordinator.nodes.values():
                 node.runner.enforce_deadlines()
         for _ in range(15):
-            site.step(request)
-        assert (request.state, len(bob.keys())) == ("Succeeded", 1), site.logs()
+            coordinator.step(request)
+        assert (request.state, len(bob.keys())) == ("Succeeded", 1), coordinator.logs()
         assert request.attempt <= 2

@@ -17,8 +17,10 @@ from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, RootKey
 pytestmark = pytest.mark.embedded
 
 
-def root_keys(site: SimulatedCoordinator) -> dict[str, str]:
-    return dict(RootKey.objects.filter(vault=site.vault).values_list("curve", "root_extended_public_key"))
+def root_keys(coordinator: SimulatedCoordinator) -> dict[str, str]:
+    return dict(
+        RootKey.objects.filter(vault=coordinator.vault).values_list("curve", "root_extended_public_key")
+    )
 
 
 def share_keys(group: Group) -> dict[str, str]:
@@ -30,9 +32,11 @@ def active_share_set(group: Group) -> ShareSet:
     return ShareSet.objects.get(group=group, active=True)
 
 
-def recovery_group(site: SimulatedCoordinator) -> Group:
-    group = site.new_group(type="RecoveryGroup", signers=site.join("Vault E", "Vault F", "Vault G"))
-    site.succeeded(group, **from_main(site))
+def recovery_group(coordinator: SimulatedCoordinator) -> Group:
+    group = coordinator.new_group(
+        type="RecoveryGroup", signers=coordinator.join("Vault E", "Vault F", "Vault G")
+    )
+    coordinator.succeeded(group, **from_main(coordinator))
     return group
 
 

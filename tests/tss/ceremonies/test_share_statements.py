@@ -42,8 +42,10 @@ def test_r26_share_in_use_is_not_erased(keyed: SimulatedCoordinator, superseded_
     assert statement_refusal(keyed, current, "abandoned") == "activated"
 
 
-def statement_refusal(site: SimulatedCoordinator, ceremony: Ceremony, state: str, **changes: object) -> str:
-    alice = site.signers[0]
+def statement_refusal(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony, state: str, **changes: object
+) -> str:
+    alice = coordinator.signers[0]
     before = SetStatement.objects.count()
     code = refusal_code(ItemRefused, alice.state, ceremony, state, **changes)
     assert SetStatement.objects.count() == before

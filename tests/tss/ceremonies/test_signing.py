@@ -318,8 +318,8 @@ def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: Simulat
         signer.begin_signing(ceremony)
     honest.answer_signing(ceremony)
     (message,) = cheat.machine.receive(cheat._heard(ceremony)).outgoing
-    spoilt = message.body[:-1] + bytes([message.body[-1] ^ 1])
-    cheat.send(ceremony, message.round, spoilt)
+    corrupted = message.body[:-1] + bytes([message.body[-1] ^ 1])
+    cheat.send(ceremony, message.round, corrupted)
     ceremony.refresh_from_db()
     assert (ceremony.state, ceremony.blamed_node_ids, ceremony.proven) == ("failed", [cheat.node_id], True)
     assert cheat.name in ceremony.reason

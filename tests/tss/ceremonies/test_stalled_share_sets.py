@@ -44,14 +44,14 @@ def ceremony(coordinator: SimulatedCoordinator) -> Ceremony:
 
 
 def in_refresh() -> SimulatedCoordinator:
-    site = SimulatedCoordinator.with_key()
-    ceremony = site.started(type="Refresh")
-    site.play(ceremony, rounds=2)
-    for signer in site.signers[:2]:
+    coordinator = SimulatedCoordinator.with_key()
+    ceremony = coordinator.started(type="Refresh")
+    coordinator.play(ceremony, rounds=2)
+    for signer in coordinator.signers[:2]:
         signer.receive(ceremony)
     ceremony.refresh_from_db()
     assert ceremony.round == 3
-    return site
+    return coordinator
 
 
 def stall(ceremony: Ceremony) -> TssRequest:
@@ -162,10 +162,10 @@ def test_member_that_leaves_now_stalls_it_and_may_come_back(
 
 def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> None:
     """A round is served when it is complete: so nobody can have activated what is called failed here."""
-    site = cached_setup(SimulatedCoordinator.with_key)
-    ceremony = site.started(type="Refresh")
-    site.play(ceremony, rounds=1)
-    for signer in site.signers[:2]:
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
+    ceremony = coordinator.started(type="Refresh")
+    coordinator.play(ceremony, rounds=1)
+    for signer in coordinator.signers[:2]:
         signer.receive(ceremony)
     ceremony.refresh_from_db()
     assert ceremony.round == 2
@@ -174,12 +174,12 @@ def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> N
     ceremony.refresh_from_db()
     assert ceremony.state == "failed"
     with pytest.raises(ItemRefused) as caught:
-        site.signers[2].receive(ceremony)
+        coordinator.signers[2].receive(ceremony)
     assert caught.value.code == "closed"
-    services.retry_request(actor=site.actor, request=reload_request(ceremony.request))
-    second = site.start(reload_request(ceremony.request))
+    services.retry_request(actor=coordinator.actor, request=reload_request(ceremony.request))
+    second = coordinator.start(reload_request(ceremony.request))
     assert (second.attempt, second.session_id != ceremony.session_id) == (2, True)
-    assert site.finish(second).state == "Succeeded"
+    assert coordinator.finish(second).state == "Succeeded"
 
 
 def test_stalled_ceremony_does_not_hold_the_vault(
@@ -251,16 +251,16 @@ def test_other_shares_of_the_group_are_refused_in_favour_of_a_retry(
 
 def test_shares_of_a_set_that_is_gone_do_not_stand_in_the_way(db: None) -> None:
     """A retry could not complete them, so a new request has to be possible."""
-    site = cached_setup(SimulatedCoordinator.with_key)
-    target = site.new_group(type="SigningGroup", signers=site.join("Dora", "Erin"))
-    wish: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
-    ceremony = site.started(target, **wish)
-    site.play(ceremony, rounds=2)
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
+    target = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Erin"))
+    wish: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(coordinator.group.id)}
+    ceremony = coordinator.started(target, **wish)
+    coordinator.play(ceremony, rounds=2)
     request = stall(ceremony)
-    site.succeeded(type="Refresh")
+    coordinator.succeeded(type="Refresh")
     with pytest.raises(ServiceError, match="the key shares of the source group have changed"):
-        services.retry_request(actor=site.actor, request=request)
-    assert site.succeeded(target, **wish).state == "Succeeded"
+        services.retry_request(actor=coordinator.actor, request=request)
+    assert coordinator.succeeded(target, **wish).state == "Succeeded"
 
 
 def test_bad_activation_cannot_be_retried(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:

@@ -27,25 +27,25 @@ def stored_refusal(node: SignerNode, request: TssRequest) -> str:
 
 
 def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, tmp_path: Path) -> None:
-    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    site.join("Dave", pinned=False)
-    alice, bob, carol, dave = site.nodes.values()
-    vault_id = str(site.vault.id)
+    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    coordinator.join("Dave", pinned=False)
+    alice, bob, carol, dave = coordinator.nodes.values()
+    vault_id = str(coordinator.vault.id)
     dave.pin_anchor(alice.anchor(vault_id), checked_how="telephone", pinned_by="dave")
     for node in (carol, dave):
         node.policy_path.write_text(LETTING)
-    main = str(Group.objects.get(vault=site.vault).id)
-    group = site.group("Carol", "Dave", type="SigningGroup")
-    request = site.ask("KeyGenFromKeyGroup", group, source_group_id=main)
+    main = str(Group.objects.get(vault=coordinator.vault).id)
+    group = coordinator.group("Carol", "Dave", type="SigningGroup")
+    request = coordinator.ask("KeyGenFromKeyGroup", group, source_group_id=main)
     for _ in range(2):
-        site.step(request)
+        coordinator.step(request)
     assert [stored_refusal(node, request) for node in (alice, bob, carol)] == ["unpinned_node"] * 3
     # That a request names it makes nobody introduce it.
     assert not Introduction.objects.exists()
     assert stored_refusal(dave, request) == ""
-    site.pin("Alice", "Dave")
+    coordinator.pin("Alice", "Dave")
     for _ in range(2):
-        site.step(request)
+        coordinator.step(request)
     assert [stored_refusal(node, request) for node in (alice, bob, carol)] == [
         "",
         "unpinned_node",
@@ -61,19 +61,19 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     assert Introduction.objects.count() == 1
     assert carol.transport.introduce([], [request.digest]) == (word,)
     # A pin that is taken back at once is not spoken of.
-    site.pin("Bob", "Dave")
+    coordinator.pin("Bob", "Dave")
     bob.decisions.recheck_refused(bob.policy())
     assert len(bob.store.unsent.of_kind(INTRODUCTION)) == 1
     bob.store.pins.remove(dave.identity.node_id)
     bob.sync_once(0)
     assert Introduction.objects.count() == 1
-    site.pin("Bob", "Dave")
-    assert site.run(request).state == "Succeeded", site.logs()
-    assert "has compared the fingerprint of node" in str(site.logs()["Carol"])
+    coordinator.pin("Bob", "Dave")
+    assert coordinator.run(request).state == "Succeeded", coordinator.logs()
+    assert "has compared the fingerprint of node" in str(coordinator.logs()["Carol"])
     (said,) = {
         each["detail"]["node"] for each in build_timeline(request)["entries"] if each["kind"] == "introduced"
     }
     assert said == dave.identity.node_id
     # Bob's rules ask for his own pin, and nobody made one for the others.
     assert dave.identity.node_id not in {each.node_id for each in carol.store.pins.all()}
-    site.close()
+    coordinator.close()

@@ -1,34 +1,26 @@
 """A node joins an existing key with the coordinator's data and a fingerprint, without a file (R6)."""
 
-from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
-from foundation.audit import throttle
 from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
 from signers.workflow.anchor_fetch import anchor_from_origin
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import coordinator
 from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group
 
+__all__ = ["coordinator"]
+
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
-def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
-    throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    yield made
-    made.close()
-
-
-def fetch_anchor(site: CoordinatorWithRealNodes, name: str, vault_id: str) -> VaultOrigin:
-    return site.nodes[name].transport.fetch_vault_origin(vault_id)
+def fetch_anchor(coordinator: CoordinatorWithRealNodes, name: str, vault_id: str) -> VaultOrigin:
+    return coordinator.nodes[name].transport.fetch_vault_origin(vault_id)
 
 
 def test_r6_twelve_words_are_enough_to_join(coordinator: CoordinatorWithRealNodes) -> None:

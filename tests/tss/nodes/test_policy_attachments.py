@@ -23,7 +23,7 @@ from tests.chains.evm_builders import transaction as evm_transaction
 from tests.signers import backup_files
 from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
-from tests.tss.real_vaults import PAYMENT, SIGN, current_main_group, record_on, site, upload_history
+from tests.tss.real_vaults import PAYMENT, SIGN, coordinator, current_main_group, record_on, upload_history
 from tests.tss.request_helpers import anchor_of
 from tests.tss.simulation import SYSTEM
 from tests.wire.batch_builders import evm_batch
@@ -42,7 +42,7 @@ from wire.intents.intent import Intent
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 
-__all__ = ["site"]
+__all__ = ["coordinator"]
 
 pytestmark = pytest.mark.slow
 
@@ -53,23 +53,23 @@ OTHER = replace(LARGE, payees=(*LARGE.payees[:-1], replace(LARGE.payees[-1], add
 TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 3}]
 
 
-def adopt(site, book=LARGE):
-    return site.succeed("PolicyChange", policy={"book": book.to_json(), "spending": TIERS})
+def adopt(coordinator, book=LARGE):
+    return coordinator.succeed("PolicyChange", policy={"book": book.to_json(), "spending": TIERS})
 
 
-def restore_from_backup(site, name, *, with_attachments=False):
+def restore_from_backup(coordinator, name, *, with_attachments=False):
     """Restore a node. By default its backup was made before the node had fetched any attachment."""
     if not with_attachments:
-        site.nodes[name].store.database.execute("DELETE FROM attachments")
-    path, folder = site.folder / "backup", site.folder / name
-    backup_restore.create_backup(site.nodes[name], path, backup_files.PASSWORD)
-    site.nodes[name].store.close()
+        coordinator.nodes[name].store.database.execute("DELETE FROM attachments")
+    path, folder = coordinator.folder / "backup", coordinator.folder / name
+    backup_restore.create_backup(coordinator.nodes[name], path, backup_files.PASSWORD)
+    coordinator.nodes[name].store.close()
     shutil.rmtree(folder)
     store = open_store(folder)
     contents = backup_restore.verify_backup(file_format.read(path), backup_files.PASSWORD)
     backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
     store.close()
-    return site.open(name)
+    return coordinator.open(name)
 
 
 def withhold(vault_id, hash):
@@ -77,17 +77,17 @@ def withhold(vault_id, hash):
 
 
 @pytest.mark.paired
-def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(site, monkeypatch):
-    adopt(site)
-    alice = site.nodes["Alice"]
-    site.succeed("Sign", current_main_group(site), batch=PAYMENT)
+def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(coordinator, monkeypatch):
+    adopt(coordinator)
+    alice = coordinator.nodes["Alice"]
+    coordinator.succeed("Sign", current_main_group(coordinator), batch=PAYMENT)
     monkeypatch.setattr(AddressBook, "check", lambda *_: pytest.fail("the address book was parsed again"))
-    request = site.succeed(
-        "Sign", current_main_group(site), batch=evm_batch(evm_transaction(PAYEE, value=6 * ETH))
+    request = coordinator.succeed(
+        "Sign", current_main_group(coordinator), batch=evm_batch(evm_transaction(PAYEE, value=6 * ETH))
     )
     monkeypatch.undo()
 
-    assert [node.transport.fetched for node in site.nodes.values()] == [[LARGE.hash]] * 3
+    assert [node.transport.fetched for node in coordinator.nodes.values()] == [[LARGE.hash]] * 3
     assert (len(request.policy) < 1000, request.approvals_needed) == (True, 3)
     assert Intent.parse(request.intent.encode()).min_software == "0.3.0"
     assert "株式会社サンプル" in request_status.full_description(
@@ -110,62 +110,71 @@ def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(site, monkeypatch
     [None, OTHER.encode(), LARGE.encode()[:-9], LARGE.encode() + b" " * MAX_ATTACHMENT_BYTES, b"{}"],
     ids=["withheld", "swapped", "truncated", "oversized", "empty"],
 )
-def test_r12_a_node_approves_no_change_until_it_has_the_real_book(site, monkeypatch, content):
-    alice = site.nodes["Alice"]
+def test_r12_a_node_approves_no_change_until_it_has_the_real_book(coordinator, monkeypatch, content):
+    alice = coordinator.nodes["Alice"]
     monkeypatch.setattr(
         alice.transport, "fetch_attachment", (lambda *_: content.decode()) if content else withhold
     )
-    request = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
-    record_on(site, "Alice", request)
-    record = record_on(site, "Alice", request)
+    request = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    record_on(coordinator, "Alice", request)
+    record = record_on(coordinator, "Alice", request)
     assert (record.verdict, record.code) == ("refused", "missing_attachment")
     assert "cannot be displayed" in request_status.full_description(alice.store, record)
     assert (alice.store.attachments.revision(), request.approvals.count()) == ("", 0)
 
     monkeypatch.undo()
-    assert record_on(site, "Alice", request).verdict == "auto"
-    assert site.run(request).state == "Succeeded"
+    assert record_on(coordinator, "Alice", request).verdict == "auto"
+    assert coordinator.run(request).state == "Succeeded"
 
 
 @pytest.mark.story
-def test_r35_a_restored_node_signs_nothing_without_the_book_but_can_repair_the_vault(site, monkeypatch):
-    adopt(site)
-    alice = restore_from_backup(site, "Alice")
+def test_r35_a_restored_node_signs_nothing_without_the_book_but_can_repair_the_vault(
+    coordinator, monkeypatch
+):
+    adopt(coordinator)
+    alice = restore_from_backup(coordinator, "Alice")
     monkeypatch.setattr(alice.transport, "fetch_attachment", withhold)
-    site.succeed("Refresh", current_main_group(site))
-    request = site.ask("Sign", current_main_group(site), batch=SIGN)
-    assert record_on(site, "Alice", request).code == "missing_attachment"
+    coordinator.succeed("Refresh", current_main_group(coordinator))
+    request = coordinator.ask("Sign", current_main_group(coordinator), batch=SIGN)
+    assert record_on(coordinator, "Alice", request).code == "missing_attachment"
     monkeypatch.undo()
-    assert record_on(site, "Alice", request).code == ""
+    assert record_on(coordinator, "Alice", request).code == ""
 
 
-def test_a_restored_node_has_the_books_that_it_approved_without_the_coordinator(site, monkeypatch):
-    adopt(site)
-    record_on(site, "Alice", site.ask("PolicyChange", policy={"book": OTHER.to_json()}))
-    site.nodes["Alice"].store.attachments.add("an attachment of a policy that the coordinator invented")
-    alice = restore_from_backup(site, "Alice", with_attachments=True)
+def test_a_restored_node_has_the_books_that_it_approved_without_the_coordinator(coordinator, monkeypatch):
+    adopt(coordinator)
+    record_on(coordinator, "Alice", coordinator.ask("PolicyChange", policy={"book": OTHER.to_json()}))
+    coordinator.nodes["Alice"].store.attachments.add(
+        "an attachment of a policy that the coordinator invented"
+    )
+    alice = restore_from_backup(coordinator, "Alice", with_attachments=True)
     stored = {content for (content,) in alice.store.database.rows("SELECT content FROM attachments")}
     assert stored == {LARGE.encode().decode(), OTHER.encode().decode()}
     monkeypatch.setattr(alice.transport, "fetch_attachment", withhold)
-    assert record_on(site, "Alice", site.ask("Sign", current_main_group(site), batch=SIGN)).code == ""
+    assert (
+        record_on(
+            coordinator, "Alice", coordinator.ask("Sign", current_main_group(coordinator), batch=SIGN)
+        ).code
+        == ""
+    )
 
 
-def test_r12_a_restored_node_fetches_the_book_of_a_change_that_it_approved(site):
-    change = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
-    record_on(site, "Alice", change)
+def test_r12_a_restored_node_fetches_the_book_of_a_change_that_it_approved(coordinator):
+    change = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    record_on(coordinator, "Alice", change)
     cancel_request(actor=SYSTEM, request=change)
-    restore_from_backup(site, "Alice")
-    request = site.ask("Sign", current_main_group(site), batch=SIGN)
-    assert record_on(site, "Alice", request).code == "missing_attachment"
-    assert record_on(site, "Alice", request).code == ""
+    restore_from_backup(coordinator, "Alice")
+    request = coordinator.ask("Sign", current_main_group(coordinator), batch=SIGN)
+    assert record_on(coordinator, "Alice", request).code == "missing_attachment"
+    assert record_on(coordinator, "Alice", request).code == ""
 
 
-def test_r10_an_approver_sees_the_real_difference_on_the_node(site):
-    adopt(site)
-    (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
+def test_r10_an_approver_sees_the_real_difference_on_the_node(coordinator):
+    adopt(coordinator)
+    (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
     new = replace(OTHER, payees=(*many_recipients(600)[1:], OTHER.payees[-1]))
-    request = site.ask("PolicyChange", policy={"book": new.to_json()})
-    record, store = record_on(site, "Alice", request), site.nodes["Alice"].store
+    request = coordinator.ask("PolicyChange", policy={"book": new.to_json()})
+    record, store = record_on(coordinator, "Alice", request), coordinator.nodes["Alice"].store
     total, first, *rest = request_status.load_shown_request(store, record).intent_summary.changes
     assert total.alarm
     assert "300 entries added, 1 changed and 1 removed. Only 200 of 302 changes" in total.after
@@ -173,37 +182,37 @@ def test_r10_an_approver_sees_the_real_difference_on_the_node(site):
     assert len(rest) == 199
 
     last = new.payees[-2].address
-    assert last not in run_ok(site.folder / "Alice", "show", request.pk)
-    assert last in run_ok(site.folder / "Alice", "show", request.pk, "--all-changes")
-    pages, path = RequestPages(site.nodes["Alice"], PageRenderer()), f"/request/{record.digest}"
+    assert last not in run_ok(coordinator.folder / "Alice", "show", request.pk)
+    assert last in run_ok(coordinator.folder / "Alice", "show", request.pk, "--all-changes")
+    pages, path = RequestPages(coordinator.nodes["Alice"], PageRenderer()), f"/request/{record.digest}"
     assert f'href="{path}/address-book"' in pages.respond("GET", path, {}).text
     assert last in pages.respond("GET", f"{path}/address-book", {}).text
 
 
 @pytest.mark.story
-def test_r6_a_new_holder_fetches_only_the_current_book(site):
-    vault_id = str(site.vault.id)
-    first_anchor = site.nodes["Alice"].anchor(vault_id)
-    adopt(site, OTHER)
-    adopt(site)
-    site.join("Dave")
-    dave = site.nodes["Dave"]
+def test_r6_a_new_holder_fetches_only_the_current_book(coordinator):
+    vault_id = str(coordinator.vault.id)
+    first_anchor = coordinator.nodes["Alice"].anchor(vault_id)
+    adopt(coordinator, OTHER)
+    adopt(coordinator)
+    coordinator.join("Dave")
+    dave = coordinator.nodes["Dave"]
     with pytest.raises(TransportError, match="no part in it"):
         dave.transport.fetch_attachment(vault_id, LARGE.hash)
     dave.transport.fetched.clear()
     dave.pin_anchor(first_anchor, checked_how="test", pinned_by="Dave")
-    group = site.group("Dave", "Alice", type="SigningGroup")
-    site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(site).id))
+    group = coordinator.group("Dave", "Alice", type="SigningGroup")
+    coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(coordinator).id))
     assert dave.transport.fetched == [LARGE.hash]
 
 
-def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(site):
+def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(coordinator):
     dump = transaction.savepoint()
-    first = adopt(site, OTHER)
-    adopt(site)
+    first = adopt(coordinator, OTHER)
+    adopt(coordinator)
     transaction.savepoint_rollback(dump)
 
-    alice = site.nodes["Alice"]
+    alice = coordinator.nodes["Alice"]
     [documents] = alice.store.history.get([first.digest])
     texts = {name: value for name, value in vars(documents).items() if name != "digest"}
     for attachments in ((), (LARGE.encode().decode(),)):
@@ -211,7 +220,7 @@ def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(site):
     assert [error["code"] for error in alice.transport.refused] == ["not_yet", "documents_mismatch"]
     assert not PolicyAttachment.objects.exists()
 
-    assert upload_history(site, "Bob") == []
+    assert upload_history(coordinator, "Bob") == []
     stored = set(PolicyAttachment.objects.values_list("content", flat=True))
     assert stored == {LARGE.encode().decode(), OTHER.encode().decode()}
     assert policies.current_policy(Vault.objects.get()).book == LARGE
@@ -220,75 +229,81 @@ def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(site):
 
 
 @pytest.mark.story
-def test_a_node_that_missed_the_vote_fetches_the_book_with_the_change(site):
-    carol = site.nodes.pop("Carol")
-    adopt(site)
-    site.nodes["Carol"] = carol
+def test_a_node_that_missed_the_vote_fetches_the_book_with_the_change(coordinator):
+    carol = coordinator.nodes.pop("Carol")
+    adopt(coordinator)
+    coordinator.nodes["Carol"] = carol
     carol.sync_once(0)
     assert carol.store.attachments.has(LARGE.hash)
 
 
 @pytest.mark.story
-def test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book(site, monkeypatch):
-    adopt(site)
-    (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
+def test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book(coordinator, monkeypatch):
+    adopt(coordinator)
+    (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
     monkeypatch.setattr(attachment_store, "MAX_UNAPPROVED_BYTES", 1)
     books = [replace(LARGE, payees=LARGE.payees[count:]) for count in (1, 2)]
-    first = site.ask("PolicyChange", policy={"book": books[0].to_json()})
-    assert record_on(site, "Alice", first).verdict == "ask"
+    first = coordinator.ask("PolicyChange", policy={"book": books[0].to_json()})
+    assert record_on(coordinator, "Alice", first).verdict == "ask"
     cancel_request(actor=SYSTEM, request=first)
-    second = site.ask("PolicyChange", policy={"book": books[1].to_json()})
+    second = coordinator.ask("PolicyChange", policy={"book": books[1].to_json()})
     # The node still counts the first request as open when the second arrives.
-    assert record_on(site, "Alice", second).code == "missing_attachment"
-    assert record_on(site, "Alice", second).verdict == "ask"
-    has = site.nodes["Alice"].store.attachments.has
+    assert record_on(coordinator, "Alice", second).code == "missing_attachment"
+    assert record_on(coordinator, "Alice", second).verdict == "ask"
+    has = coordinator.nodes["Alice"].store.attachments.has
     assert [has(book.hash) for book in (LARGE, *books)] == [True, False, True]
 
 
-def test_approving_the_key_of_an_invented_vault_does_not_keep_its_book_for_ever(site):
-    site.vault = create_vault(actor=SYSTEM, organisation=site.organisation, name="New", type="Org-Controlled")
-    set_first_policy(actor=SYSTEM, vault=site.vault, changes={"book": LARGE.to_json()})
-    request = site.ask("KeyGen", site.group(*site.nodes))
-    assert record_on(site, "Alice", request).verdict == "auto"
-    attachments = site.nodes["Alice"].store.attachments
+def test_approving_the_key_of_an_invented_vault_does_not_keep_its_book_for_ever(coordinator):
+    coordinator.vault = create_vault(
+        actor=SYSTEM, organisation=coordinator.organisation, name="New", type="Org-Controlled"
+    )
+    set_first_policy(actor=SYSTEM, vault=coordinator.vault, changes={"book": LARGE.to_json()})
+    request = coordinator.ask("KeyGen", coordinator.group(*coordinator.nodes))
+    assert record_on(coordinator, "Alice", request).verdict == "auto"
+    attachments = coordinator.nodes["Alice"].store.attachments
     assert attachments.has(LARGE.hash)
     attachments.delete_unapproved(keep=())
     assert not attachments.has(LARGE.hash)
 
 
-def test_an_old_node_of_any_group_is_named_and_a_small_book_stays_inline(site):
-    site.join("Dave")
-    dave = site.nodes["Dave"]
-    dave.pin_anchor(site.nodes["Alice"].anchor(str(site.vault.id)), checked_how="test", pinned_by="Dave")
-    group = site.group("Dave", "Alice", type="SigningGroup")
-    site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(site).id))
+def test_an_old_node_of_any_group_is_named_and_a_small_book_stays_inline(coordinator):
+    coordinator.join("Dave")
+    dave = coordinator.nodes["Dave"]
+    dave.pin_anchor(
+        coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)), checked_how="test", pinned_by="Dave"
+    )
+    group = coordinator.group("Dave", "Alice", type="SigningGroup")
+    coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(coordinator).id))
     Node.objects.filter(pk=dave.identity.node_id).update(software="0.2.0")
     with pytest.raises(ServiceError, match=r"software_too_old.*0\.3\.0.*Dave \(0\.2\.0\)"):
-        site.ask("PolicyChange", policy={"book": LARGE.to_json()})
-    request = site.ask("PolicyChange", policy={"book": BOOK.to_json()})
+        coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
+    request = coordinator.ask("PolicyChange", policy={"book": BOOK.to_json()})
     assert Intent.parse(request.intent.encode()).min_software == "0.2.0"
     assert json.loads(request.new_policy)["book"] == BOOK.to_json()
     assert not PolicyAttachment.objects.exists()
 
 
-def test_a_cancelled_change_is_resubmitted_with_its_book(site):
-    request = site.ask("PolicyChange", policy={"book": LARGE.to_json()})
+def test_a_cancelled_change_is_resubmitted_with_its_book(coordinator):
+    request = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
     cancel_request(actor=SYSTEM, request=request)
     request.refresh_from_db()
     assert resubmit_request(actor=SYSTEM, request=request).new_policy == request.new_policy
 
 
-def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(site):
-    adopt(site)
-    alice, client = restore_from_backup(site, "Alice"), ApiClient()
-    request = site.ask("Sign", current_main_group(site), batch=PAYMENT)
+def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(coordinator):
+    adopt(coordinator)
+    alice, client = restore_from_backup(coordinator, "Alice"), ApiClient()
+    request = coordinator.ask("Sign", current_main_group(coordinator), batch=PAYMENT)
     intent = Intent.parse(request.intent.encode())
     intent = replace(intent, requester=replace(intent.requester, api_key=client.key))
     sender = evm_account(
         next(key for key in intent.expected if key.curve == "secp256k1").child_key((0, 1), "")
     )
     body = {"chain_id": 1, "from": f"0x{sender.hex()}", "to": PAYEE_TEXT, "asset": "ETH", "amount": "1"}
-    call = client.call(f"/vaults/{site.vault.id}/transfers", body | {"external_id": "inv-17"}, now_ms())
+    call = client.call(
+        f"/vaults/{coordinator.vault.id}/transfers", body | {"external_id": "inv-17"}, now_ms()
+    )
     texts = (intent.encode().decode(), request.manifest, request.source_manifest, request.policy, "")
     documents = RequestDocuments(*texts, signed_request=forwarded(call))
     alice.decisions.handle_presented(documents, alice.policy())
@@ -299,18 +314,18 @@ def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(site
 
 
 @pytest.mark.story
-def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(site):
+def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(coordinator):
     tiers = [{"above": {"SOL": "10"}, "approvals": 3}]
-    site.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
-    for name in site.nodes:
-        (site.folder / name / "policy.toml").write_text(
+    coordinator.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
+    for name in coordinator.nodes:
+        (coordinator.folder / name / "policy.toml").write_text(
             'version = 3\n[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\nto = ["Exchange"]\n'
             'requesters = ["*"]\nper_day = { SOL = "1000" }\n'
         )
-        site.nodes[name].store.close()
-        site.open(name)
+        coordinator.nodes[name].store.close()
+        coordinator.open(name)
     batch = library_transactions.library_batch("solana: deposit")
-    request = site.succeed("Sign", current_main_group(site), batch=batch)
+    request = coordinator.succeed("Sign", current_main_group(coordinator), batch=batch)
     assert (Intent.parse(request.intent.encode()).min_software, request.approvals_needed) == ("0.3.0", 2)
     receipt = build_receipt(TssRequest.objects.get(pk=request.pk))
     report, fault = verify(json.dumps(receipt), anchor_of(TssRequest.objects.get(type="KeyGen")))
@@ -318,4 +333,9 @@ def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(site):
     assert f'Exchange ({library_transactions.SOLANA["exchange"]}, memo "1001")' in "\n".join(report.receipt)
 
     batch = library_transactions.library_batch("solana: deposit without a memo")
-    assert record_on(site, "Alice", site.ask("Sign", current_main_group(site), batch=batch)).code == "no_rule"
+    assert (
+        record_on(
+            coordinator, "Alice", coordinator.ask("Sign", current_main_group(coordinator), batch=batch)
+        ).code
+        == "no_rule"
+    )

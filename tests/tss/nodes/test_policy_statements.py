@@ -1,40 +1,33 @@
 """The coordinator delivers governance changes at once, and relays the nodes' policy statements (R12)."""
 
-from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
 from django.db import transaction
 
-from foundation.audit import throttle
 from signers.workflow import governance_status
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import coordinator
 from tss.models import PolicyStatement
 from tss.nodes import policies
 from vaults.errors import ServiceError
 from vaults.models import Group
 from vaults.services import HolderChoice
 
+__all__ = ["coordinator"]
+
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
-def coordinator(db, template, tmp_path) -> Iterator[CoordinatorWithRealNodes]:
-    throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    yield made
-    made.close()
-
-
-def synchronise(site: CoordinatorWithRealNodes, *names: str) -> None:
+def synchronise(coordinator: CoordinatorWithRealNodes, *names: str) -> None:
     for _ in range(4):
         for name in names:
-            site.nodes[name].sync_once(0)
+            coordinator.nodes[name].sync_once(0)
 
 
-def state(site: CoordinatorWithRealNodes, name: str = "Alice") -> str:
-    node = site.nodes[name]
-    return governance_status.vault_status(node.store, node.anchor(str(site.vault.id)))
+def state(coordinator: CoordinatorWithRealNodes, name: str = "Alice") -> str:
+    node = coordinator.nodes[name]
+    return governance_status.vault_status(node.store, node.anchor(str(coordinator.vault.id)))
 
 
 @pytest.mark.story

@@ -26,7 +26,7 @@ def nodes(push_network, monkeypatch):
 
 
 def ask_signature(nodes, scheme="ed25519"):
-    return nodes.site.ask("Sign", batch=text_batch(f"payment at {nodes.now}", scheme))
+    return nodes.coordinator.ask("Sign", batch=text_batch(f"payment at {nodes.now}", scheme))
 
 
 def items(alice, bob, carol):
@@ -54,22 +54,22 @@ def test_the_first_signature_with_a_key_needs_no_sync_and_its_proofs_are_sent_on
 
 @pytest.mark.story
 def test_no_history_is_loaded_for_an_offline_node(nodes):
-    carol = nodes.site.nodes["Carol"].identity.node_id
+    carol = nodes.coordinator.nodes["Carol"].identity.node_id
     ProvedSet.objects.filter(node=carol).delete()
     Node.objects.filter(pk=carol).update(last_seen_at=None)
-    holders = [node.identity.node_id for node in nodes.site.nodes.values()]
-    nodes.site.ask("Sign", batch=text_batch("payment"), source_node_ids=holders[1:])
+    holders = [node.identity.node_id for node in nodes.coordinator.nodes.values()]
+    nodes.coordinator.ask("Sign", batch=text_batch("payment"), source_node_ids=holders[1:])
     assert nodes.network.waiting[carol] == [""]
 
 
 @pytest.mark.story
 def test_no_sync_interrupts_a_signature_that_people_approve(nodes):
     for name in NAMES:
-        (nodes.site.folder / name / "policy.toml").write_text(ASK_POLICY)
+        (nodes.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
     request = ask_signature(nodes)
     nodes.wait(SETTLE_S)
     assert nodes.requests == {name: ["sync"] for name in NAMES}
-    for node in (nodes.site.nodes["Alice"], nodes.site.nodes["Bob"]):
+    for node in (nodes.coordinator.nodes["Alice"], nodes.coordinator.nodes["Bob"]):
         node.approve(node.store.requests.get(request.digest))
         node.deliver()
     nodes.requests.clear()
@@ -83,7 +83,7 @@ def test_no_sync_interrupts_a_signature_that_people_approve(nodes):
 def test_a_lost_event_is_healed_while_other_signatures_keep_the_node_busy(nodes, lost):
     request = ask_signature(nodes)
     nodes.tick()
-    waiting = nodes.network.waiting[nodes.site.nodes["Alice"].identity.node_id]
+    waiting = nodes.network.waiting[nodes.coordinator.nodes["Alice"].identity.node_id]
     waiting.remove(next(event for event in waiting if lost in json.loads(event)))
     patience = sync_schedule.ROUND_PATIENCE_S
     if lost == "starts":
@@ -100,7 +100,7 @@ def test_a_lost_event_is_healed_while_other_signatures_keep_the_node_busy(nodes,
 def test_a_round_that_is_too_large_to_push_is_sent_with_the_sync_that_fetches_it(nodes, monkeypatch):
     for module in (outbox, rounds):
         monkeypatch.setattr(module, "MAX_PUSHED_ROUND_BYTES", 0)
-    alice, waits = nodes.site.nodes["Alice"], []
+    alice, waits = nodes.coordinator.nodes["Alice"], []
     sync = alice.transport.sync
     monkeypatch.setattr(
         alice.transport,
@@ -114,17 +114,17 @@ def test_a_round_that_is_too_large_to_push_is_sent_with_the_sync_that_fetches_it
 @pytest.mark.story
 @pytest.mark.parametrize("type", ["KeyGen", "Refresh"])
 def test_no_sync_interrupts_a_ceremony_that_creates_shares(nodes, type):
-    site = nodes.site
+    coordinator = nodes.coordinator
     if type == "KeyGen":
-        site.vault = create_vault(
-            actor=SYSTEM, organisation=site.organisation, name="Second", type="Org-Controlled"
+        coordinator.vault = create_vault(
+            actor=SYSTEM, organisation=coordinator.organisation, name="Second", type="Org-Controlled"
         )
-    group = site.group(*NAMES) if type == "KeyGen" else Group.objects.get()
-    nodes.finish(request := site.ask(type, group))
+    group = coordinator.group(*NAMES) if type == "KeyGen" else Group.objects.get()
+    nodes.finish(request := coordinator.ask(type, group))
     count = 1 + request.ceremonies.get().rounds
     assert nodes.requests == items(count, count, count)
     nodes.wait(SETTLE_S)
-    assert [node.store.requests.open_digests() for node in site.nodes.values()] == [[]] * 3
+    assert [node.store.requests.open_digests() for node in coordinator.nodes.values()] == [[]] * 3
     nodes.requests.clear()
     nodes.finish(ask_signature(nodes))
     assert nodes.requests == items(2, 2, 1)

@@ -131,12 +131,12 @@ def test_p15_a_withdrawal_replaces_an_approval(keyed: SimulatedCoordinator) -> N
 def test_an_approval_that_was_refused_is_not_kept(
     keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def spoilt(*_: object) -> None:
-        raise WireError("policy", "is spoilt")
+    def corrupted(*_: object) -> None:
+        raise WireError("policy", "is corrupted")
 
     request, alice = keyed.request(**sign_params()), keyed.signers[0]
     with monkeypatch.context() as patch:
-        patch.setattr(apply_decision, "_approve", spoilt)
+        patch.setattr(apply_decision, "_approve", corrupted)
         assert vote(alice, request) == ["malformed"]
     assert vote(alice, request) == []
     assert request.approvals.count() == 1

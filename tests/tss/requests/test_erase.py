@@ -55,19 +55,21 @@ ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true
 
 def _with_groups(folder: Path) -> CoordinatorWithRealNodes:
     """Dora and Erin, who are not in Main, hold a Signing and a Recovery group. The policy allows Erase."""
-    site = CoordinatorWithRealNodes(folder)
+    coordinator = CoordinatorWithRealNodes(folder)
     for name in (*NAMES, *OUTSIDE):
-        site.join(name)
-    site.succeed("KeyGen", site.group(*NAMES))
+        coordinator.join(name)
+    coordinator.succeed("KeyGen", coordinator.group(*NAMES))
     for name in OUTSIDE:
-        anchor = site.nodes["Alice"].anchor(str(site.vault.id))
-        site.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
+        anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id))
+        coordinator.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
     for type in ("SigningGroup", "RecoveryGroup"):
-        add_group(site, type)
-    site.succeed("PolicyChange", policy={"creators": creators(site) | {"Erase": ["admin", "robot"]}})
-    site.close()
-    site.nodes = {}
-    return site
+        add_group(coordinator, type)
+    coordinator.succeed(
+        "PolicyChange", policy={"creators": creators(coordinator) | {"Erase": ["admin", "robot"]}}
+    )
+    coordinator.close()
+    coordinator.nodes = {}
+    return coordinator
 
 
 @pytest.fixture
@@ -81,23 +83,23 @@ def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[Coordinato
     made.close()
 
 
-def add_group(site: CoordinatorWithRealNodes, type: str) -> Group:
-    made = site.group(*OUTSIDE, type=type)
-    site.succeed("KeyGenFromKeyGroup", made, source_group_id=str(current_main_group(site).id))
+def add_group(coordinator: CoordinatorWithRealNodes, type: str) -> Group:
+    made = coordinator.group(*OUTSIDE, type=type)
+    coordinator.succeed("KeyGenFromKeyGroup", made, source_group_id=str(current_main_group(coordinator).id))
     return made
 
 
-def creators(site: CoordinatorWithRealNodes) -> dict:
-    return policies.current_policy(Vault.objects.get(pk=site.vault.pk)).to_json()["creators"]
+def creators(coordinator: CoordinatorWithRealNodes) -> dict:
+    return policies.current_policy(Vault.objects.get(pk=coordinator.vault.pk)).to_json()["creators"]
 
 
 def group(type: str = "SigningGroup") -> Group:
     return Group.objects.select_related("vault").filter(type=type).earliest("created_at")
 
 
-def shares(site: CoordinatorWithRealNodes, name: str, of: Group) -> list[tuple[str, bool, bool]]:
+def shares(coordinator: CoordinatorWithRealNodes, name: str, of: Group) -> list[tuple[str, bool, bool]]:
     """Return the state of each share set, whether the share is there, and whether its erasure is due."""
-    held = site.nodes[name].store.shares.of_group(str(of.id))
+    held = coordinator.nodes[name].store.shares.of_group(str(of.id))
     return [(each.state, bool(each.sealed), bool(each.erase_at)) for each in held]
 
 
@@ -105,26 +107,26 @@ IN_USE, WAITING, GONE = [(FINAL, True, False)], [(FINAL, True, True)], [(ERASED,
 
 
 def run_without(
-    site: CoordinatorWithRealNodes, names, type: str, target: Group | None = None, **changes
+    coordinator: CoordinatorWithRealNodes, names, type: str, target: Group | None = None, **changes
 ) -> TssRequest:
     """Run a request while these nodes are offline."""
-    away = {name: site.nodes.pop(name) for name in names}
+    away = {name: coordinator.nodes.pop(name) for name in names}
     try:
-        return site.succeed(type, target, **changes)
+        return coordinator.succeed(type, target, **changes)
     finally:
-        site.nodes |= away
+        coordinator.nodes |= away
 
 
-def complete_undelivered(site: CoordinatorWithRealNodes, target: Group) -> ShownErasure:
+def complete_undelivered(coordinator: CoordinatorWithRealNodes, target: Group) -> ShownErasure:
     """Complete an Erase, and return it instead of delivering it."""
-    erasure = Erasure.objects.get(request=run_without(site, OUTSIDE, "Erase", target))
+    erasure = Erasure.objects.get(request=run_without(coordinator, OUTSIDE, "Erase", target))
     return ShownErasure(
         RequestDocuments.from_json(proofs.build_historic_documents(erasure.request)), bytes(erasure.proof)
     )
 
 
-def erasure_refusal(site: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
-    node = site.nodes[name]
+def erasure_refusal(coordinator: CoordinatorWithRealNodes, shown: ShownErasure, name: str = "Dora") -> str:
+    node = coordinator.nodes[name]
     assert not node.erase_handler.handle([shown])
     assert not any(each.erase_at for each in node.store.shares.all())
     return refusal_code(RefusalError, node.checks.check_erasure, shown)

@@ -54,8 +54,8 @@ STATUS = {
 PAIRS = sorted(product(State.values, State.values))
 
 
-def in_state(site: SimulatedCoordinator, state: str) -> TssRequest:
-    request = site.request()
+def in_state(coordinator: SimulatedCoordinator, state: str) -> TssRequest:
+    request = coordinator.request()
     TssRequest.objects.filter(pk=request.pk).update(state=state)
     return reload_request(request)
 

@@ -16,11 +16,13 @@ from vaults.errors import ServiceError
 from vaults.models import Group
 
 
-def sharing_request(site: SimulatedCoordinator, *names: str, approve: bool = False) -> TssRequest:
+def sharing_request(coordinator: SimulatedCoordinator, *names: str, approve: bool = False) -> TssRequest:
     """A KeyGenFromKeyGroup of the Main group's key for a group of new nodes."""
-    target = site.new_group(type="SigningGroup", signers=site.join(*names))
-    request = site.request(target, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
-    return site.approve(request) if approve else request
+    target = coordinator.new_group(type="SigningGroup", signers=coordinator.join(*names))
+    request = coordinator.request(
+        target, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id)
+    )
+    return coordinator.approve(request) if approve else request
 
 
 def assert_ended(request: TssRequest, words: str) -> None:
@@ -32,8 +34,8 @@ def assert_ended(request: TssRequest, words: str) -> None:
     assert_records_agree(request)
 
 
-def change_policy(site: SimulatedCoordinator) -> None:
-    request = site.approved(type="PolicyChange", target_group_id="", policy={"erase_grace": 0})
+def change_policy(coordinator: SimulatedCoordinator) -> None:
+    request = coordinator.approved(type="PolicyChange", target_group_id="", policy={"erase_grace": 0})
     run_job(JobKind.START_CEREMONY, request.id)
     assert reload_request(request).state == "Succeeded"
 

@@ -3,16 +3,14 @@
 The rows are rolled back to a savepoint, and the real nodes are not.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
 from django.db import transaction
 
 from foundation.audit import services as audit
-from foundation.audit import throttle
 from foundation.audit.sequencer import current_rows
 from mpc.certificate import Certificate
 from signers.coordinator.responses import HistoryDocuments
@@ -20,7 +18,7 @@ from signers.coordinator.transport import TransportError
 from signers.workflow.policy_sync import PolicySync
 from tests.tss.consistency import assert_records_agree
 from tests.tss.real_nodes import CoordinatorWithRealNodes
-from tests.tss.real_vaults import SIGN, current_main_group, upload_history
+from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
 from tss import services
 from tss.models import Ceremony, State, TssRequest
@@ -33,29 +31,22 @@ from wire.intents.intent import Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
+__all__ = ["coordinator"]
+
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
-def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
-    """Three real nodes that hold a key, 2 of 3."""
-    throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    yield made
-    made.close()
-
-
-def sync_with_sign(site: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:
+def sync_with_sign(coordinator: CoordinatorWithRealNodes, **changes: Any) -> TssRequest:
     """Create a Sign that the nodes verify, through which they learn the earlier decisions."""
-    request = site.ask("Sign", group_that_signs(site), batch=SIGN, **changes)
-    for node in site.nodes.values():
+    request = coordinator.ask("Sign", group_that_signs(coordinator), batch=SIGN, **changes)
+    for node in coordinator.nodes.values():
         node.sync_once(0)
     return request
 
 
-def group_that_signs(site: CoordinatorWithRealNodes) -> Group:
-    groups = Group.objects.filter(vault=site.vault, status="Valid", retired_at=None)
-    return groups.filter(type="SigningGroup").first() or current_main_group(site)
+def group_that_signs(coordinator: CoordinatorWithRealNodes) -> Group:
+    groups = Group.objects.filter(vault=coordinator.vault, status="Valid", retired_at=None)
+    return groups.filter(type="SigningGroup").first() or current_main_group(coordinator)
 
 
 @pytest.mark.story
@@ -284,7 +275,7 @@ def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealN
     assert current_main_group(coordinator).holders.filter(name="Treasurer", signer=True).count() == 1
     again.refresh_from_db()
     assert again.state == "Unsatisfiable"
-    # A site that lacks nothing stays as it is, whatever is shown again.
+    # A coordinator that lacks nothing stays as it is, whatever is shown again.
     rows = current_rows().count()
     assert alice.transport.history([request.digest], [lost, first]) == ()
     assert upload_history(coordinator) == []

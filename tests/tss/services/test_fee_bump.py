@@ -23,9 +23,9 @@ BLOBS = replace(PAYMENT, type=3, blob_price=7, blobs=(b"\1" * 32,))
 HANDING_OVER = replace(PAYMENT, type=4, nonce=8, authorizations=((b"\1", PAYEE, b"", b"", b"r", b"s"),))
 
 
-def replacement_error(site: SimulatedCoordinator, request: TssRequest, **wish: Any) -> ServiceError:
+def replacement_error(coordinator: SimulatedCoordinator, request: TssRequest, **wish: Any) -> ServiceError:
     with pytest.raises(ServiceError) as caught:
-        replace_request(actor=site.actor, request=request, **wish)
+        replace_request(actor=coordinator.actor, request=request, **wish)
     return caught.value
 
 

@@ -28,25 +28,25 @@ def full_nodes(request):
     return set(ids)
 
 
-def set_rules(site, text):
-    for name in site.nodes:
-        (site.folder / name / "policy.toml").write_text(text)
+def set_rules(coordinator, text):
+    for name in coordinator.nodes:
+        (coordinator.folder / name / "policy.toml").write_text(text)
 
 
-def ask_signatures(site, count):
-    return [site.ask("Sign", batch=text_batch(f"Invoice {number}")) for number in range(count)]
+def ask_signatures(coordinator, count):
+    return [coordinator.ask("Sign", batch=text_batch(f"Invoice {number}")) for number in range(count)]
 
 
-def add_vault(site):
-    """Make `site` ask in a new vault, and return its KeyGen request."""
-    site.vault = create_vault(
-        actor=SYSTEM, organisation=site.organisation, name="Other", type="Org-Controlled"
+def add_vault(coordinator):
+    """Make `coordinator` ask in a new vault, and return its KeyGen request."""
+    coordinator.vault = create_vault(
+        actor=SYSTEM, organisation=coordinator.organisation, name="Other", type="Org-Controlled"
     )
-    return site.ask("KeyGen", site.group(*NAMES))
+    return coordinator.ask("KeyGen", coordinator.group(*NAMES))
 
 
-def stored(site, name="Alice"):
-    return set(site.nodes[name].store.requests.open_digests())
+def stored(coordinator, name="Alice"):
+    return set(coordinator.nodes[name].store.requests.open_digests())
 
 
 def digests(*requests):
@@ -80,32 +80,32 @@ def test_each_request_has_room_up_to_its_limit(type, of_vault, count, mebibytes)
 
 @pytest.mark.slow
 def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push_network, small_limits):
-    site = push_network.site
-    set_rules(site, ASK_POLICY)
+    coordinator = push_network.coordinator
+    set_rules(coordinator, ASK_POLICY)
     # More requests wait than fit into one sync response.
-    flood = ask_signatures(site, 24)
-    site.step(flood[0])
-    site.step(flood[0])
-    assert stored(site) == digests(*flood[:3])
-    assert site.nodes["Alice"].transport.answer.requests == ()
+    flood = ask_signatures(coordinator, 24)
+    coordinator.step(flood[0])
+    coordinator.step(flood[0])
+    assert stored(coordinator) == digests(*flood[:3])
+    assert coordinator.nodes["Alice"].transport.answer.requests == ()
     assert (full_nodes(flood[2]), len(full_nodes(flood[3]))) == (set(), 3)
 
-    key_gen = add_vault(site)
+    key_gen = add_vault(coordinator)
     assert full_nodes(key_gen) == set()
-    site.step(key_gen)
-    for node in site.nodes.values():
+    coordinator.step(key_gen)
+    for node in coordinator.nodes.values():
         node.approve(node.store.requests.get(key_gen.digest))
-    assert site.run(key_gen).state == "Succeeded"
-    others = ask_signatures(site, 3)
-    site.step(others[0])
-    site.step(others[0])
-    assert stored(site) == digests(*flood[:3], *others[:2])
+    assert coordinator.run(key_gen).state == "Succeeded"
+    others = ask_signatures(coordinator, 3)
+    coordinator.step(others[0])
+    coordinator.step(others[0])
+    assert stored(coordinator) == digests(*flood[:3], *others[:2])
     assert (full_nodes(others[1]), len(full_nodes(others[2]))) == (set(), 3)
-    for node in site.nodes.values():
+    for node in coordinator.nodes.values():
         node.approve(node.store.requests.get(others[0].digest))
-    assert site.run(others[0]).state == "Succeeded"
-    site.step(others[0])
-    assert stored(site) == digests(*flood[:3], *others[1:])
+    assert coordinator.run(others[0]).state == "Succeeded"
+    coordinator.step(others[0])
+    assert stored(coordinator) == digests(*flood[:3], *others[1:])
     assert full_nodes(others[2]) == set()
 
 
@@ -113,12 +113,12 @@ def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push
 def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
     push_network, small_limits, django_capture_on_commit_callbacks
 ):
-    site, alice = push_network.site, push_network.site.nodes["Alice"]
-    set_rules(site, ASK_POLICY)
+    coordinator, alice = push_network.coordinator, push_network.coordinator.nodes["Alice"]
+    set_rules(coordinator, ASK_POLICY)
     with django_capture_on_commit_callbacks(execute=True):
-        flood = ask_signatures(site, 4)
+        flood = ask_signatures(coordinator, 4)
     push_network.deliver()
-    assert (stored(site), alice.has_more) == (digests(*flood[:3]), True)
+    assert (stored(coordinator), alice.has_more) == (digests(*flood[:3]), True)
     alice.sync_once(0)
     assert full_nodes(flood[3]) == {alice.identity.node_id}
 
@@ -126,17 +126,17 @@ def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
     alice.handle_events([StreamEvent(closed=(ClosedRequest(flood[0].digest, "Cancelled"),))])
     assert (alice.has_more, full_nodes(flood[3])) == (True, set())
     with django_capture_on_commit_callbacks(execute=True):
-        ask_signatures(site, 1)
+        ask_signatures(coordinator, 1)
     push_network.deliver()
     alice.sync_once(0)
-    assert stored(site) == digests(*flood[1:])
+    assert stored(coordinator) == digests(*flood[1:])
 
 
 @pytest.mark.slow
 def test_n06_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     push_network, small_limits, monkeypatch
 ):
-    site, alice = push_network.site, push_network.site.nodes["Alice"]
+    coordinator, alice = push_network.coordinator, push_network.coordinator.nodes["Alice"]
     for name in ("RESERVED_FOR_SIGN", "RESERVED_FOR_OTHER_TYPES"):
         monkeypatch.setattr(limits, name, 0)
 
@@ -144,8 +144,8 @@ def test_n06_a_node_enforces_the_limits_whatever_the_coordinator_presents(
         texts = (intent or request.intent, request.manifest, request.source_manifest, request.policy, "")
         return alice.decisions.handle_presented(RequestDocuments(*texts), alice.policy())
 
-    assert [present(each) for each in ask_signatures(site, 4)] == [True, True, True, False]
-    key_gen = add_vault(site)
+    assert [present(each) for each in ask_signatures(coordinator, 4)] == [True, True, True, False]
+    key_gen = add_vault(coordinator)
     assert not present(key_gen)
     monkeypatch.setattr(limits, "RESERVED_FOR_OTHER_TYPES", 1)
     assert (present(key_gen, "not an intent"), present(key_gen)) == (False, True)
@@ -171,14 +171,14 @@ def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recove
 
 @pytest.mark.story
 def test_501_open_requests_of_one_vault_do_not_shut_out_the_key_generation_of_another(push_network):
-    site = push_network.site
-    alice = site.nodes["Alice"]
-    set_rules(site, ASK_POLICY)
-    flood = ask_signatures(site, 501)
+    coordinator = push_network.coordinator
+    alice = coordinator.nodes["Alice"]
+    set_rules(coordinator, ASK_POLICY)
+    flood = ask_signatures(coordinator, 501)
     while alice.sync_once(0):
         pass
-    assert stored(site) == digests(*flood[:500])
+    assert stored(coordinator) == digests(*flood[:500])
     assert (full_nodes(flood[499]), full_nodes(flood[500])) == (set(), {alice.identity.node_id})
-    key_gen = add_vault(site)
+    key_gen = add_vault(coordinator)
     alice.sync_once(0)
-    assert key_gen.digest in stored(site)
+    assert key_gen.digest in stored(coordinator)

@@ -17,19 +17,19 @@ from vaults.errors import ErrorCode, ServiceError
 pytestmark = pytest.mark.embedded
 
 
-def failed_request(site: SimulatedCoordinator, *blamed: int) -> TssRequest:
+def failed_request(coordinator: SimulatedCoordinator, *blamed: int) -> TssRequest:
     """A KeyGen whose first attempt timed out."""
-    ceremony = site.started()
-    supervisor.fail_ceremony(ceremony, actor=site.actor, reason="timed out", blamed=blamed)
+    ceremony = coordinator.started()
+    supervisor.fail_ceremony(ceremony, actor=coordinator.actor, reason="timed out", blamed=blamed)
     request = reload_request(ceremony.request)
     assert (request.state, request.retryable) == ("Failed", True)
     return request
 
 
-def retry_error(site: SimulatedCoordinator, request: TssRequest) -> str:
+def retry_error(coordinator: SimulatedCoordinator, request: TssRequest) -> str:
     version = reload_request(request).version
     with pytest.raises(ServiceError) as caught:
-        services.retry_request(actor=site.actor, request=request)
+        services.retry_request(actor=coordinator.actor, request=request)
     assert caught.value.code is ErrorCode.WRONG_STATE
     assert reload_request(request).version == version
     return caught.value.message

@@ -38,19 +38,19 @@ def vault(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithR
     made.close()
 
 
-def age(site: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
-    refresh_quickly(site)
-    change_policy_quickly(site, erase_grace=1000)
-    add_history(site, refreshes - 1, changes - 1)
+def age(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
+    refresh_quickly(coordinator)
+    change_policy_quickly(coordinator, erase_grace=1000)
+    add_history(coordinator, refreshes - 1, changes - 1)
 
 
-def join(site: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> TssRequest:
+def join(coordinator: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> TssRequest:
     """Add a node that pins another node's trust anchor with these changes, and return a request naming it."""
-    site.join(name)
-    pinned = replace(site.nodes["Alice"].anchor(str(site.vault.id)), **anchor)
-    site.nodes[name].pin_anchor(pinned, checked_how="test", pinned_by="tester")
-    holders = [HolderChoice(site.nodes[each].identity.node_id) for each in (*NAMES, name)]
-    return site.ask("Reshare", main_group(), holders=holders, threshold=2)
+    coordinator.join(name)
+    pinned = replace(coordinator.nodes["Alice"].anchor(str(coordinator.vault.id)), **anchor)
+    coordinator.nodes[name].pin_anchor(pinned, checked_how="test", pinned_by="tester")
+    holders = [HolderChoice(coordinator.nodes[each].identity.node_id) for each in (*NAMES, name)]
+    return coordinator.ask("Reshare", main_group(), holders=holders, threshold=2)
 
 
 def test_old_vault_is_shown_in_pages_and_only_once(
@@ -80,9 +80,11 @@ def test_old_vault_is_shown_in_pages_and_only_once(
     assert request.refusals.count() == 0
 
 
-def proof_pages(site: CoordinatorWithRealNodes, name: str, request: TssRequest) -> list[tuple[int, int]]:
+def proof_pages(
+    coordinator: CoordinatorWithRealNodes, name: str, request: TssRequest
+) -> list[tuple[int, int]]:
     """Return the number of certificates and governance changes in each response until the node approves."""
-    node, found = site.nodes[name], []
+    node, found = coordinator.nodes[name], []
     for _ in range(20):
         node.sync_once(0)
         answer = node.transport.answer
@@ -102,53 +104,53 @@ class Cost:
     seconds: float
 
 
-def cost_of_signing(site: CoordinatorWithRealNodes, times: int = 15) -> Cost:
+def cost_of_signing(coordinator: CoordinatorWithRealNodes, times: int = 15) -> Cost:
     """Measure signing. The first Sign after a change carries the new proofs and is not counted."""
     carried, seconds = [], []
     for _ in range(times + 1):
-        before, began = _carried(site), time.process_time()
-        site.succeed("Sign", batch=PAYMENT)
-        carried.append(_carried(site) - before)
+        before, began = _carried(coordinator), time.process_time()
+        coordinator.succeed("Sign", batch=PAYMENT)
+        carried.append(_carried(coordinator) - before)
         seconds.append(time.process_time() - began)
     return Cost(statistics.median(carried[1:]), statistics.median(seconds[1:]))
 
 
-def _carried(site: CoordinatorWithRealNodes) -> int:
-    return sum(node.transport.carried for node in site.nodes.values())
+def _carried(coordinator: CoordinatorWithRealNodes) -> int:
+    return sum(node.transport.carried for node in coordinator.nodes.values())
 
 
-def sign(site: CoordinatorWithRealNodes, *names: str) -> str:
+def sign(coordinator: CoordinatorWithRealNodes, *names: str) -> str:
     """Run a Sign in which only these nodes take part, and return its outcome."""
-    everybody, request = site.nodes, site.ask("Sign", batch=PAYMENT)
-    site.nodes = {name: everybody[name] for name in names}
+    everybody, request = coordinator.nodes, coordinator.ask("Sign", batch=PAYMENT)
+    coordinator.nodes = {name: everybody[name] for name in names}
     for _ in range(12):
-        site.step(request)
+        coordinator.step(request)
         if request.state not in OPEN_STATES:
             break
-    site.nodes = everybody
+    coordinator.nodes = everybody
     return request.state
 
 
-def back_up(site: CoordinatorWithRealNodes, name: str) -> Path:
-    path = site.folder / f"{name}.quorate"
-    backup_restore.create_backup(site.nodes[name], path, PASSWORD)
+def back_up(coordinator: CoordinatorWithRealNodes, name: str) -> Path:
+    path = coordinator.folder / f"{name}.quorate"
+    backup_restore.create_backup(coordinator.nodes[name], path, PASSWORD)
     return path
 
 
-def restore(site: CoordinatorWithRealNodes, name: str, path: Path) -> SignerNode:
+def restore(coordinator: CoordinatorWithRealNodes, name: str, path: Path) -> SignerNode:
     """Delete the node's folder and restore it from a backup."""
-    site.nodes[name].store.close()
-    (site.folder / name).rename(site.folder / f"{name}-lost")
-    store = open_store(site.folder / name)
+    coordinator.nodes[name].store.close()
+    (coordinator.folder / name).rename(coordinator.folder / f"{name}-lost")
+    store = open_store(coordinator.folder / name)
     backup_restore.restore_node(
         backup_restore.verify_backup(file_format.read(path), PASSWORD),
         store,
         SECRET,
-        site.folder / name,
+        coordinator.folder / name,
         CHEAP,
     ).resume_rules()
     store.close()
-    return site.open(name)
+    return coordinator.open(name)
 
 
 @pytest.mark.campaign

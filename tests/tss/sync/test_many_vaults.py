@@ -35,21 +35,21 @@ SIGN = SignBatch("ed25519", "none", (BatchItem(b"pay nobody"),))
 
 
 @pytest.fixture
-def site(db, template, tmp_path):
+def real_coordinator(db, template, tmp_path):
     made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
 
 
-def add_vaults(site, count):
+def add_vaults(real_coordinator, count):
     """Add synthetic vaults through other store objects than the nodes' own, as another process would."""
     with connection.cursor() as cursor:
-        holders = [(node, node.store.database) for node in site.nodes.values()]
-        return seed_vaults(cursor, holders, str(site.vault.pk), count)
+        holders = [(node, node.store.database) for node in real_coordinator.nodes.values()]
+        return seed_vaults(cursor, holders, str(real_coordinator.vault.pk), count)
 
 
-def main_group(site):
-    return Group.objects.get(vault=site.vault)
+def main_group(real_coordinator):
+    return Group.objects.get(vault=real_coordinator.vault)
 
 
 def settle(*nodes):
@@ -95,15 +95,15 @@ def rows_read():
         return Counter(dict(cursor.fetchall()))
 
 
-def measure_signature(site):
+def measure_signature(real_coordinator):
     """Return the cost of one signature, with periodic work: Alice's bytes and SQLite steps, and rows."""
-    alice, steps, group = site.nodes["Alice"], [], main_group(site)
+    alice, steps, group = real_coordinator.nodes["Alice"], [], main_group(real_coordinator)
     alice.setup_reporter.send_if_changed(alice.transport)
-    site.succeed("Sign", group, batch=SIGN)
+    real_coordinator.succeed("Sign", group, batch=SIGN)
     throttle.reset()
     carried, rows = alice.transport.carried, rows_read()
     alice.store.database._connection.set_progress_handler(lambda: steps.append(1), 1)
-    site.succeed("Sign", group, batch=SIGN)
+    real_coordinator.succeed("Sign", group, batch=SIGN)
     alice.setup_reporter.send_if_changed(alice.transport)
     alice.deliver()
     alice.store.database._connection.set_progress_handler(None, 1)
@@ -111,41 +111,44 @@ def measure_signature(site):
 
 
 @pytest.mark.story
-def test_a_signature_costs_the_same_with_hundreds_of_vaults(site):
+def test_a_signature_costs_the_same_with_hundreds_of_vaults(real_coordinator):
     drop_dead_index_entries()
     with connection.cursor() as cursor:
         # Postgres rightly reads a table of a few pages in full, which would hide the plans for large tables.
         cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL statement_timeout = 0")
-    settle(*site.nodes.values())
-    few_bytes, few_steps, few_rows = measure_signature(site)
-    *_, last = add_vaults(site, 600)
+    settle(*real_coordinator.nodes.values())
+    few_bytes, few_steps, few_rows = measure_signature(real_coordinator)
+    *_, last = add_vaults(real_coordinator, 600)
     analyse()
-    for node in site.nodes.values():
+    for node in real_coordinator.nodes.values():
         record_backup(node)
-    settle(*site.nodes.values())
-    assert all(copied_epochs(node) == node.store.shares.epochs() for node in site.nodes.values())
+    settle(*real_coordinator.nodes.values())
+    assert all(copied_epochs(node) == node.store.shares.epochs() for node in real_coordinator.nodes.values())
     assert ShareBackup.objects.count() == NodeEpoch.objects.filter(check_at=None).count() == 3 * 601
-    many_bytes, many_steps, many_rows = measure_signature(site)
+    many_bytes, many_steps, many_rows = measure_signature(real_coordinator)
     assert many_bytes < few_bytes + 600
     assert many_steps < few_steps + 600
     # Each node's settled rows leave dead index entries, which only the end of the transaction would hide.
     del many_rows["epoch_to_check"]
     assert {name: count for name, count in (many_rows - few_rows).items() if count >= 300} == {}
-    site.vault = Vault.objects.get(pk=last.manifest.vault_id)
-    site.succeed("Sign", main_group(site), batch=SIGN)
+    real_coordinator.vault = Vault.objects.get(pk=last.manifest.vault_id)
+    real_coordinator.succeed("Sign", main_group(real_coordinator), batch=SIGN)
 
 
 @pytest.mark.story
-def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(site):
+def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(real_coordinator):
     drop_dead_index_entries()
-    request, alice = site.ask("Sign", main_group(site), batch=SIGN), site.nodes["Alice"].identity.node_id
+    request, alice = (
+        real_coordinator.ask("Sign", main_group(real_coordinator), batch=SIGN),
+        real_coordinator.nodes["Alice"].identity.node_id,
+    )
     number, voter = "lpad(n::text, 32, '0')", request.voters.get(node=alice)
     copy_row("tss_tssrequest", request.pk, id=number, digest="lpad(n::text, 64, '0')")
     copy_row("tss_voter", voter.pk, request_id=number)
     TssRequest.objects.filter(pk__gt="0" * 29 + "600").update(created_at=timezone.now())
-    [other] = add_vaults(site, 1)
-    site.vault = Vault.objects.get(pk=other.manifest.vault_id)
-    youngest = site.ask("Sign", main_group(site), batch=SIGN)
+    [other] = add_vaults(real_coordinator, 1)
+    real_coordinator.vault = Vault.objects.get(pk=other.manifest.vault_id)
+    youngest = real_coordinator.ask("Sign", main_group(real_coordinator), batch=SIGN)
     analyse()
     known = frozenset(f"{n:064d}" for n in range(1, open_request_limits.MAX_OPEN_REQUESTS + 1))
     response = sync_response.build_sync_response(voter.node, sync_response.SyncCursor(known, {}, {}))
@@ -156,26 +159,28 @@ def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(site):
     )
     with connection.cursor() as cursor:
         cursor.execute("SET LOCAL enable_seqscan = off")
-    assert node_capacity.choose_requests(voter.node, known, oldest) == [(youngest.pk, site.vault.pk)]
+    assert node_capacity.choose_requests(voter.node, known, oldest) == [
+        (youngest.pk, real_coordinator.vault.pk)
+    ]
     assert max((rows_read() - before).values()) < MANY / 2
 
 
-def test_a_sync_lists_only_the_groups_that_another_process_has_changed(site):
-    alice = site.nodes["Alice"]
+def test_a_sync_lists_only_the_groups_that_another_process_has_changed(real_coordinator):
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
     bodies = record_syncs(alice)
-    added = add_vaults(site, 2)
+    added = add_vaults(real_coordinator, 2)
     settle(alice)
     assert [body["epochs"] for body in bodies] == [{each.manifest.group_id: 1 for each in added}, {}]
     assert copied_epochs(alice) == alice.store.shares.epochs()
 
 
 @pytest.mark.parametrize("arrives", [False, True])
-def test_the_copy_is_repaired_after_a_failed_request(site, monkeypatch, arrives):
+def test_the_copy_is_repaired_after_a_failed_request(real_coordinator, monkeypatch, arrives):
     monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
-    alice = site.nodes["Alice"]
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
-    add_vaults(site, 1)
+    add_vaults(real_coordinator, 1)
 
     def fail(body, wait_ms, sync=alice.transport.sync):
         if arrives:
@@ -185,34 +190,34 @@ def test_the_copy_is_repaired_after_a_failed_request(site, monkeypatch, arrives)
     with monkeypatch.context() as patch, pytest.raises(TransportError):  # noqa: PT012
         patch.setattr(alice.transport, "sync", fail)
         alice.sync_once(0)
-    alice.store.shares.retire(alice.store.shares.of_vault(str(site.vault.pk)), 2**50)
+    alice.store.shares.retire(alice.store.shares.of_vault(str(real_coordinator.vault.pk)), 2**50)
     settle(alice)
     assert len(alice.store.shares.epochs()) == 1
     assert copied_epochs(alice) == alice.store.shares.epochs()
 
 
-def test_d03_a_restored_database_asks_again_and_finds_that_it_is_behind(site):
-    alice = site.nodes["Alice"]
+def test_d03_a_restored_database_asks_again_and_finds_that_it_is_behind(real_coordinator):
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
     dump = transaction.savepoint()
-    site.succeed("Refresh", main_group(site))
+    real_coordinator.succeed("Refresh", main_group(real_coordinator))
     settle(alice)
     transaction.savepoint_rollback(dump)
     assert alice.sync_once(0)
-    assert alice.transport.answer.changes.epochs_wanted == (str(main_group(site).pk),)
+    assert alice.transport.answer.changes.epochs_wanted == (str(main_group(real_coordinator).pk),)
     alice.sync_once(0)
-    assert reported_epochs.list_nodes_ahead(site.vault.pk) == [alice.identity.node_id]
+    assert reported_epochs.list_nodes_ahead(real_coordinator.vault.pk) == [alice.identity.node_id]
 
 
-def test_n07_a_restored_node_is_asked_for_the_vaults_that_it_has_lost(site, tmp_path):
-    settle(site.nodes["Alice"])
-    shutil.copytree(site.folder / "Alice", tmp_path / "backup")
-    [lost] = add_vaults(site, 1)
-    settle(site.nodes["Alice"])
-    site.nodes["Alice"].store.close()
-    shutil.rmtree(site.folder / "Alice")
-    shutil.copytree(tmp_path / "backup", site.folder / "Alice")
-    alice = site.open("Alice")
+def test_n07_a_restored_node_is_asked_for_the_vaults_that_it_has_lost(real_coordinator, tmp_path):
+    settle(real_coordinator.nodes["Alice"])
+    shutil.copytree(real_coordinator.folder / "Alice", tmp_path / "backup")
+    [lost] = add_vaults(real_coordinator, 1)
+    settle(real_coordinator.nodes["Alice"])
+    real_coordinator.nodes["Alice"].store.close()
+    shutil.rmtree(real_coordinator.folder / "Alice")
+    shutil.copytree(tmp_path / "backup", real_coordinator.folder / "Alice")
+    alice = real_coordinator.open("Alice")
     alice.sync_once(0)
     alice.sync_once(0)
     assert alice.transport.answer.certificates == (lost.certificate.encode(),)
@@ -225,30 +230,30 @@ def test_n07_a_restored_node_is_asked_for_the_vaults_that_it_has_lost(site, tmp_
     assert alice.transport.answer.certificates
 
 
-def test_a_restarted_node_is_not_asked_again(site, monkeypatch):
+def test_a_restarted_node_is_not_asked_again(real_coordinator, monkeypatch):
     monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
-    add_vaults(site, 2)
-    settle(site.nodes["Alice"])
-    site.nodes["Alice"].store.close()
-    alice = site.open("Alice")
+    add_vaults(real_coordinator, 2)
+    settle(real_coordinator.nodes["Alice"])
+    real_coordinator.nodes["Alice"].store.close()
+    alice = real_coordinator.open("Alice")
     bodies = record_syncs(alice)
     settle(alice)
     assert [body["epochs"] for body in bodies] == [{}, {}]
 
 
-def test_n24_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(site):
-    settle(*site.nodes.values())
-    carol = site.nodes.pop("Carol")
-    holders = [HolderChoice(node.identity.node_id) for node in site.nodes.values()]
-    site.succeed("Reshare", main_group(site), holders=holders, threshold=2)
-    site.nodes["Carol"] = carol
+def test_n24_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_coordinator):
+    settle(*real_coordinator.nodes.values())
+    carol = real_coordinator.nodes.pop("Carol")
+    holders = [HolderChoice(node.identity.node_id) for node in real_coordinator.nodes.values()]
+    real_coordinator.succeed("Reshare", main_group(real_coordinator), holders=holders, threshold=2)
+    real_coordinator.nodes["Carol"] = carol
     carol.deliver()
     carol.sync_once(0)
     assert carol.transport.answer.certificates == (bytes(ShareSet.objects.get(active=True).certificate),)
 
 
-def test_a_node_reports_in_full_to_a_coordinator_that_refuses_changes(site):
-    alice = site.nodes["Alice"]
+def test_a_node_reports_in_full_to_a_coordinator_that_refuses_changes(real_coordinator):
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
     sync = alice.transport.sync
 
@@ -262,13 +267,13 @@ def test_a_node_reports_in_full_to_a_coordinator_that_refuses_changes(site):
     alice.deliver()
     alice.sync_once(0)
     assert ["changes" in body for body in bodies] == [True, False, False]
-    assert bodies[-1]["epochs"] == {str(main_group(site).pk): 1}
+    assert bodies[-1]["epochs"] == {str(main_group(real_coordinator).pk): 1}
 
 
-def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(site, monkeypatch):
+def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(real_coordinator, monkeypatch):
     monkeypatch.setattr(backup_records, "MAX_BACKED_UP", 2)
-    alice = site.nodes["Alice"]
-    add_vaults(site, 4)
+    alice = real_coordinator.nodes["Alice"]
+    add_vaults(real_coordinator, 4)
     settle(alice)
     record_backup(alice)
     bodies, dump = record_syncs(alice), transaction.savepoint()
@@ -283,8 +288,8 @@ def test_a_backup_is_reported_once_in_pages_and_again_to_a_restored_database(sit
 
 
 @pytest.mark.parametrize(("unknown", "reports"), [((), 1), (("ab" * 32,), 2)])
-def test_a_backup_with_an_unknown_set_is_asked_for_again_a_minute_later(site, unknown, reports):
-    alice = site.nodes["Alice"]
+def test_a_backup_with_an_unknown_set_is_asked_for_again_a_minute_later(real_coordinator, unknown, reports):
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
     record_backup(alice, *unknown)
     bodies = record_syncs(alice)
@@ -322,8 +327,8 @@ def signed_request(signer, body):
     return http_views.build_node_request(SYNC, headers, body)
 
 
-def test_a_difference_in_a_full_report_is_cleared_when_the_node_reports_changes_again(site):
-    alice = site.nodes["Alice"]
+def test_a_difference_in_a_full_report_is_cleared_when_the_node_reports_changes_again(real_coordinator):
+    alice = real_coordinator.nodes["Alice"]
     settle(alice)
     # An old copy of the node's store is started once, and then the current store again.
     alice.transport.sync(SyncOutbox().body(alice.store) | {"epochs": {}}, 0)

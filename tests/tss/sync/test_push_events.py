@@ -22,24 +22,30 @@ def states(*requests: TssRequest) -> list[str]:
 
 
 def test_several_signatures_are_made_by_pushed_events_alone(push_network: PushNetwork) -> None:
-    requests = [push_network.site.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(3)]
+    requests = [
+        push_network.coordinator.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(3)
+    ]
     push_network.deliver()
     assert states(*requests) == ["Succeeded"] * 3
     assert "" not in [event for _, event in push_network.old]
-    for node in push_network.site.nodes.values():
+    for node in push_network.coordinator.nodes.values():
         assert node.store.requests.open_digests() == []
         assert node.signing.rounds() == {}
 
 
 def test_pushed_events_that_arrive_late_change_nothing(push_network: PushNetwork) -> None:
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.deliver()
-    before = push_network.site.logs()
+    before = push_network.coordinator.logs()
     for node, event in (*push_network.old, *reversed(push_network.old)):
         node.handle_events([parse_pushed_event(event)])
     assert not push_network.waiting
-    assert push_network.site.logs() == before
-    assert [node.store.unsent.of_kind(REFUSAL) for node in push_network.site.nodes.values()] == [[], [], []]
+    assert push_network.coordinator.logs() == before
+    assert [node.store.unsent.of_kind(REFUSAL) for node in push_network.coordinator.nodes.values()] == [
+        [],
+        [],
+        [],
+    ]
     assert states(request) == ["Succeeded"]
 
 
@@ -47,7 +53,7 @@ def run_on_pushed_events(post):
     """Act as running nodes do, but without their periodic sync requests."""
     post.deliver()
     for _ in range(100):
-        asking = [node for node in post.site.nodes.values() if node.has_more]
+        asking = [node for node in post.coordinator.nodes.values() if node.has_more]
         if not asking:
             return
         for node in asking:
@@ -61,7 +67,9 @@ def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(push_netwo
     for module in (signing_sessions, sync_response):
         monkeypatch.setattr(module, "MAX_CEREMONIES", 4)
     monkeypatch.setattr(admission, "_MAX_STARTS_BY_EVENT", 2)
-    requests = [push_network.site.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(13)]
+    requests = [
+        push_network.coordinator.ask("Sign", batch=text_batch(f"payment {number}")) for number in range(13)
+    ]
     run_on_pushed_events(push_network)
     assert states(*requests) == ["Succeeded"] * 13
     assert Ceremony.objects.filter(request__in=requests).count() == 13
@@ -69,10 +77,10 @@ def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(push_netwo
 
 def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(push_network, monkeypatch):
     monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 4)
-    ids = [node.identity.node_id for node in push_network.site.nodes.values()]
-    alice, bob, _ = push_network.site.nodes.values()
+    ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
+    alice, bob, _ = push_network.coordinator.nodes.values()
     requests = [
-        push_network.site.ask("Sign", batch=text_batch(f"payment {n}"), source_node_ids=ids[:2])
+        push_network.coordinator.ask("Sign", batch=text_batch(f"payment {n}"), source_node_ids=ids[:2])
         for n in range(8)
     ]
     # The last first, so that the order of the rows is another.
@@ -87,9 +95,9 @@ def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(push_n
 
 
 def test_a_late_order_to_start_does_not_end_the_next_attempt(push_network):
-    ids = [node.identity.node_id for node in push_network.site.nodes.values()]
-    alice, bob, _ = push_network.site.nodes.values()
-    request = push_network.site.ask("Sign", batch=text_batch("payment"), source_node_ids=ids[:2])
+    ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
+    alice, bob, _ = push_network.coordinator.nodes.values()
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"), source_node_ids=ids[:2])
     for node in (alice, bob):
         node.handle_events(
             [parse_pushed_event(each) for each in push_network.waiting.pop(node.identity.node_id)]
@@ -110,15 +118,15 @@ def test_a_late_order_to_start_does_not_end_the_next_attempt(push_network):
 
 
 def test_lost_events_are_recovered_by_polling(push_network: PushNetwork) -> None:
-    request = push_network.site.ask("Sign", batch=text_batch("payment"))
+    request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.waiting.clear()
-    assert states(push_network.site.run(request)) == ["Succeeded"]
+    assert states(push_network.coordinator.run(request)) == ["Succeeded"]
 
 
 def test_who_has_something_to_prove_first_is_told_to_look(push_network: PushNetwork) -> None:
     """The policy change is a governance change that no node has verified yet."""
-    site = push_network.site
-    site.succeed("PolicyChange", policy={"erase_grace": 1000})
+    coordinator = push_network.coordinator
+    coordinator.succeed("PolicyChange", policy={"erase_grace": 1000})
     push_network.waiting.clear()
-    site.ask("Sign", batch=text_batch("payment"))
+    coordinator.ask("Sign", batch=text_batch("payment"))
     assert set(map(tuple, push_network.waiting.values())) == {("",)}

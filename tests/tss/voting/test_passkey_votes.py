@@ -38,9 +38,9 @@ from vaults.models import Node
 @pytest.fixture
 def coordinator(db: None) -> SimulatedCoordinator:
     """Holder A's votes need a passkey."""
-    site = cached_setup(SimulatedCoordinator.make)
-    site.signers[0].new_card("passkey", Authenticator())
-    return site
+    coordinator = cached_setup(SimulatedCoordinator.make)
+    coordinator.signers[0].new_card("passkey", Authenticator())
+    return coordinator
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ def keyed(coordinator: SimulatedCoordinator) -> SimulatedCoordinator:
 def vote_refusal(signer: SimulatedSigner, value: dict[str, Any]) -> str:
     """Return the error code for the vote, after checking that it was not stored."""
     before = Approval.objects.count()
-    code = refusal_code(ItemRefused, signer.hand_in_vote, value)
+    code = refusal_code(ItemRefused, signer.submit_vote, value)
     assert Approval.objects.count() == before
     return code
 
@@ -67,7 +67,7 @@ def test_an_approval_is_pushed_to_its_holders_node_and_wakes_no_other(coordinato
     request, alice, events = coordinator.request(), coordinator.signers[0], {}
     monkeypatch.setattr(pubsub, "publish", events.update)
     vote = alice.passkey_vote(request).to_json()
-    alice.hand_in_vote(vote)
+    alice.submit_vote(vote)
     assert [signer for signer in coordinator.signers if signer.node_id in events] == [alice]
     # Older nodes skip the vote in an event, and need `look` to fetch it.
     assert json.loads(events[alice.node_id]) == {"passkeys": [vote], "look": True}
@@ -122,13 +122,13 @@ def test_r9_the_vote_of_a_ceremony_with_a_passkey_succeeds(coordinator: Simulate
 def test_p01_p18_the_same_vote_again_changes_nothing(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     vote = alice.passkey_vote(request)
-    alice.hand_in_vote(vote.to_json())
+    alice.submit_vote(vote.to_json())
     version = reload_request(request).version
     # The same decision, signed again: other bytes, no other vote.
     again = alice.passkey_vote(request)
     assert again != vote
     for value in (vote, again):
-        alice.hand_in_vote(value.to_json())
+        alice.submit_vote(value.to_json())
     assert reload_request(request).version == version
     assert Approval.objects.count() == 1
 
@@ -236,9 +236,9 @@ def test_p11_a_passkey_that_was_taken_off_the_card_counts_no_more(keyed: Simulat
     assert parse_manifest(keyed.group.manifest).card_of(alice.node_id) == alice.card
 
 
-def _signing(site: SimulatedCoordinator) -> dict[str, Any]:
-    group = site.new_group(type="SigningGroup", signers=site.join("Dora", "Emil"))
-    return {"group": group, "source_group_id": str(site.group.id)}
+def _signing(coordinator: SimulatedCoordinator) -> dict[str, Any]:
+    group = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Emil"))
+    return {"group": group, "source_group_id": str(coordinator.group.id)}
 
 
 def test_p12_a_changed_card_ends_the_requests_that_list_the_old_one(
@@ -314,8 +314,8 @@ def test_r7_a_card_only_gets_newer(coordinator: SimulatedCoordinator) -> None:
 
 @pytest.mark.django_db(transaction=True)
 def test_a_card_comes_with_a_sync_call(transactional_db: None) -> None:
-    site = SimulatedCoordinator.make()
-    bob = site.signers[1]
+    coordinator = SimulatedCoordinator.make()
+    bob = coordinator.signers[1]
     bob.version, bob.method, bob.passkey = 2, "both", Authenticator()
     assert non_empty_fields(sync(bob, cards=[bob.card.to_json()])) == {}
     row = Node.objects.get(pk=bob.node_id)

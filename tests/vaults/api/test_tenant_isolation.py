@@ -158,7 +158,7 @@ NAMED: dict[tuple[str, str], Callable[[Ids, Ids], Any]] = {
     (f"POST {REPLACE}", "new_tss_node_id"): lambda own, named: {"new_tss_node_id": named["spare_node_id"]},
 }
 # Only of a group that has a key: tests/tss/builders/test_reshare_requests.py; by the source group's own
-# roster; and whoever brings or gets a private key, who may be no node of this site.
+# roster; and whoever brings or gets a private key, who may be no node of this coordinator.
 OTHERWISE = {
     ("POST /vaults/{vault_id}/requests", "holders[].tss_node_id"),
     ("POST /vaults/{vault_id}/requests", "source_node_ids"),

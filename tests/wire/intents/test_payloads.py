@@ -78,9 +78,9 @@ def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
 def test_r34_nobody_shows_one_thing_and_has_another_signed(
     field: str, changed: Callable[[SignBatch], SignBatch]
 ) -> None:
-    spoilt = changed(batch(PERMIT, PAYMENT))
+    corrupted = changed(batch(PERMIT, PAYMENT))
     with pytest.raises(WireError) as refused:
-        Intent.parse(make_sign_intent(spoilt).encode())
+        Intent.parse(make_sign_intent(corrupted).encode())
     assert refused.value.field == f"intent.{field}"
 
 

@@ -28,11 +28,11 @@ def payee(name, number, chain="chain 1"):
 class Pages:
     """The address book's pages of one vault, as one member uses them without JavaScript."""
 
-    def __init__(self, browser, site):
-        self.browser, self.site, self.html = browser, site, ""
+    def __init__(self, browser, coordinator):
+        self.browser, self.coordinator, self.html = browser, coordinator, ""
 
     def visit(self, name, data=None, *, status=200, **query):
-        url = reverse(f"desk:{name}", args=[self.site.vault.id])
+        url = reverse(f"desk:{name}", args=[self.coordinator.vault.id])
         send = self.browser.get if data is None else self.browser.post
         response = send(f"{url}?{urlencode(query)}", data, follow=True)
         self.html = response.content.decode()

@@ -19,10 +19,10 @@ pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monkeypatch):
-    site = SimulatedCoordinator.with_key()
+    coordinator = SimulatedCoordinator.with_key()
     payees = [payee("Payroll", 1), payee("Landlord", 2), payee("Landlord", 2, "chain 8453")]
-    overwrite_policy(site, book={"payees": payees, "tokens": []})
-    create_member(site, "olga", "operator")
+    overwrite_policy(coordinator, book={"payees": payees, "tokens": []})
+    create_member(coordinator, "olga", "operator")
     session = browser_of("olga").cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
@@ -35,7 +35,7 @@ def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monke
             page.wait_for_load_state()
 
         at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
-        at.open(reverse("desk:book", args=[site.vault.id]))
+        at.open(reverse("desk:book", args=[coordinator.vault.id]))
         click("link", "Add recipient")
         page.get_by_label("Name").fill("Acme Ltd")
         page.locator("select[name=chain]").select_option(label="Sepolia")
@@ -74,7 +74,7 @@ def test_the_address_book_is_edited_and_sent_to_the_vote(transactional_db, monke
             page.get_by_label("Approvals").fill("3")
             click("button", "Save to draft")
         at.keep_all("book-tiers")
-        overwrite_policy(site, book={"payees": [payee("Payroll", 5), *payees[1:]], "tokens": []})
+        overwrite_policy(coordinator, book={"payees": [payee("Payroll", 5), *payees[1:]], "tokens": []})
         click("link", "Review draft")
         at.keep_all("book-draft")
         click("button", "Keep the current version")

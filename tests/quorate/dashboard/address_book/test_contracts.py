@@ -54,9 +54,9 @@ def test_a_contract_and_its_descriptor_are_removed(pages):
         "book_contract", ROUTER | {"remove_descriptor": "on"}, row=pages.row_id("Router", "contracts")
     )
     assert not pages.submit().book.contracts[0].descriptor
-    pages.site.vault.policy = pages.request.new_policy
-    pages.site.vault.save(update_fields=["policy"])
-    pages.site.vault.tss_requests.filter(type="PolicyChange").update(state="Cancelled")
+    pages.coordinator.vault.policy = pages.request.new_policy
+    pages.coordinator.vault.save(update_fields=["policy"])
+    pages.coordinator.vault.tss_requests.filter(type="PolicyChange").update(state="Cancelled")
     pages.remove("Router", "contracts")
     assert pages.submit().book.contracts == ()
 

@@ -31,9 +31,9 @@ FILE = json.dumps(document(SIGNATURE, [AMOUNT, DEADLINE], intent="Swap")).encode
 
 
 def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, template, tmp_path, monkeypatch):
-    site = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    site.succeed("PolicyChange", policy={"book": BOOK.to_json()})
-    create_member(site, "olga", "operator")
+    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    coordinator.succeed("PolicyChange", policy={"book": BOOK.to_json()})
+    create_member(coordinator, "olga", "operator")
     session = browser_of("olga").cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
@@ -47,8 +47,8 @@ def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, templat
 
         def open_on_node(request):
             """Open the page that Alice's node renders, with its own style sheet."""
-            path = f"/request/{record_on(site, 'Alice', request).digest}"
-            html = RequestPages(site.nodes["Alice"], PageRenderer()).respond("GET", path, {}).text
+            path = f"/request/{record_on(coordinator, 'Alice', request).digest}"
+            html = RequestPages(coordinator.nodes["Alice"], PageRenderer()).respond("GET", path, {}).text
             page.route(f"{origin}{path}", lambda route: route.fulfill(body=html, content_type="text/html"))
             at.open(path)
 
@@ -56,7 +56,7 @@ def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, templat
             file = settings.BASE_DIR / "signers" / "web" / "static" / name
             page.route(f"{origin}/{name}", lambda route, _, file=file: route.fulfill(path=file))
         at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
-        at.open(reverse("desk:book", args=[site.vault.id]) + "?table=contracts")
+        at.open(reverse("desk:book", args=[coordinator.vault.id]) + "?table=contracts")
         click("link", "Add contract")
         page.get_by_label("Name").fill("Router")
         page.locator("select[name=chain]").select_option(label="Ethereum")
@@ -78,10 +78,12 @@ def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, templat
         open_on_node(change)
         page.get_by_text("What approvers will read").click()
         at.keep_all("contract-change-node")
-        assert site.run(change).state == "Succeeded"
+        assert coordinator.run(change).state == "Succeeded"
 
-        (site.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
-        request = site.ask("Sign", current_main_group(site), batch=evm_batch(call(swap_data(THIEF))))
+        (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
+        request = coordinator.ask(
+            "Sign", current_main_group(coordinator), batch=evm_batch(call(swap_data(THIEF)))
+        )
         for name in ("contract-call", "contract-call-node"):
             if name.endswith("node"):
                 open_on_node(request)
@@ -91,4 +93,4 @@ def test_a_descriptor_is_imported_and_describes_a_call(transactional_db, templat
                 expect(page.get_by_text(text).first).to_be_visible()
             page.get_by_text("All arguments", exact=True).click()
             at.keep_all(name)
-    site.close()
+    coordinator.close()

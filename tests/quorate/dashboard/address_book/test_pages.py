@@ -40,7 +40,7 @@ def entries(*payees):
 
 
 def change_meanwhile(pages, *payees):
-    overwrite_policy(pages.site, book={"payees": list(payees), "tokens": []})
+    overwrite_policy(pages.coordinator, book={"payees": list(payees), "tokens": []})
 
 
 def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pages, ada):
@@ -48,7 +48,7 @@ def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pag
     pages.add("Acme", 3, "chain 11155111")
     assert f"was {address(1)}" in pages.edit("payroll", "payroll", 4)
     assert "Your draft has 4 changes" in pages.remove("rent")
-    assert "Acme" not in Pages(ada, pages.site).visit("book")
+    assert "Acme" not in Pages(ada, pages.coordinator).visit("book")
     pages.visit("book_presets", {"presets": ["USDC-1"]})
     pages.paste("20000, usdc, 3\n0.50, eth, 3", "tiers")
     version = pages.version()
@@ -62,12 +62,14 @@ def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pag
     assert "already submitted" in pages.visit("book_draft", {"version": version, "act": "send"})
     # A simultaneous submission passes the view's check, and then waits for the lock in the service.
     member = Member.objects.get(name="olga")
-    assert drafts.submit_draft(pages.site.vault, member, version=version, description="") == pages.request
+    assert (
+        drafts.submit_draft(pages.coordinator.vault, member, version=version, description="") == pages.request
+    )
     assert TssRequest.objects.filter(type="PolicyChange").count() == 1
     waiting = pages.visit("book")
     assert "is waiting for approval" in waiting
     assert "Acme" not in waiting
-    pages.site.start_job(pages.site.approve(pages.request))
+    pages.coordinator.start_job(pages.coordinator.approve(pages.request))
     assert "Acme" in pages.visit("book")
     assert "Your draft" not in pages.text
 
@@ -81,7 +83,7 @@ def test_a_draft_keeps_what_somebody_else_changed_meanwhile(pages):
     assert "has changed since you opened the page" in text
     with pytest.raises(ServiceError, match="has changed since you opened the page"):
         drafts.submit_draft(
-            pages.site.vault, Member.objects.get(name="olga"), version=outdated, description=""
+            pages.coordinator.vault, Member.objects.get(name="olga"), version=outdated, description=""
         )
     assert recipients(pages.submit()) == entries(
         payee("payroll", 5), payee("Initech", 6), payee("Globex", 7), payee("Acme", 3)
@@ -113,7 +115,7 @@ def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
     pages.add("Acme", 3)
     assert "Your draft has 1 change." in pages.visit("book", {"undo": pages.value("undo", "rent")})
     first = pages.submit()
-    cancel_request(actor=pages.site.actor, request=pages.request)
+    cancel_request(actor=pages.coordinator.actor, request=pages.request)
     assert "ended without effect" in pages.visit("book")
     pages.visit("book_draft", {"restore": pages.value("restore")})
     assert pages.submit() == first
@@ -124,7 +126,7 @@ def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
 def test_requesting_an_old_change_again_does_not_undo_a_later_change(pages):
     pages.add("Acme", 3)
     pages.submit()
-    cancel_request(actor=pages.site.actor, request=pages.request)
+    cancel_request(actor=pages.coordinator.actor, request=pages.request)
     change_meanwhile(pages, payee("payroll", 5))
     response = pages.browser.post(reverse("desk:again", args=[pages.request.id]))
     assert "would undo that change" in response.content.decode()
@@ -176,14 +178,14 @@ def test_a_vault_without_a_key_needs_no_vote(coordinator, olga):
 
 
 def test_a_reader_sees_the_tables_but_cannot_edit_them(pages, ann):
-    row_id, reader = pages.row_id("rent"), Pages(ann, pages.site)
+    row_id, reader = pages.row_id("rent"), Pages(ann, pages.coordinator)
     assert address(2) in reader.visit("book")
     assert "Remove" not in reader.text
     reader.visit("book", {"remove": row_id}, status=403)
 
 
 def test_an_export_imports_again_and_a_faulty_file_imports_nothing(pages):
-    exported = b"".join(pages.browser.get(reverse("desk:book_export", args=[pages.site.vault.id])))
+    exported = b"".join(pages.browser.get(reverse("desk:book_export", args=[pages.coordinator.vault.id])))
     upload = {"file": SimpleUploadedFile("recipients.csv", exported), "mode": "replace"}
     assert "nothing changed" in pages.visit("book_import", upload)
     text = pages.paste(f"name;network;address\nAcme;Base;{address(3)}\nGlobex;Base;0x12", status=400)
@@ -217,7 +219,7 @@ def test_an_outdated_policy_form_does_not_put_old_settings_back(pages):
         "request_lifetime": 5,
         "erase_grace": 1,
     }
-    overwrite_policy(pages.site, required_approvals=3)
+    overwrite_policy(pages.coordinator, required_approvals=3)
     assert "has changed since you opened the form" in pages.visit("rules", form | {"act": "send"})
     assert not TssRequest.objects.filter(type="PolicyChange").exists()
 
@@ -238,7 +240,7 @@ def test_5000_recipients_are_imported_paged_and_searched_with_constant_queries(p
     assert count_queries() == few
     assert "a vault can have 5,000 recipients" in pages.add("Globex", 4, status=400)
     assert len(pages.submit().book.payees) == 5000
-    pages.site.start_job(pages.site.approve(pages.request))
+    pages.coordinator.start_job(pages.coordinator.approve(pages.request))
     assert "Supplier 4996" in pages.visit("book", page=100)
     assert pages.html.count('<th scope="row">') == 50
     for query in (f"base:{address(1234).lower()}\u200b", "BASE supplier 1234"):
@@ -249,8 +251,8 @@ def test_5000_recipients_are_imported_paged_and_searched_with_constant_queries(p
 def attach(pages, recipients):
     """Put an address book into force that the policy names by its hash."""
     book = AddressBook(recipients)
-    policies.store_attachments(pages.site.vault, [book.encode().decode()])
-    overwrite_policy(pages.site, book={"hash": book.hash.hex()})
+    policies.store_attachments(pages.coordinator.vault, [book.encode().decode()])
+    overwrite_policy(pages.coordinator, book={"hash": book.hash.hex()})
 
 
 @pytest.mark.slow
@@ -260,7 +262,7 @@ def test_the_pages_of_an_attached_book_of_5000_recipients_need_constant_queries(
         pages.visit("book")  # A process reads an attachment once.
         with CaptureQueriesContext(connection) as queries:
             for name in ("book_draft", "book_entry", "book_import", "book_presets", "book_export"):
-                response = pages.browser.get(reverse(f"desk:{name}", args=[pages.site.vault.id]))
+                response = pages.browser.get(reverse(f"desk:{name}", args=[pages.coordinator.vault.id]))
                 assert (response.status_code, bool(b"".join(response))) == (200, True)
             pages.visit("book", q="supplier")
             pages.visit("book", page=100)
@@ -294,9 +296,9 @@ def test_the_request_page_leads_to_every_change_of_the_address_book(pages):
 
 def test_the_payments_export_reports_a_request_whose_address_book_is_lost(pages):
     attach(pages, many_recipients(101))
-    vault = Vault.objects.get(pk=pages.site.vault.pk)
+    vault = Vault.objects.get(pk=pages.coordinator.vault.pk)
     batch = evm_batch(evm_transaction(PAYEE, value=1))
-    create_request(RequestParams(actor=pages.site.actor, vault=vault, type="Sign", batch=batch))
+    create_request(RequestParams(actor=pages.coordinator.actor, vault=vault, type="Sign", batch=batch))
     lost = json.loads(vault.policy) | {"book": {"hash": "00" * 32}}
     TssRequest.objects.filter(type="Sign").update(policy=canonical_bytes(lost).decode())
     response = pages.browser.get(reverse("desk:payments", args=[vault.organisation_id]))

@@ -29,12 +29,12 @@ from vaults.models import Member, Vault
 __all__ = ["pipeline"]
 
 
-def open_log(browser, site, name="log", **query):
-    return browser.get(reverse(f"desk:{name}", args=[site.organisation.id]), query)
+def open_log(browser, coordinator, name="log", **query):
+    return browser.get(reverse(f"desk:{name}", args=[coordinator.organisation.id]), query)
 
 
-def sentences(browser, site, **query):
-    response = open_log(browser, site, **query)
+def sentences(browser, coordinator, **query):
+    response = open_log(browser, coordinator, **query)
     assert response.status_code == 200
     return [unescape(strip_tags(each)) for each in re.findall(r'"q-event">(.*?)</p>', response.text)]
 
@@ -122,19 +122,21 @@ def test_the_filters_select_a_person_and_days_also_in_the_export(coordinator, ad
 @pytest.mark.embedded
 @pytest.mark.paired
 def test_the_vault_filter_includes_requests_groups_and_transfers(pipeline):
-    site = pipeline.coordinator
-    create_member(site, "ada", "admin")
+    coordinator = pipeline.coordinator
+    create_member(coordinator, "ada", "admin")
     ada = recently_logged_in("ada")
     pipeline.create(amount="2")
-    other = Vault.objects.create(organisation=site.organisation, name="Other", type=site.vault.type)
+    other = Vault.objects.create(
+        organisation=coordinator.organisation, name="Other", type=coordinator.vault.type
+    )
     rename(SYSTEM, other, "Spare")
-    ceremony = site.vault.ceremonies.first()
-    SYSTEM.record_audit_event("share_set.erased", f"ceremony:{ceremony.pk}", {}, site.organisation.pk)
-    assert sentences(ada, site, vault=other.pk) == [
+    ceremony = coordinator.vault.ceremonies.first()
+    SYSTEM.record_audit_event("share_set.erased", f"ceremony:{ceremony.pk}", {}, coordinator.organisation.pk)
+    assert sentences(ada, coordinator, vault=other.pk) == [
         "Quorate renamed the vault Spare from “Other” to “Spare”."
     ]
-    shown = sentences(ada, site, vault=site.vault.pk)
-    assert shown == [each for each in sentences(ada, site) if f" {site.vault.name}" in each]
+    shown = sentences(ada, coordinator, vault=coordinator.vault.pk)
+    assert shown == [each for each in sentences(ada, coordinator) if f" {coordinator.vault.name}" in each]
     for words in (
         f"the transfer of 2 ETH to {RECIPIENT}",
         "requested “Pay 2 ETH",

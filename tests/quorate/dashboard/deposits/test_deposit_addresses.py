@@ -17,8 +17,8 @@ from verifier.quorate_verify import verify
 from wire.address_list import AddressQuery
 
 
-def page(browser: Browser, site: SimulatedCoordinator, query: str = "") -> str:
-    answer = browser.get(reverse("admin:vault_receive", args=[site.vault.pk]) + query)
+def page(browser: Browser, coordinator: SimulatedCoordinator, query: str = "") -> str:
+    answer = browser.get(reverse("admin:vault_receive", args=[coordinator.vault.pk]) + query)
     assert answer.status_code == 200
     return unescape(answer.content.decode())
 

@@ -16,29 +16,29 @@ from vaults.models import ApiKey, Member
 from wire.signing.transfer_request import EvmCall, FeeChoice
 
 
-def urls_of_forms(site: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
+def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
     """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
     request.
     """
     endpoint = WebhookEndpoint.objects.create(
-        organisation_id=site.organisation.id,
+        organisation_id=coordinator.organisation.id,
         url="https://a.example/",
         subscribed_events=["mpc_vaults.created"],
     )
     order = TransferOrder(EvmCall(b"\1" * 20, 1, b""), nonce=0, fees=FeeChoice(max_fee_per_gas=10**10))
-    prepared = prepare_transfers(site.vault, 1, find_sender(site.vault, None), [order])
-    (transfer,) = create_transfers(prepared, actor=site.actor)
+    prepared = prepare_transfers(coordinator.vault, 1, find_sender(coordinator.vault, None), [order])
+    (transfer,) = create_transfers(prepared, actor=coordinator.actor)
     things = {
         "transfer_id": transfer.pk,
-        "organisation_id": site.organisation.id,
-        "vault_id": site.vault.id,
-        "group_id": site.group.id,
+        "organisation_id": coordinator.organisation.id,
+        "vault_id": coordinator.vault.id,
+        "group_id": coordinator.group.id,
         "request_id": request.id,
         "member_id": Member.objects.get(name="ann").id,
-        "tss_node_id": site.signers[1].node_id,
+        "tss_node_id": coordinator.signers[1].node_id,
         "key_id": ApiKey.objects.first().id,  # type: ignore[union-attr]
         "endpoint_id": endpoint.id,
-        "tool_id": create_key(actor=site.actor, vault=site.vault, name="cast").key.id,
+        "tool_id": create_key(actor=coordinator.actor, vault=coordinator.vault, name="cast").key.id,
     }
     paths = [each for each in form_urls.urlpatterns if isinstance(each, URLPattern)]
     return {

@@ -132,11 +132,11 @@ def test_no_awkward_value_ends_in_a_server_error(keyed, ada):
     assert {"to", "amount", "file", "text", "email", "threshold"} <= {name for _, name in tried}
 
 
-def urls_of_pages(site, request):
+def urls_of_pages(coordinator, request):
     """Return the pages that have search or filter forms."""
     of_vault = ("vault", "transfers", "vault_receive", "vault_holders", "vault_policy", "vault_recovery")
     return [
         *(reverse(f"admin:{name}") for name in ("index", "inbox", "requests", "vaults", "nodes")),
-        *(reverse(f"admin:{name}", args=[site.vault.id]) for name in of_vault),
+        *(reverse(f"admin:{name}", args=[coordinator.vault.id]) for name in of_vault),
         reverse("admin:request", args=[request.id]),
     ]

@@ -34,12 +34,12 @@ _DEFAULT_RULES = Path(local_policy.__file__).with_name("policy.example.toml")
 class Person:
     """A holder who is logged in to the console and to their node's page."""
 
-    def __init__(self, site, name):
-        site.join(name, pinned=False)
-        (site.folder / name / "policy.toml").write_text(_DEFAULT_RULES.read_text())
-        self.name, self.node = name, site.nodes[name]
+    def __init__(self, coordinator, name):
+        coordinator.join(name, pinned=False)
+        (coordinator.folder / name / "policy.toml").write_text(_DEFAULT_RULES.read_text())
+        self.name, self.node = name, coordinator.nodes[name]
         self.node_id = self.node.identity.node_id
-        Node.objects.filter(pk=self.node_id).update(owner=add_member(site, name, "approver"))
+        Node.objects.filter(pk=self.node_id).update(owner=add_member(coordinator, name, "approver"))
         self.console = browser_of(name)
         self._app, self._cookie = PageApp(self.node, (_ORIGIN,)), ""
         login = self._send("POST", "/open", {"code": self._app.access_code})
@@ -68,13 +68,15 @@ class Person:
                     assert answer.status == 303, answer.text
 
 
-def add_member(site, name, role):
+def add_member(coordinator, name, role):
     user = User.objects.create(username=name)
-    return vaults.add_member(actor=SYSTEM, organisation=site.organisation, user=user, role=role, name=name)
+    return vaults.add_member(
+        actor=SYSTEM, organisation=coordinator.organisation, user=user, role=role, name=name
+    )
 
 
 @pytest.fixture
-def site(tmp_path, monkeypatch):
+def coordinator(tmp_path, monkeypatch):
     """An organisation without nodes. The requests of the nodes' pages reach the coordinator without HTTP."""
 
     def call(transport, path, body, wait_s):
@@ -90,28 +92,28 @@ def site(tmp_path, monkeypatch):
         yield made
 
 
-def complete(site, request, people, problems):
+def complete(coordinator, request, people, problems):
     """Check the problems that the progress view reports, and let everybody follow it until the success."""
     for _ in range(3):
-        site.step(request)
+        coordinator.step(request)
     tasks = tasks_by_holder(progress_html(people[0].console, request))
     assert {name: re.findall(r'q-tag-warn">(.*?)<', html) for name, html in tasks.items()} == problems
     for person in people:
         person.follow_tasks(request)
-    assert site.run(request).state == "Succeeded", site.logs()
+    assert coordinator.run(request).state == "Succeeded", coordinator.logs()
     assert set(step_states(progress_html(people[0].console, request))) == {"done"}
 
 
-def test_a_key_is_created_and_a_lost_holder_is_replaced_on_web_pages(site):
-    alice, bob, carol = people = [Person(site, name) for name in ("Alice", "Bob", "Carol")]
-    add_member(site, "olga", "operator")
+def test_a_key_is_created_and_a_lost_holder_is_replaced_on_web_pages(coordinator):
+    alice, bob, carol = people = [Person(coordinator, name) for name in ("Alice", "Bob", "Carol")]
+    add_member(coordinator, "olga", "operator")
     olga, unpinned = browser_of("olga"), ["fingerprints not compared"]
     form = {"name": "Payroll", "key_share_holders": [each.node_id for each in people], "threshold": 2}
-    request = preview_and_submit(olga, "new_vault", site.organisation.id, **form)
-    complete(site, request, people, {"Alice": unpinned, "Bob": unpinned, "Carol": unpinned})
+    request = preview_and_submit(olga, "new_vault", coordinator.organisation.id, **form)
+    complete(coordinator, request, people, {"Alice": unpinned, "Bob": unpinned, "Carol": unpinned})
 
-    site.nodes.pop("Bob").store.close()
-    dave, replace = Person(site, "Dave"), reverse("desk:replace", args=[bob.node_id])
+    coordinator.nodes.pop("Bob").store.close()
+    dave, replace = Person(coordinator, "Dave"), reverse("desk:replace", args=[bob.node_id])
     (choice,) = re.findall(r'name="new_tss_node_id" value="(\w+)"', response_text(olga.get(replace)))
     page = response_text(olga.post(replace, {"new_tss_node_id": choice}, follow=True))
     reshare = re.search(r'href="([^"]+)">Change holders<', page)[1]
@@ -119,6 +121,6 @@ def test_a_key_is_created_and_a_lost_holder_is_replaced_on_web_pages(site):
     ids = request.vault_id, request.target_group_id
     request = preview_and_submit(olga, "reshare", *ids, key_share_holders=checked, threshold=2)
     problems = {"Alice": unpinned, "Carol": unpinned, "Dave": ["has not joined the vault"]}
-    complete(site, request, [alice, carol, dave], problems)
+    complete(coordinator, request, [alice, carol, dave], problems)
     assert set(Holder.objects.values_list("node__name", flat=True)) == {"Alice", "Carol", "Dave"}
     assert "nothing to replace" in response_text(olga.get(replace))

@@ -40,13 +40,13 @@ def test_each_role_has_its_own_first_steps(coordinator):
 
 @pytest.mark.django_db
 def test_the_checklist_follows_a_real_node(tmp_path):
-    site = CoordinatorWithRealNodes(tmp_path)
+    coordinator = CoordinatorWithRealNodes(tmp_path)
     try:
-        site.join("Alice")
-        site.join("Bob", pinned=False)
-        node = site.nodes["Alice"]
+        coordinator.join("Alice")
+        coordinator.join("Bob", pinned=False)
+        node = coordinator.nodes["Alice"]
         row = Node.objects.get(pk=node.identity.node_id)
-        vaults.assign_node_owner(actor=SYSTEM, node=row, owner=create_member(site, "ann", "approver"))
+        vaults.assign_node_owner(actor=SYSTEM, node=row, owner=create_member(coordinator, "ann", "approver"))
         ann = browser_of("ann")
 
         def reported_states():
@@ -64,7 +64,7 @@ def test_the_checklist_follows_a_real_node(tmp_path):
             "/account/passkeys",
         ):
             assert f'href="{url}"' in page
-        site.pin("Alice", "Bob")
+        coordinator.pin("Alice", "Bob")
         assert reported_states() == ["Done", "To do"]
         node.notifier.address = "https://127.0.0.1/secret-topic"
         assert reported_states() == ["Done", "Done"]
@@ -72,7 +72,7 @@ def test_the_checklist_follows_a_real_node(tmp_path):
         Node.objects.filter(pk=row.pk).update(software="0.1.0")
         assert reported_states() == ["Unknown", "Unknown"]
     finally:
-        site.close()
+        coordinator.close()
 
 
 def test_the_inbox_shows_the_checklist_while_a_step_is_open(keyed, ann):

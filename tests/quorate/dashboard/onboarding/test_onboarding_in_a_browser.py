@@ -24,9 +24,9 @@ _PATIENCE_MS = 60_000
 
 @pytest.mark.django_db(transaction=True)
 def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(settings, monkeypatch):
-    site = SimulatedCoordinator.with_key()
-    request = request_signature(site, usdc_transfer())
-    create_member(site, "ada", "admin")
+    coordinator = SimulatedCoordinator.with_key()
+    request = request_signature(coordinator, usdc_transfer())
+    create_member(coordinator, "ada", "admin")
     session = recently_logged_in("ada").cookies[django_settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
@@ -41,7 +41,7 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         smtp.configure(settings)
         settings.QUORATE = settings.QUORATE | {"SITE_URL": origin}
         admin.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
-        admin.open(reverse("desk:invite", args=[site.organisation.id]))
+        admin.open(reverse("desk:invite", args=[coordinator.organisation.id]))
         for label, value in (("Name:", "Ben"), ("Username:", "ben"), ("E-mail:", "ben@example.com")):
             admin.page.get_by_label(label, exact=True).fill(value)
         admin.page.get_by_role("button", name="Invite").click()
@@ -63,14 +63,14 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         expect(page.get_by_role("heading", name="0 of 5 steps done")).to_be_visible(timeout=_PATIENCE_MS)
 
         # The open page follows the node without a reload.
-        own = site.signers[0]
+        own = coordinator.signers[0]
         commit(lambda: assign_nodes(Member.objects.get(name="Ben"), own))
-        commit(lambda: report(own, [site.signers[1].node_id]))
+        commit(lambda: report(own, [coordinator.signers[1].node_id]))
         expect(page.get_by_role("link", name="Pair with the other holders")).to_be_visible(
             timeout=_PATIENCE_MS
         )
         ben.keep_all("onboarding-checklist")
-        ben.open(reverse("admin:vault", args=[site.vault.id]))
+        ben.open(reverse("admin:vault", args=[coordinator.vault.id]))
         ben.keep_all("onboarding-vault")
         ben.open(reverse("admin:request", args=[request.id]))
         expect(page.get_by_role("link", name="Link a passkey")).to_be_visible()

@@ -32,9 +32,9 @@ from vaults.models import Group, Holder, HolderStatus, Member, Node, Vault
 ADDRESSES = ("ben@example.com", "cleo@example.com", "dan@example.com")
 
 
-def submit(admin, site, **changes):
+def submit(admin, coordinator, **changes):
     form = {"name": "Payroll", "holders": "\r\n".join(ADDRESSES), "threshold": 2, "network": "chain 8453"}
-    return admin.post(reverse("desk:set_up_vault", args=[site.organisation.id]), form | changes)
+    return admin.post(reverse("desk:set_up_vault", args=[coordinator.organisation.id]), form | changes)
 
 
 def shown_links(response):
@@ -278,9 +278,9 @@ def test_older_nodes_get_their_key_by_a_manual_request(coordinator, ada):
 @pytest.mark.slow
 @pytest.mark.django_db(transaction=True)
 def test_concurrent_workers_create_one_group_and_one_request():
-    site = SimulatedCoordinator.make()
-    create_member(site, "ada", "admin")
-    signers = [join(link) for link in shown_links(submit(recently_logged_in("ada"), site))]
+    coordinator = SimulatedCoordinator.make()
+    create_member(coordinator, "ada", "admin")
+    signers = [join(link) for link in shown_links(submit(recently_logged_in("ada"), coordinator))]
     with racers(3) as workers:
         workers.race(*[key_plans.advance_plans] * 3)
         pair(signers)

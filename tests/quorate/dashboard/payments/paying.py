@@ -28,9 +28,9 @@ PAYOUT = (
 )
 
 
-def build_psbt(site: SimulatedCoordinator, *kinds: str) -> PSBT:
+def build_psbt(coordinator: SimulatedCoordinator, *kinds: str) -> PSBT:
     """Return a PSBT that spends a coin of each script type."""
-    xpub = site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    xpub = coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     coins = [Coin(10**8, kind) for kind in kinds]
     return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])
 

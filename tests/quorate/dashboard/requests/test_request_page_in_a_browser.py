@@ -21,17 +21,17 @@ pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.slow, pytest.ma
 
 @pytest.mark.parametrize("method", ["node", "passkey"])
 def test_a_request_says_each_thing_once_on_three_screens_of_a_phone(pipeline, monkeypatch, method):
-    site = pipeline.coordinator
-    assign_nodes(create_member(site, "ann", "admin"), site.signers[0])
+    coordinator = pipeline.coordinator
+    assign_nodes(create_member(coordinator, "ann", "admin"), coordinator.signers[0])
     User.objects.filter(username="ann").update(is_staff=True, is_superuser=True)
     paid = pipeline.broadcast(amount="0.25", description="Rent of May")
     if method == "passkey":
-        link_passkey(site.signers[0], "ann")
+        link_passkey(coordinator.signers[0], "ann")
     waiting = pipeline.create(asset="USDC", amount="120", description="Invoice 1041")
     requests = {
         "paid": paid.attempts.get().request,
         "waiting": waiting.attempts.get().request,
-        "refresh": site.request(type="Refresh"),
+        "refresh": coordinator.request(type="Refresh"),
     }
     session = browser_of("ann").cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.

@@ -72,14 +72,14 @@ def test_r28_a_recovery_names_who_is_replaced(keyed: SimulatedCoordinator, recov
 
 @pytest.mark.slow
 def test_a_lower_threshold_is_marked(db: None) -> None:
-    site = SimulatedCoordinator.with_key(participants=4, threshold=3)
-    leaver = site.signers[3]
-    assign_nodes(create_member(site, "ann", "approver"), site.signers[0])
-    site.signers[0].new_card("both", Authenticator())
-    holders = [HolderChoice(tss_node_id=signer.node_id) for signer in site.signers[:3]]
-    request = site.request(type="Reshare", threshold=2, holders=holders)
+    coordinator = SimulatedCoordinator.with_key(participants=4, threshold=3)
+    leaver = coordinator.signers[3]
+    assign_nodes(create_member(coordinator, "ann", "approver"), coordinator.signers[0])
+    coordinator.signers[0].new_card("both", Authenticator())
+    holders = [HolderChoice(tss_node_id=signer.node_id) for signer in coordinator.signers[:3]]
+    request = coordinator.request(type="Reshare", threshold=2, holders=holders)
     # Who approves it types the vault's name.
-    assert f'data-expected="{site.vault.name}"' in read_page(browser_of("ann"), "request", request.id)
+    assert f'data-expected="{coordinator.vault.name}"' in read_page(browser_of("ann"), "request", request.id)
     said = summarize_request(request)
     assert "0 will join, 1 will leave, and any 2 of its 3 holders" in said.sentence
     assert listed_changes(said)["Holders needed to use the key"] == ("3 of 4", "2 of 3", True)
@@ -187,9 +187,9 @@ def test_a_page_shows_no_sentence_for_documents_that_do_not_fit(
     other = SimulatedCoordinator.make().request()
     TssRequest.objects.filter(pk=other.pk).update(digest="00" * 32)
     TssRequest.objects.filter(pk=request.pk).update(**{field: getattr(other, field)})
-    spoilt = TssRequest.objects.get(pk=request.pk)
+    corrupted = TssRequest.objects.get(pk=request.pk)
     with pytest.raises(WireError):
-        summaries.summarize_request(spoilt)
+        summaries.summarize_request(corrupted)
     page = read_page(ann, "request", request.id)
     assert "Do not approve this request." in page
     assert "Generate a new root key" not in page

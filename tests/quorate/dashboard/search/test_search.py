@@ -54,13 +54,13 @@ def build_index():
         pass
 
 
-def request_signature(site, message, scheme="ecdsa", hash="keccak256", **fields):
+def request_signature(treasury, message, scheme="ecdsa", hash="keccak256", **fields):
     batch = SignBatch(scheme, hash, (BatchItem(message, (44, 60)),))
-    return site.request(type="Sign", batch=batch, target_group_id="", **fields)
+    return treasury.request(type="Sign", batch=batch, target_group_id="", **fields)
 
 
-def pay(site, usdc, **fields):
-    return request_signature(site, payments.build_transaction(usdc, nonce=0), **fields)
+def pay(treasury, usdc, **fields):
+    return request_signature(treasury, payments.build_transaction(usdc, nonce=0), **fields)
 
 
 def complete(request, **signature):
@@ -76,15 +76,15 @@ def complete(request, **signature):
 
 
 @pytest.fixture
-def site(keyed):
+def treasury(keyed):
     overwrite_policy(keyed, book=payments.ADDRESS_BOOK.to_json())
     return keyed
 
 
-def test_a_payment_is_found_as_people_type_and_paste_it(site, ann):
+def test_a_payment_is_found_as_people_type_and_paste_it(treasury, ann):
     build_index()
-    wanted = pay(site, 12_500, description="Gehälter für März, INV-2026/17").pk
-    other = request_signature(site, tron_samples.COINS, hash="sha256", description="Rent").pk
+    wanted = pay(treasury, 12_500, description="Gehälter für März, INV-2026/17").pk
+    other = request_signature(treasury, tron_samples.COINS, hash="sha256", description="Rent").pk
     tasks.sweep()
     token = payments.ADDRESS_BOOK.tokens[0].contract
     for text in (
@@ -118,8 +118,8 @@ def test_a_payment_is_found_as_people_type_and_paste_it(site, ann):
     assert found(ann, "payroll", stands="failed") == []
 
 
-def test_an_evm_hash_is_found_once_the_transaction_is_signed(site, ann):
-    request = pay(site, 1)
+def test_an_evm_hash_is_found_once_the_transaction_is_signed(treasury, ann):
+    request = pay(treasury, 1)
     signed = parse_intent(request.intent).decoded_payloads[0].signed([Signature(b"\1" * 64, b"", 1)])
     hash = hash_message("keccak256", bytes.fromhex(signed["transaction"])).hex()
     build_index()
@@ -132,11 +132,13 @@ def test_an_evm_hash_is_found_once_the_transaction_is_signed(site, ann):
     assert INCOMPLETE not in search(ann, hash).text
 
 
-def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(site, ann, olga):
-    solana = request_signature(site, solana_samples.TRANSFER, "ed25519", "none")
-    tron = request_signature(site, tron_samples.COINS, hash="sha256")
-    cosmos = request_signature(site, cosmos_samples.WITH_A_NOTE, hash="sha256")
-    bitcoin = preview_and_submit(olga, "bitcoins", site.vault.id, data=build_psbt(site, "p2wpkh").to_base64())
+def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(treasury, ann, olga):
+    solana = request_signature(treasury, solana_samples.TRANSFER, "ed25519", "none")
+    tron = request_signature(treasury, tron_samples.COINS, hash="sha256")
+    cosmos = request_signature(treasury, cosmos_samples.WITH_A_NOTE, hash="sha256")
+    bitcoin = preview_and_submit(
+        olga, "bitcoins", treasury.vault.id, data=build_psbt(treasury, "p2wpkh").to_base64()
+    )
     complete(solana)
     complete(tron, recovery_id=0)
     hashes = {
@@ -155,9 +157,9 @@ def test_payments_on_the_other_chains_are_found_by_address_amount_and_hash(site,
     assert found(ann, "account 17") == [cosmos.pk]
 
 
-def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one(site, ann, monkeypatch):
+def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one(treasury, ann, monkeypatch):
     monkeypatch.setattr(index, "_OLD_REQUESTS_PER_STEP", 2)
-    oldest, corrupt, *newer = sorted(pay(site, 5, description="März").pk for _ in range(4))
+    oldest, corrupt, *newer = sorted(pay(treasury, 5, description="März").pk for _ in range(4))
     TssRequest.objects.filter(pk=corrupt).update(intent="{")
     current_rows().delete()
     assert index.index_next_requests()
@@ -169,9 +171,9 @@ def test_requests_from_before_the_index_are_added_in_steps_despite_a_corrupt_one
     assert INCOMPLETE not in search(ann, "payroll").text
 
 
-def test_a_search_reports_pending_audit_events_and_leaves_them_to_the_worker(site, ann):
+def test_a_search_reports_pending_audit_events_and_leaves_them_to_the_worker(treasury, ann):
     build_index()
-    pay(site, 5)
+    pay(treasury, 5)
     backlog = PendingEvent.objects.count()
     assert INCOMPLETE in search(ann, "payroll").text
     assert PendingEvent.objects.count() == backlog > 0
@@ -179,10 +181,10 @@ def test_a_search_reports_pending_audit_events_and_leaves_them_to_the_worker(sit
     assert INCOMPLETE in search(ann, "payroll").text
 
 
-def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(site, ann, monkeypatch):
+def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(treasury, ann, monkeypatch):
     build_index()
     monkeypatch.setattr(index, "_EVENTS_PER_STEP", 2)
-    ids = [pay(site, 5).pk for _ in range(3)]
+    ids = [pay(treasury, 5).pk for _ in range(3)]
     with monkeypatch.context() as patch:
         patch.setattr(index, "request_terms", lambda *_: 1 / 0)
         with pytest.raises(ZeroDivisionError):
@@ -191,7 +193,7 @@ def test_a_backlog_is_indexed_completely_and_a_crash_loses_nothing(site, ann, mo
     assert found(ann, "5") == ids[::-1]
 
 
-def test_a_search_decodes_only_its_page_and_makes_a_constant_number_of_queries(site, ann, monkeypatch):
+def test_a_search_decodes_only_its_page_and_makes_a_constant_number_of_queries(treasury, ann, monkeypatch):
     def count_queries():
         build_index()
         with monkeypatch.context() as patch, CaptureQueriesContext(connection) as queries:
@@ -200,18 +202,21 @@ def test_a_search_decodes_only_its_page_and_makes_a_constant_number_of_queries(s
         return len(queries)
 
     monkeypatch.setattr(request_list, "PAGE_SIZE", 3)
-    ids = [pay(site, 1).pk]
+    ids = [pay(treasury, 1).pk]
     count_queries()
     few = count_queries()
     # One request matches by its note and not by its terms, so the pages merge two result lists.
-    ids += [site.request(type="Refresh", description="Thepayroll").pk, *(pay(site, 2).pk for _ in range(3))]
+    ids += [
+        treasury.request(type="Refresh", description="Thepayroll").pk,
+        *(pay(treasury, 2).pk for _ in range(3)),
+    ]
     assert count_queries() == few
     after = re.search(r"after=(\d+)", search(ann, "payroll").text)[1]
     assert found(ann, "payroll") + found(ann, "payroll", after=after) == ids[::-1]
 
 
-def test_another_organisation_finds_nothing(site, root):
-    request = pay(site, 7)
+def test_another_organisation_finds_nothing(treasury, root):
+    request = pay(treasury, 7)
     build_index()
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     user = vaults.create_user(actor=SYSTEM, username="gus", password="a long password")
@@ -234,8 +239,8 @@ def test_odd_input_is_searched_or_refused_at_its_field(coordinator, ann):
         assert "Correct the filters" in ann.get(reverse("admin:requests"), query).text
 
 
-def test_the_admin_table_has_the_consoles_labels_and_links(site, root):
-    waiting, ended = pay(site, 12_500), pay(site, 1)
+def test_the_admin_table_has_the_consoles_labels_and_links(treasury, root):
+    waiting, ended = pay(treasury, 12_500), pay(treasury, 1)
     TssRequest.objects.filter(pk=ended.pk).update(state="Unsatisfiable")
     table = reverse("admin:tss_tssrequest_changelist")
     page = root.get(table).text

@@ -24,14 +24,17 @@ def server(django_db_setup, django_db_blocker):
     with pytest.MonkeyPatch.context() as patch, django_db_blocker.unblock(), empty_afterwards():
         # Playwright's event loop is in the thread of the tests, which Django takes for a coroutine.
         patch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
-        site = SimulatedCoordinator.with_key()
-        ann, adele = create_member(site, "ann", "approver"), create_member(site, "adele", "admin")
-        assign_nodes(ann, site.signers[0])
+        coordinator = SimulatedCoordinator.with_key()
+        ann, adele = (
+            create_member(coordinator, "ann", "approver"),
+            create_member(coordinator, "adele", "admin"),
+        )
+        assign_nodes(ann, coordinator.signers[0])
         codes = {
             each.name: recovery.create_recovery_code(actor=SYSTEM, user=each.user) for each in (ann, adele)
         }
         with serve() as origin:
-            yield PopulatedServer(site, origin, {}, {}, {}, codes)
+            yield PopulatedServer(coordinator, origin, {}, {}, {}, codes)
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +45,7 @@ def browser(server):
 
 
 def test_a_lost_holder_is_replaced_and_the_progress_is_live(server, browser):
-    site, (a, _, c) = server.site, server.site.signers
+    coordinator, (a, _, c) = server.coordinator, server.coordinator.signers
 
     def online(*signers):
         ids = [each.node_id for each in signers]
@@ -52,14 +55,14 @@ def test_a_lost_holder_is_replaced_and_the_progress_is_live(server, browser):
         page = at.page
         server.enter(at, "adele")
         server.enter(ann, "ann")
-        at.open(reverse("desk:recover", args=[site.vault.id]))
+        at.open(reverse("desk:recover", args=[coordinator.vault.id]))
         at.keep_all("flow-1-who-is-lost")
         page.get_by_role("link", name="Replace Holder B").click()
         at.keep_all("flow-2-no-spare-node")
         page.get_by_role("link", name="Enrol a new node").click()
         page.get_by_label("Name").fill("Dora")
         page.get_by_role("button", name="Create enrolment code").click()
-        (dora,) = commit(lambda: site.join("Dora"))
+        (dora,) = commit(lambda: coordinator.join("Dora"))
         online(a, c, dora)
         page.get_by_role("link", name="Continue").click()
         page.get_by_label("Dora").check()
@@ -90,10 +93,10 @@ def test_a_lost_holder_is_replaced_and_the_progress_is_live(server, browser):
 
         for signer in (a, dora):
             commit(lambda: signer.decide(request))  # noqa: B023
-        commit(lambda: site.finish(site.start(request)))
+        commit(lambda: coordinator.finish(coordinator.start(request)))
         expect(progress).to_contain_text("Not backed up yet", timeout=30_000)
         at.keep_all("flow-8-done")
-        at.open(reverse("desk:new_vault", args=[site.organisation.id]))
+        at.open(reverse("desk:new_vault", args=[coordinator.organisation.id]))
         at.keep_all("flow-new-vault")
         at.check()
         ann.check()
