@@ -1,10 +1,14 @@
 """HTTP requests to the identity provider, and the errors that say why one failed."""
 
+import os
+import ssl
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import requests
+import certifi
+import httpx2
 
 from quorate.accounts.errors import AccountError
 
@@ -44,21 +48,23 @@ def fetch_json(
     subject = f"The identity provider's {name} at {urlsplit(url).netloc.rpartition('@')[2]}"
     headers = {"Accept": "application/json"} | ({"Authorization": authorization} if authorization else {})
     try:
-        response = requests.request(
+        response = httpx2.request(
             "GET" if form is None else "POST",
             url,
             data=form,
             headers=headers,
             timeout=_TIMEOUT_S,
+            verify=_load_authorities(),
             # Credentials go only to the URL that the discovery document names.
-            allow_redirects=form is None and not authorization,
+            follow_redirects=form is None and not authorization,
         )
-    except requests.exceptions.SSLError:
-        raise ProviderUnavailable(
-            f"{subject} has a TLS certificate that the coordinator does not accept. If it is from a private "
-            "certificate authority, the coordinator's operator must set REQUESTS_CA_BUNDLE."
-        ) from None
-    except requests.RequestException:
+    # httpx2 raises the last two for a proxy variable with an unknown scheme, or with SOCKS.
+    except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, ImportError) as failure:
+        if "[SSL" in str(failure):
+            raise ProviderUnavailable(
+                f"{subject} has a TLS certificate that the coordinator does not accept. If it is from a "
+                "private certificate authority, the coordinator's operator must set REQUESTS_CA_BUNDLE."
+            ) from None
         raise ProviderUnavailable(f"{subject} is not responding. Try again, or log in another way.") from None
     try:
         body = response.json()
@@ -74,6 +80,19 @@ def fetch_json(
     if not isinstance(body, dict):
         raise ProviderUnavailable(f"{subject} did not return a JSON object. Tell the coordinator's operator.")
     return body
+
+
+def _load_authorities() -> ssl.SSLContext:
+    """Return a context that trusts the operator's file or folder of CAs, or else Mozilla's list."""
+    path = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or certifi.where()
+    try:
+        if Path(path).is_dir():
+            return ssl.create_default_context(capath=path)
+        return ssl.create_default_context(cafile=path)
+    except OSError:
+        raise ProviderUnavailable(
+            "The coordinator cannot read its CA certificates. Its operator must check REQUESTS_CA_BUNDLE."
+        ) from None
 
 
 def oauth_error(code: object, description: object, secrets: tuple[str, ...] = ()) -> AccountError:

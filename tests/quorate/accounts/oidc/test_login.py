@@ -181,7 +181,21 @@ def test_an_https_issuer_may_not_name_an_endpoint_without_tls(provider, settings
     assert "no https:// URL for authorization_endpoint" in Visitor().log_in(provider, "alice")
 
 
-def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_path, monkeypatch):
+def test_the_provider_is_reached_through_the_proxy_unless_no_proxy_names_it(provider, monkeypatch):
+    url = f"{provider.issuer}/.well-known/openid-configuration"
+    with HTTPServer(("127.0.0.1", 0), BaseHTTPRequestHandler) as proxy:
+        threading.Thread(target=proxy.handle_request, daemon=True).start()
+        monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{proxy.server_port}")
+        monkeypatch.setenv("no_proxy", "other.example")
+        with pytest.raises(transport.ProviderUnavailable, match="responded with HTTP 501"):
+            transport.fetch_json("discovery document", url)
+        monkeypatch.setenv("no_proxy", "localhost,127.0.0.0/8")
+        assert transport.fetch_json("discovery document", url)["issuer"] == provider.issuer
+
+
+@pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
+def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_path, monkeypatch, variable):
+    monkeypatch.delenv("REQUESTS_CA_BUNDLE", raising=False)
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
@@ -195,8 +209,11 @@ def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_p
             with pytest.raises(transport.ProviderUnavailable, match=cause):
                 transport.fetch_json("key set", url)
             thread.join()
-            monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "ca.pem"))
+            monkeypatch.setenv(variable, str(tmp_path / "ca.pem"))
     with pytest.raises(transport.ProviderUnavailable, match="is not responding"):
+        transport.fetch_json("key set", url)
+    (tmp_path / "ca.pem").write_text("damaged")
+    with pytest.raises(transport.ProviderUnavailable, match="cannot read its CA certificates"):
         transport.fetch_json("key set", url)
 
 
