@@ -21,8 +21,8 @@ class NotReplaceableError(ValueError):
     """A transaction cannot be replaced. The message gives the reason."""
 
 
-def build_replacement(stuck: BitcoinSpend, rise: int, *, call_off: bool) -> Psbt:
-    """Return an unsigned PSBT that replaces `stuck`, with a fee that is at least `rise` percent higher.
+def build_replacement(stuck: BitcoinSpend, increase: int, *, call_off: bool) -> Psbt:
+    """Return an unsigned PSBT that replaces `stuck`, with a fee that is at least `increase` satoshis higher.
 
     The additional fee is taken from the change. With `call_off`, the payment is cancelled and all coins
     return to the vault. Raises `NotReplaceableError`.
@@ -56,7 +56,7 @@ def build_replacement(stuck: BitcoinSpend, rise: int, *, call_off: bool) -> Psbt
     output, fields = outputs[index]
     # BIP 125, rule 4: the replacement must pay for its own relay, at one satoshi per byte.
     size = len(stuck.psbt.transaction.encode()) + _MAX_SIGNATURE_SIZE * len(stuck.keys)
-    remaining = output.amount - max(-(-stuck.fee * rise // 100), size)
+    remaining = output.amount - max(increase, size)
     if remaining < _DUST:
         raise NotReplaceableError(
             "too little of the transaction's amount returns to the vault to pay a higher fee"

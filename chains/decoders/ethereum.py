@@ -14,16 +14,16 @@ from chains.decoders.evm_contracts import ContractCaller, format_address, native
 from chains.evm_networks import display_name
 from mpc.signing import Signature
 
-_LEGACY = 0
+LEGACY, ACCESS_LIST, DYNAMIC_FEE, BLOB, SET_CODE = range(5)
 _TYPES = range(1, 5)
 _CALL = ("to", "value", "data")
 _SINCE_1559 = ("chain_id", "nonce", "tip", "gas_price", "gas", *_CALL, "access_list")
 _FIELDS: Mapping[int, tuple[str, ...]] = {
-    _LEGACY: ("nonce", "gas_price", "gas", *_CALL),
-    1: ("chain_id", "nonce", "gas_price", "gas", *_CALL, "access_list"),
-    2: _SINCE_1559,
-    3: (*_SINCE_1559, "blob_price", "blobs"),
-    4: (*_SINCE_1559, "authorizations"),
+    LEGACY: ("nonce", "gas_price", "gas", *_CALL),
+    ACCESS_LIST: ("chain_id", "nonce", "gas_price", "gas", *_CALL, "access_list"),
+    DYNAMIC_FEE: _SINCE_1559,
+    BLOB: (*_SINCE_1559, "blob_price", "blobs"),
+    SET_CODE: (*_SINCE_1559, "authorizations"),
 }
 _MAX_NUMBER, _HASH, _ACCOUNT = 32, 32, 20
 _GAS_PER_BLOB = 2**17
@@ -57,9 +57,9 @@ class EvmTransaction:
 
         If two encodings were accepted, approvers could see one transaction and sign another (R34).
         """
-        type = message[0] if message and message[0] in _TYPES else _LEGACY
+        type = message[0] if message and message[0] in _TYPES else LEGACY
         items, names = rlp.decode(message[1:] if type else message), _FIELDS[type]
-        if type == _LEGACY and len(items) > len(names):
+        if type == LEGACY and len(items) > len(names):
             names += ("chain_id",)
             # EIP-155 appends two empty items in place of the signature.
             items = items[:-2]
@@ -92,7 +92,7 @@ class EvmTransaction:
 
     def encode(self) -> bytes:
         """Return the bytes that are hashed and signed."""
-        if self.type == _LEGACY and self.chain_id is not None:
+        if self.type == LEGACY and self.chain_id is not None:
             return self._encode(self.chain_id, 0, 0)
         return self._encode()
 
@@ -102,7 +102,7 @@ class EvmTransaction:
         A transaction of type 3 is returned as blocks contain it, without its blobs.
         """
         v = signature.recovery_id
-        if self.type == _LEGACY:
+        if self.type == LEGACY:
             # The value of v is defined in the Yellow Paper and in EIP-155.
             v += 27 if self.chain_id is None else 35 + 2 * self.chain_id
         r, s = signature.signature[:32], signature.signature[32:]

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from django.db import transaction
 
-from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
 from quorate.payments import fees
 from quorate.payments.errors import EmptyBalance, MissingGas, ProviderUnavailable
 from quorate.payments.orders import OrderedTransfers, Plan
@@ -70,6 +70,6 @@ def _describe_fees(
 ) -> None:
     estimate["gas"] = unsigned.gas
     estimate["max_fee_per_gas"] = str(unsigned.gas_price)
-    estimate["max_priority_fee_per_gas"] = str(unsigned.tip) if unsigned.type >= fees.DYNAMIC_FEE else None
+    estimate["max_priority_fee_per_gas"] = str(unsigned.tip) if unsigned.type >= DYNAMIC_FEE else None
     estimate["max_fee"] = format_amount(max_cost - unsigned.value, COIN_DECIMALS)
     estimate["warnings"] = list(warnings)

@@ -4,13 +4,11 @@ from dataclasses import dataclass, replace
 from statistics import median_low
 from typing import Any
 
-from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.ethereum import DYNAMIC_FEE, LEGACY, EvmTransaction
 from quorate.payments.provider import Block, RpcProvider, parse_quantity
 from vaults.errors import invalid
-from wire.signing.fee_bump import MIN_RISE
 from wire.signing.transfer_request import EvmCall, FeeChoice
 
-LEGACY, ACCESS_LIST, DYNAMIC_FEE = range(3)
 # The base fee may triple while a transfer waits for approval. The unused part of the maximum is not charged.
 _BASE_FEE_MULTIPLIER = 3
 # A gas price without EIP-1559 is charged in full, so it gets less headroom.
@@ -105,12 +103,6 @@ def max_cost(transaction: EvmTransaction) -> int:
     return transaction.value + transaction.gas * transaction.gas_price
 
 
-def outbids(new: EvmTransaction, old: EvmTransaction) -> bool:
-    """Return whether providers accept `new` in place of `old`, which needs 10 percent more of both fees."""
-    pairs = (new.gas_price, old.gas_price), (_tip(new), _tip(old))
-    return new.gas_price > old.gas_price and all(100 * a >= (100 + MIN_RISE) * b for a, b in pairs)
-
-
 def at_least_market(transaction: EvmTransaction, market: MarketFees) -> EvmTransaction:
     """Return the transaction with its fees raised to today's defaults, where they are lower."""
     if transaction.type < DYNAMIC_FEE:
@@ -119,7 +111,3 @@ def at_least_market(transaction: EvmTransaction, market: MarketFees) -> EvmTrans
     return replace(
         transaction, tip=tip, gas_price=max(transaction.gas_price, replace(market, tip=tip).max_fee)
     )
-
-
-def _tip(transaction: EvmTransaction) -> int:
-    return transaction.tip if transaction.type >= DYNAMIC_FEE else transaction.gas_price

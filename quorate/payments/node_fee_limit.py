@@ -6,9 +6,9 @@ The coordinator does not know the nodes' rules, which may set other limits. It t
 from dataclasses import dataclass, replace
 
 from chains.amounts import MAX_DECIMALS, format_decimal
-from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
 from chains.decoders.evm_contracts import native_coin
-from quorate.payments.fees import DYNAMIC_FEE, MarketFees
+from quorate.payments.fees import MarketFees
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
 from chains.addresses import evm_checksum_address
-from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY, EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import MAX_ITEMS
 from quorate.payments import accounts, fees, gas_cap, queue
@@ -273,8 +273,8 @@ def _build_transaction(
 ) -> EvmTransaction:
     """Return the order's transaction. Its gas limit is 0 unless the caller named one."""
     type, max_fee, tip = fees.choose_prices(order.fees, order.type, market)
-    if type == fees.LEGACY and order.access_list:
-        type = fees.ACCESS_LIST
+    if type == LEGACY and order.access_list:
+        type = ACCESS_LIST
     return EvmTransaction(
         type, nonce, max_fee, order.fees.gas or 0, *order.call, chain_id, tip, order.access_list
     )
@@ -336,7 +336,7 @@ def _estimate_parameters(sender: Sender, order: TransferOrder, transaction: EvmT
     if order.fees.gas:
         parameters["gas"] = hex(order.fees.gas)
     if (order.fees.max_fee_per_gas, order.fees.max_priority_fee_per_gas) != (None, None):
-        if transaction.type == fees.DYNAMIC_FEE:
+        if transaction.type == DYNAMIC_FEE:
             parameters |= {
                 "maxFeePerGas": hex(transaction.gas_price),
                 "maxPriorityFeePerGas": hex(transaction.tip),

@@ -32,9 +32,14 @@ from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults import policies
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
+from vaults.errors import ErrorCode, ServiceError, as_api_errors, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
-from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE, build_cancellation, raise_fees
+from wire.signing.fee_bump import (
+    MIN_RISE,
+    build_cancellation,
+    choose_rise,
+    raise_fees,
+)
 from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
 from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
 
@@ -60,8 +65,8 @@ class PreparedReplacement:
 
 def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None = None) -> PreparedReplacement:
     """Read the fees and the gas for `replace_transfer`, outside a transaction. Raises ServiceError."""
-    if rise is not None and not MIN_RISE <= rise <= MAX_RISE:
-        raise invalid("rise", f"must be {MIN_RISE} to {MAX_RISE} percent")
+    with as_api_errors():
+        choose_rise(rise)
     _check_replaceable(transfer)
     chain_id, address = transfer.account.chain_id, transfer.account.address
     # A request that has not started can be cancelled while the provider is down.
@@ -182,7 +187,7 @@ def _build_replacement(
     # A JSON-RPC client may have named a gas limit since the estimate.
     if prepared.gas and (prepared.cancels or not newest.gas_named):
         old = replace(old, gas=prepared.gas)
-    raised = raise_fees(old, prepared.rise or DEFAULT_RISE)
+    raised = raise_fees(old, choose_rise(prepared.rise))
     if prepared.market is None:
         return raised
     min_price = raise_fees(old, prepared.rise or MIN_RISE).gas_price

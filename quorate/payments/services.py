@@ -39,6 +39,7 @@ from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
 from vaults.services import lock_vault_shared
 from wire.intents.sign_batch import EVM, SignBatch, SignPayload
+from wire.signing.fee_bump import MIN_RISE, outbids
 from wire.signing.signed_request import SignedHttpRequest
 from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
 
@@ -255,10 +256,11 @@ def _check_named_nonce(account: Account, chain: ChainView | None, row: PreparedR
         rivals = rivals.filter(withheld=False)
     for rival in rivals:
         # Fees that the coordinator chose do not show that the caller means to replace anything.
-        if row.order.fees.max_fee_per_gas is None or not fees.outbids(row.transaction, rival.transaction):
+        if row.order.fees.max_fee_per_gas is None or not outbids(row.transaction, rival.transaction):
             raise wrong_state(
                 f"replacement transaction underpriced: transfer {rival.transfer_id} already has nonce"
-                f" {nonce}. Use another nonce, or replace that transfer with fees that are both 10% higher.",
+                f" {nonce}. Use another nonce, or replace that transfer with fees that are both"
+                f" {MIN_RISE}% higher.",
                 "nonce",
             )
 

@@ -8,8 +8,8 @@ from typing import Any
 from django.db import OperationalError
 from django.utils import timezone
 
-from chains.decoders.ethereum import EvmTransaction
-from quorate.payments import accounts, fees, lifecycle, queue, replacement, services
+from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
+from quorate.payments import accounts, lifecycle, queue, replacement, services
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.preparation import prepare_transfers
 from quorate.payments.provider import RpcProvider
@@ -27,6 +27,7 @@ from quorate.rpc.models import Asked
 from quorate.rpc.waiting import PendingResult
 from tss.models import OPEN_STATES, State
 from vaults.errors import ServiceError
+from wire.signing.fee_bump import outbids
 from wire.signing.transfer_request import FeeChoice
 
 logger = logging.getLogger("quorate.rpc")
@@ -112,7 +113,7 @@ class PendingPayment(PendingResult):
 
     def _speed_up(self, transfer: Transfer, faster: EvmTransaction) -> None:
         """Check the faster transaction like a new one, and request its signature. Raises `RpcError`."""
-        context, tip = self._context, faster.tip if faster.type == fees.DYNAMIC_FEE else None
+        context, tip = self._context, faster.tip if faster.type == DYNAMIC_FEE else None
         newest = Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID).latest("id")
         gas_named = self._order.fees.gas is not None or replacement.is_gas_named(newest)
         gas, warnings = faster.gas, list[str]()
@@ -164,10 +165,10 @@ class PendingPayment(PendingResult):
             type=type,
             gas=old.gas if named.gas is None else named.gas,
             gas_price=named.max_fee_per_gas,
-            tip=tip if type == fees.DYNAMIC_FEE else 0,
+            tip=tip if type == DYNAMIC_FEE else 0,
             access_list=self._order.access_list,
         )
-        return faster if fees.outbids(faster, old) else None
+        return faster if outbids(faster, old) else None
 
     def _create(self) -> Transfer:
         context, vault = self._context, self._context.key.vault

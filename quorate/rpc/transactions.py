@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.payments import fees
+from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY
 from quorate.payments.preparation import TransferOrder
 from quorate.rpc.errors import INVALID_PARAMS, RpcError
 from vaults.errors import as_api_errors
@@ -77,25 +77,25 @@ def _parse_fees(params: Mapping[str, Any], *, has_access_list: bool) -> tuple[in
     type, gas_price, max_fee, tip = (
         _parse_quantity(params, name) for name in ("type", "gasPrice", "maxFeePerGas", "maxPriorityFeePerGas")
     )
-    if type not in (None, fees.LEGACY, fees.ACCESS_LIST, fees.DYNAMIC_FEE):
+    if type not in (None, LEGACY, ACCESS_LIST, DYNAMIC_FEE):
         raise _invalid_params("Only transactions of types 0, 1 and 2 are supported.")
     if (max_fee, tip) != (None, None):
         if gas_price is not None:
             raise _invalid_params(
                 "The field gasPrice cannot be combined with maxFeePerGas or maxPriorityFeePerGas."
             )
-        if type not in (None, fees.DYNAMIC_FEE):
+        if type not in (None, DYNAMIC_FEE):
             raise _invalid_params(
                 f"A transaction of type {type} has a gasPrice, and no maxFeePerGas or maxPriorityFeePerGas."
             )
-        type = fees.DYNAMIC_FEE
-    elif gas_price is not None and type == fees.DYNAMIC_FEE:
+        type = DYNAMIC_FEE
+    elif gas_price is not None and type == DYNAMIC_FEE:
         # EIP-1559 treats a gas price as both the maximum fee and the tip.
         max_fee = tip = gas_price
     elif gas_price is not None:
         max_fee = gas_price
-        type = type if type is not None else fees.ACCESS_LIST if has_access_list else fees.LEGACY
-    if type == fees.LEGACY and has_access_list:
+        type = type if type is not None else ACCESS_LIST if has_access_list else LEGACY
+    if type == LEGACY and has_access_list:
         raise _invalid_params("A transaction of type 0 cannot have an accessList.")
     return type, FeeChoice(_parse_quantity(params, "gas", MAX_SAFE_INTEGER), max_fee, tip)
 

@@ -42,6 +42,7 @@ from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.shared_files import load
 from wire.intents.sign_batch import MAX_MESSAGE_BYTES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.signing.fee_bump import fee_increase
 from wire.summaries.effects import describe_effect
 
 SIGNATURE = Signature(b"\x01" * 64, b"")
@@ -326,8 +327,9 @@ def test_coins_of_test_networks_are_called_so() -> None:
 def decode_replacement(
     psbt: PSBT, scheme: str = ECDSA, *, rise: int = 25, call_off: bool = False
 ) -> BitcoinSpend:
+    stuck = decode_spend(psbt, scheme)
     return BitcoinSpend.decode(
-        build_replacement(decode_spend(psbt, scheme), rise, call_off=call_off).encode(), ROOT, scheme
+        build_replacement(stuck, fee_increase(stuck.fee, rise), call_off=call_off).encode(), ROOT, scheme
     )
 
 

@@ -20,6 +20,7 @@ from wire.signing.fee_bump import (
     build_replacement_batch,
     can_be_replaced,
     is_empty_transaction,
+    outbids,
     raise_fees,
 )
 
@@ -92,3 +93,14 @@ def test_a_bitcoin_payment_conflicts_by_its_coins_and_can_be_replaced():
 def test_the_sender_follows_from_the_key_of_the_batch_s_curve():
     asked = replace(signing(PAYMENT), expected=EXPECTED[::-1])
     assert [each.account for each in evm_payments(asked)] == [SENDER]
+
+
+def test_a_replacement_must_raise_both_fees_by_a_tenth_rounded_up():
+    old = replace(PAYMENT, gas_price=101, tip=11)
+    assert outbids(replace(old, gas_price=112, tip=13), old)
+    assert not outbids(replace(old, gas_price=111, tip=13), old)
+    assert not outbids(replace(old, gas_price=112, tip=12), old)
+    assert not outbids(replace(old, gas_price=112, tip=13), replace(old, type=0))
+    free = replace(old, gas_price=0, tip=0)
+    assert outbids(replace(free, gas_price=1), free)
+    assert not outbids(free, free)
